@@ -11,6 +11,7 @@ const mocha = (...globs: string[]) => [
   bin("node"),
   join(root, "node_modules/mocha/bin/mocha.js"),
   "--exit",
+  ...["--reporter", join(root, "tools/src/reporter.cjs")],
   ...globs,
 ];
 const native = join(root, "runtime-native");

@@ -51,16 +51,19 @@ describe("data of format 1, written by commit 9cc26e4", function () {
       await run("network", "ls", "--format", "{{.Name}} {{.Driver}} {{.Scope}}"),
       /^app overlay swarm$/m,
     );
-    assert.equal(
-      await run("node", "inspect", "-f", "{{.Spec.Labels.zone}} {{.Status.State}}", "node1"),
-      "a ready",
-    );
+    const node = () => run("node", "inspect", "-f", "{{.Spec.Labels.zone}} {{.Status.State}}", "node1");
+    await until("the labelled node is ready", async () => (await node()) === "a ready");
   });
 
   it("runs the service with its secret and config, and accepts changes", async () => {
     const replicas = () => run("service", "ls", "--format", "{{.Replicas}}");
     await until("both replicas", async () => (await replicas()) === "2/2");
-    const { task } = await requestWhoami(fixture.lab.node("node1").address, 8080);
+    // The load balancer learns of a task a moment after the managers.
+    const { task } = await until(
+      "an answer",
+      () => requestWhoami(fixture.lab.node("node1").address, 8080),
+      10_000,
+    );
     assert.match(task!, /^web\.[12]\./);
     const [container] = (await run("ps", "-q", "--filter", "name=web")).split("\n");
     assert.equal(await read(`${container}:/run/secrets/token`), "open-sesame");

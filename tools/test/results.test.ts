@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { countTests, failedTargets, failuresIn } from "../src/results.ts";
+import { root } from "../src/root.ts";
 
 const MOCHA = `
   networks
@@ -38,6 +43,29 @@ describe("results of test runners", () => {
     assert.deepEqual(countTests(MOCHA), { passed: 5, failed: 2 });
     assert.deepEqual(countTests(CARGO), { passed: 49, failed: 1 });
     assert.equal(countTests("Checked 10 files"), undefined);
+  });
+
+  it("name the file of a failure whose stack does not", () => {
+    const dir = mkdtempSync(join(tmpdir(), "creel-results-"));
+    try {
+      const file = join(dir, "socket.test.ts");
+      writeFileSync(
+        file,
+        `it("fails", (done) => { process.getBuiltinModule("net").connect("${dir}/none").on("error", done); });`,
+      );
+      const mocha = [
+        "node_modules/mocha/bin/mocha.js",
+        "--reporter",
+        join(root, "tools/src/reporter.cjs"),
+        file,
+      ];
+      assert.deepEqual(
+        failedTargets(spawnSync(process.execPath, mocha, { cwd: root, encoding: "utf8" }).stdout),
+        [file],
+      );
+    } finally {
+      rmSync(dir, { recursive: true });
+    }
   });
 
   it("name what failed", () => {
