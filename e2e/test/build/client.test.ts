@@ -95,6 +95,15 @@ describe("what clients send for a build", function () {
     }
   });
 
+  it("creel leaves out the files of a .dockerignore in UTF-16", async () => {
+    write({ Dockerfile: "FROM busybox\n", "secret.txt": "", "public.txt": "" });
+    writeFileSync(join(context, ".dockerignore"), "\uFEFFsecret.txt\r\n", "utf16le");
+    assert.deepEqual(
+      names(await build("creel", [context])).filter((name) => name.endsWith(".txt")),
+      ["public.txt"],
+    );
+  });
+
   it("includes a Dockerfile from elsewhere, under the same name each time", async () => {
     write({ a: "1", ".dockerignore": "b\n" });
     const again = () => build("creel", ["-f", "-", context], "FROM busybox\n");

@@ -250,6 +250,11 @@ describe("pull, push and login", function () {
     const made = fixture.lab.exec("node1", ["sh", "-c", own, registry.address, registry.certificates]);
     assert.equal(made.code, 0, made.stderr);
     await cli.ok("pull", name);
+    for (const save of ["iconv -t UTF-16", "(printf '\\357\\273\\277'; sed 's/$/\\r/')"]) {
+      const line = `${save} < ${registry.certificates}/ca.pem > /etc/docker/certs.d/${registry.address}/ca.crt`;
+      assert.equal(fixture.lab.exec("node1", ["sh", "-c", line]).code, 0);
+      await cli.ok("pull", name);
+    }
   });
 
   it("progress is shown for each layer on a terminal, and as plain text otherwise", async () => {

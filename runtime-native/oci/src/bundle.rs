@@ -74,7 +74,8 @@ pub fn read(directory: &Path, id: &str, by_systemd: bool) -> Outcome<(Spec, Opti
 
 /// Parses a spec from untrusted bytes.
 pub fn parse(bytes: &[u8]) -> Outcome<Spec> {
-    let mut value: Value = serde_json::from_slice(bytes).map_err(|err| format!("invalid spec: {err}"))?;
+    let text = creel_text::decode(bytes).map_err(|err| format!("invalid spec: {err}"))?;
+    let mut value: Value = serde_json::from_str(&text).map_err(|err| format!("invalid spec: {err}"))?;
     if let Some(process) = value.get_mut("process") {
         process::drop_unknown_capabilities(process);
         if let Some(process) = process.as_object_mut() {

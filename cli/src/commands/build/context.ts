@@ -10,10 +10,10 @@ import {
 } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { Readable } from "node:stream";
-import { IgnorePatterns, type IgnoreResult, parseIgnoreFile } from "@creel/shared/text";
+import { buffer } from "node:stream/consumers";
+import { decodeText, IgnorePatterns, type IgnoreResult, parseIgnoreFile } from "@creel/shared/text";
 import { pack } from "tar-stream";
 import { invalid } from "../../invalid.ts";
-import { readText } from "../../rest/client.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
 
 const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
@@ -59,16 +59,17 @@ interface DirectoryContext {
   /** Files that the daemon needs even if they are excluded. */
   needed: Set<string>;
   /** Files that are not in the directory, by name. */
-  more: Record<string, string>;
+  more: Record<string, string | Buffer>;
 }
 
 async function openDirectory(where: string, file: string | undefined): Promise<BuildContext> {
   const root = realpathSync(where);
   const path = file === "-" ? undefined : findDockerfile(root, file);
-  const text = path === undefined ? await readText(process.stdin) : readFileSync(path, "utf8");
+  const saved = path === undefined ? await buffer(process.stdin) : readFileSync(path);
+  const { text } = decodeText(saved);
   const own = path === undefined ? "" : `${path}.dockerignore`;
   const ignoreFile = [own, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));
-  const ignored = ignoreFile === undefined ? "" : readFileSync(ignoreFile, "utf8");
+  const ignored = ignoreFile === undefined ? "" : readFileSync(ignoreFile);
   const inside = path === undefined ? "../" : relative(root, path);
   const isInside = !inside.startsWith("../");
   // the name depends on the text alone, so that the same build finds its steps in the cache
@@ -78,7 +79,9 @@ async function openDirectory(where: string, file: string | undefined): Promise<B
     root,
     ignore: new IgnorePatterns(parseIgnoreFile(ignored, ignoreFile && basename(ignoreFile))),
     needed: new Set([dockerfile, `${dockerfile}.dockerignore`, ".dockerignore"]),
-    more: isInside ? {} : { [hidden]: text, [`${hidden}.dockerignore`]: `${ignored}\n${hidden}*\n` },
+    more: isInside
+      ? {}
+      : { [hidden]: saved, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
   };
   const archive = pack();
   const writer = new ArchiveWriter(archive, { owners: false });

@@ -31,20 +31,13 @@ impl Certificates {
         else {
             return Ok(Self::default());
         };
-        let failed = |path: &Path, error: &dyn std::fmt::Display| {
-            RegistryError::invalid(format!("cannot read {}: {error}", path.display()))
-        };
-        let entries = std::fs::read_dir(&folder).map_err(|error| failed(&folder, &error))?;
+        let entries = std::fs::read_dir(&folder).map_err(|error| unreadable(&folder, &error))?;
         let mut files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         files.sort();
         let mut found = Self::default();
         for path in &files {
-            let read = || -> Result<Vec<CertificateDer<'static>>> {
-                let certificates = CertificateDer::pem_file_iter(path).and_then(|all| all.collect());
-                certificates.map_err(|error| failed(path, &error))
-            };
             match path.extension().and_then(|extension| extension.to_str()) {
-                Some("crt") => found.authorities.extend(read()?),
+                Some("crt") => found.authorities.extend(read_certificates(path)?),
                 Some("cert") => {
                     let key = path.with_extension("key");
                     if !files.contains(&key) {
@@ -55,7 +48,7 @@ impl Certificates {
                         );
                         return Err(RegistryError::invalid(text));
                     }
-                    found.identity.get_or_insert((read()?, key));
+                    found.identity.get_or_insert((read_certificates(path)?, key));
                 }
                 Some("key") if !files.contains(&path.with_extension("cert")) => {
                     let text = format!("missing client certificate for key {}", path.display());
@@ -97,7 +90,8 @@ impl Certificates {
                         path.display()
                     ))
                 };
-                let key = PrivateKeyDer::from_pem_file(path).map_err(|error| bad(&error))?;
+                let text = creel_text::read(path).map_err(|error| bad(&error))?;
+                let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| bad(&error))?;
                 builder
                     .with_client_auth_cert(chain.clone(), key)
                     .map_err(|error| bad(&error))?
@@ -123,6 +117,22 @@ impl Certificates {
     }
 }
 
+fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> RegistryError {
+    RegistryError::invalid(format!("cannot read {}: {error}", path.display()))
+}
+
+/// As in dockerd, a file without a certificate is no error: other files may have the one that is needed.
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
+    // Comments around the certificates may have any encoding.
+    let pem = creel_text::decode(&bytes).map_or(bytes, String::into_bytes);
+    let certificates: std::result::Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    if certificates.as_ref().is_ok_and(Vec::is_empty) {
+        tracing::warn!(path = %path.display(), "the file has no certificate in PEM format and is ignored");
+    }
+    certificates.map_err(|error| unreadable(path, &error))
+}
+
 /// The settings of a client that trusts the system's CA certificates and those in the file `authorities`, and identifies
 /// itself with a certificate and its key. Without `verify` it accepts any server.
 pub fn client_tls(
@@ -130,15 +140,10 @@ pub fn client_tls(
     identity: Option<(&Path, &Path)>,
     verify: bool,
 ) -> Result<ClientConfig> {
-    let read = |path: &Path| {
-        let certificates = CertificateDer::pem_file_iter(path).and_then(|all| all.collect());
-        certificates
-            .map_err(|error| RegistryError::invalid(format!("cannot read {}: {error}", path.display())))
-    };
     let certificates = Certificates {
-        authorities: authorities.map_or(Ok(Vec::new()), read)?,
+        authorities: authorities.map_or(Ok(Vec::new()), read_certificates)?,
         identity: match identity {
-            Some((chain, key)) => Some((read(chain)?, key.to_owned())),
+            Some((chain, key)) => Some((read_certificates(chain)?, key.to_owned())),
             None => None,
         },
     };

@@ -173,8 +173,8 @@ impl Options {
 }
 
 fn read(path: &Path) -> Outcome<Process> {
-    let bytes = std::fs::read(path).map_err(|err| err.to_string())?;
-    let mut value = serde_json::from_slice(&bytes).map_err(|err| err.to_string())?;
+    let text = creel_text::read(path).map_err(|err| err.to_string())?;
+    let mut value = serde_json::from_str(&text).map_err(|err| err.to_string())?;
     spec_process::drop_unknown_capabilities(&mut value);
     serde_json::from_value(value).map_err(|err| err.to_string())
 }

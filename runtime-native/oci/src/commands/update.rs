@@ -1,3 +1,4 @@
+use std::io::Read;
 use std::path::Path;
 
 use creel_runtime::oci::LinuxResources;
@@ -113,9 +114,12 @@ pub fn run(global: &Global, mut arguments: Parser) -> Outcome<()> {
 fn read(file: &Path) -> Outcome<Map<String, Value>> {
     let failed = |reason: &dyn std::fmt::Display| format!("read {}: {reason}", file.display());
     let text = if file == Path::new("-") {
-        std::io::read_to_string(std::io::stdin())
+        let mut bytes = Vec::new();
+        std::io::stdin()
+            .read_to_end(&mut bytes)
+            .and_then(|_| creel_text::decode(&bytes))
     } else {
-        std::fs::read_to_string(file)
+        creel_text::read(file)
     };
     serde_json::from_str(&text.map_err(|err| failed(&err))?).map_err(|err| failed(&err))
 }

@@ -129,7 +129,7 @@ export class ArchiveWriter {
   }
 
   /** Adds a file that does not exist on disk. */
-  async addText(name: string, text: string): Promise<void> {
+  async addText(name: string, text: string | Buffer): Promise<void> {
     await this.#entry({ name, mode: 0o600, mtime: new Date(0), type: "file" }, Buffer.from(text));
   }
 
