@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkoutDisk } from "../vm/checkout.ts";
 import { checksOn } from "../vm/guest/checks.ts";
-import { bootAndCheck, KERNEL, type Report } from "../vm/machine.ts";
+import { bootAndCheck, KERNEL, LONGEST_MS, type Report } from "../vm/machine.ts";
 
 /** Each is a boot of its own, which takes minutes. */
 const VERSIONS = process.env.CREEL_TEST_LONG ? (["v2", "v1"] as const) : (["v2"] as const);
@@ -31,7 +31,7 @@ describe("on a machine with systemd", () => {
       let report: Report;
 
       before("boots it, which takes minutes", async function () {
-        this.timeout(1_500_000);
+        this.timeout(LONGEST_MS + 300_000);
         report = await bootAndCheck(checkout, KERNEL[version]);
         const missing = checks.filter(({ name }) => !report.outcomes.has(name));
         const failed = [...report.outcomes.values()].some(({ ok }) => !ok);

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import {
   cpSync,
   existsSync,
@@ -62,6 +63,7 @@ export async function checkoutDisk(disk: string): Promise<void> {
     writeFileSync(join(tree, "guest/whoami.tar"), await whoamiImage());
     writeFileSync(join(tree, "guest/busybox.tar"), await busyboxImage());
     copySuite(join(tree, "guest/oci"));
+    if (process.env.CREEL_TEST_LONG) copyProgram(storageSuite(), join(tree, "guest/storage-suite"));
     must("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-L", "creel-checkout", "-d", tree, disk, "1G");
   } finally {
     for (const path of [tree, `${disk}.package`]) rmSync(path, { recursive: true, force: true });
@@ -74,6 +76,27 @@ function copySuite(to: string): void {
   for (const name of ["runtimetest", ...TESTS.map((name) => `tests/${name}`)])
     copyProgram(join(suite, name), join(to, name));
   cpSync(join(suite, "rootfs-amd64.tar.gz"), join(to, "rootfs-amd64.tar.gz"));
+}
+
+/** The program with the tests of the storage drivers, compiled as by `npm run test:long`. */
+function storageSuite(): string {
+  const compile = [
+    "test",
+    "--release",
+    "--locked",
+    "--workspace",
+    "--test",
+    "storage",
+    "--no-run",
+    "-q",
+    "--message-format=json",
+  ];
+  const output = execFileSync("cargo", compile, {
+    cwd: join(root, "runtime-native"),
+    encoding: "utf8",
+    maxBuffer: 1 << 26,
+  });
+  return /"executable":"([^"]+\/storage-\w+)"/.exec(output)![1]!;
 }
 
 function found(name: string): string {

@@ -9,7 +9,9 @@ import { debianRoot } from "./root.ts";
 // Emulated, since many a machine has a /dev/kvm that does not work. A plain processor and one of it: protection keys make
 // V8 crawl there, and a second processor waits in spin locks.
 const MEMORY = "1280M";
-const LONGEST_MS = 1_400_000;
+const LONG = process.env.CREEL_TEST_LONG ? "systemd.setenv=CREEL_TEST_LONG=1" : "";
+/** The machine is switched off after this time. */
+export const LONGEST_MS = LONG ? 3_000_000 : 1_400_000;
 /** For services and disks. With systemd's own 90 s the machine does not come up where other tests take the processor. */
 const START_TIMEOUT = "systemd.default_timeout_start_sec=600";
 
@@ -75,7 +77,7 @@ export async function bootAndCheck(checkout: string, kernel: string): Promise<Re
         ["-kernel", root.kernel, "-initrd", root.initrd],
         [
           "-append",
-          `root=LABEL=creel-root rw console=ttyS0 quiet systemd.unit=creel-check.target net.ifnames=0 mitigations=off ${START_TIMEOUT} ${kernel}`,
+          `root=LABEL=creel-root rw console=ttyS0 quiet systemd.unit=creel-check.target net.ifnames=0 mitigations=off ${START_TIMEOUT} ${kernel} ${LONG}`,
         ],
         ["-drive", `file=${root.disk},format=raw,if=virtio,snapshot=on`],
         ["-drive", `file=${checkout},format=raw,if=virtio,readonly=on`],

@@ -1,5 +1,6 @@
 import { blockIoChecks } from "./block-io.ts";
 import { containerChecks } from "./containers.ts";
+import { deviceMapperChecks } from "./devicemapper.ts";
 import { ociChecks } from "./oci.ts";
 import { serviceChecks } from "./service.ts";
 import { systemdChecks } from "./systemd.ts";
@@ -15,6 +16,7 @@ const all: Check[] = [
   ...ociChecks,
   ...validationChecks,
   ...userChecks,
+  ...deviceMapperChecks,
   ...serviceChecks,
   ...systemdChecks.restarts,
   ...systemdChecks.reboot,

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
@@ -89,4 +90,13 @@ export async function until<T>(
     assert.ok(Date.now() < end, `${what}: not within ${seconds} s${last}`);
     await delay(300);
   }
+}
+
+/** Starts creeld and the engine again, so that both read their configuration. */
+export async function restartEngine(): Promise<void> {
+  const engine = readFileSync("/run/creel/engine.pid", "utf8").trim();
+  await ok("systemctl", "stop", "creeld");
+  process.kill(Number(engine), "SIGTERM");
+  await until("its end", async () => (await run("kill", "-0", engine)).code !== 0);
+  await ok("systemctl", "start", "creeld");
 }

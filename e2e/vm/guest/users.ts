@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { cgroupFile, cgroupOf, limits } from "./cgroup.ts";
-import { type Check, docker, inspect, ok, run, until } from "./tools.ts";
+import { type Check, docker, inspect, ok, restartEngine, run, until } from "./tools.ts";
 
 const CONFIG = "/etc/creel/daemon.json";
 /** Nodes of two disks that everybody may use, as far as their owners and modes say. */
@@ -10,11 +10,7 @@ const FIRST = 100_000;
 
 /** Starts creeld and the engine again, with the configuration that is there now. */
 async function again(users: boolean): Promise<void> {
-  const engine = readFileSync("/run/creel/engine.pid", "utf8").trim();
-  await ok("systemctl", "stop", "creeld");
-  process.kill(Number(engine), "SIGTERM");
-  await until("its end", async () => (await run("kill", "-0", engine)).code !== 0);
-  await ok("systemctl", "start", "creeld");
+  await restartEngine();
   const options = await docker("info", "--format", "{{.SecurityOptions}}");
   assert.equal(options.includes("name=userns"), users, options);
 }

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::changes::Change;
 use crate::digest::Digest;
@@ -51,19 +52,41 @@ pub type GraphDriverData = BTreeMap<String, String>;
 #[derive(Debug, Default)]
 pub struct Discarded {
     path: Option<PathBuf>,
+    resources: Option<Arc<dyn Resources>>,
+}
+
+/// What a driver keeps for a layer or container outside of its directory.
+pub(crate) trait Resources: std::fmt::Debug + Send + Sync {
+    /// Called before the directory is deleted.
+    fn free(&self, directory: &Path) -> Result<()>;
 }
 
 impl Discarded {
-    pub(crate) fn new(path: PathBuf) -> Self {
-        Self { path: Some(path) }
+    pub(crate) fn new(path: PathBuf, resources: Option<Arc<dyn Resources>>) -> Self {
+        Self {
+            path: Some(path),
+            resources,
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.path.as_deref().unwrap_or(Path::new(""))
+    }
+
+    /// Deletes nothing.
+    pub(crate) fn keep(mut self) {
+        self.path = None;
     }
 }
 
 impl Drop for Discarded {
     fn drop(&mut self) {
-        if let Some(path) = self.path.take()
-            && let Err(error) = tree::remove_tree(&path)
-        {
+        let Some(path) = &self.path else { return };
+        let freed = self
+            .resources
+            .iter()
+            .try_for_each(|resources| resources.free(path));
+        if let Err(error) = freed.and_then(|()| tree::remove_tree(path)) {
             tracing::warn!(%error, "cannot delete a directory; the next start tries again");
         }
     }

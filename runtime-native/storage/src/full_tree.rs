@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use crate::changes::{self, Change};
 use crate::digest::Digest;
 use crate::driver::ContainerInfo;
 use crate::error::Result;
@@ -107,12 +108,20 @@ impl<M: TreeMaker> Backend for FullTree<M> {
 
     fn walk(&self, layout: &Layout, container: &ContainerInfo, visitor: &mut dyn Visitor) -> Result<()> {
         let content = layout.container_dir(&container.id).join(CONTENT);
-        let below = self.below(layout, container)?;
-        walk::compared(&content, below.first().map(PathBuf::as_path), visitor)
+
+        walk::compared(&content, image_of(layout, container).as_deref(), visitor)
     }
 
-    fn below(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<PathBuf>> {
-        let top = container.top.iter();
-        Ok(top.map(|top| layout.layer_dir(top).join(CONTENT)).collect())
+    fn changes(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<Change>> {
+        changes::list(image_of(layout, container).as_slice(), |list| {
+            self.walk(layout, container, list)
+        })
     }
+}
+
+fn image_of(layout: &Layout, container: &ContainerInfo) -> Option<PathBuf> {
+    container
+        .top
+        .as_ref()
+        .map(|top| layout.layer_dir(top).join(CONTENT))
 }

@@ -3,14 +3,14 @@ mod check;
 use std::collections::{HashMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Uid};
 use serde::{Deserialize, Serialize};
 
 use crate::copy;
 use crate::digest::Digest;
-use crate::driver::{ContainerInfo, Discarded, LayerInfo, PrepareOptions, check_id};
+use crate::driver::{ContainerInfo, Discarded, LayerInfo, PrepareOptions, Resources, check_id};
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::tree;
 use crate::unsynced::{Unsynced, boot_id};
@@ -31,6 +31,7 @@ pub const MAX_DEPTH: usize = 256;
 /// that was not synced is removed and unpacked again.
 pub(crate) struct Layout {
     root: PathBuf,
+    resources: Option<Arc<dyn Resources>>,
     state: Mutex<State>,
     unsynced: Unsynced<(PathBuf, LayerRecord)>,
 }
@@ -115,6 +116,11 @@ impl LayerRecord {
 impl Layout {
     /// Opens or creates the directories below `root` and deletes incomplete content.
     pub(crate) fn open(root: &Path) -> Result<Self> {
+        Self::with_resources(root, None)
+    }
+
+    /// The same for a driver that keeps content elsewhere.
+    pub(crate) fn with_resources(root: &Path, resources: Option<Arc<dyn Resources>>) -> Result<Self> {
         make_private_dir(root)?;
         for directory in ["layers", "containers", "staging"] {
             make_private_dir(&root.join(directory))?;
@@ -123,6 +129,7 @@ impl Layout {
         tree::spread_directories(&root.join("staging"));
         let layout = Self {
             root: root.to_owned(),
+            resources,
             state: Mutex::default(),
             unsynced: Unsynced::start(root.to_owned(), mark_synced)?,
         };
@@ -168,9 +175,7 @@ impl Layout {
 
     fn sweep(&self) -> Result<()> {
         for path in children(&self.root.join("staging"))? {
-            if let Err(error) = tree::remove_tree(&path) {
-                tracing::warn!(%error, "cannot delete a directory; the next start tries again");
-            }
+            drop(Discarded::new(path, self.resources.clone()));
         }
         Ok(())
     }
@@ -191,7 +196,7 @@ impl Layout {
     pub(crate) fn stage(&self) -> Result<Staged> {
         let path = self.root.join("staging").join(tree::unique("stage"));
         make_private_dir(&path)?;
-        Ok(Staged { path: Some(path) })
+        Ok(Staged(Discarded::new(path, self.resources.clone())))
     }
 
     pub(crate) fn layer(&self, chain: &Digest) -> Option<LayerInfo> {
@@ -366,25 +371,23 @@ impl Layout {
     fn discard(&self, path: &Path) -> Result<Discarded> {
         let trash = self.root.join("staging").join(tree::unique("trash"));
         fs::rename(path, &trash).map_err(|e| StorageError::path("remove", path, e))?;
-        Ok(Discarded::new(trash))
+        Ok(Discarded::new(trash, self.resources.clone()))
     }
 }
 
 /// A directory in `staging`, deleted when dropped.
-pub(crate) struct Staged {
-    path: Option<PathBuf>,
-}
+pub(crate) struct Staged(Discarded);
 
 impl Staged {
     pub(crate) fn path(&self) -> &Path {
-        self.path.as_deref().unwrap_or(Path::new(""))
+        self.0.path()
     }
 
     /// Moves it to its final path, without syncing.
-    fn show(mut self, target: &Path) -> Result<()> {
+    fn show(self, target: &Path) -> Result<()> {
         let path = self.path();
         fs::rename(path, target).map_err(|e| StorageError::path("create", target, e))?;
-        self.path = None;
+        self.0.keep();
         Ok(())
     }
 
@@ -401,16 +404,6 @@ impl Staged {
     }
 }
 
-impl Drop for Staged {
-    fn drop(&mut self) {
-        if let Some(path) = self.path.take()
-            && let Err(error) = tree::remove_tree(&path)
-        {
-            tracing::warn!(%error, "cannot delete a directory; the next start tries again");
-        }
-    }
-}
-
 /// Creates a directory, and missing parents, that only root may access.
 pub(crate) fn make_private_dir(path: &Path) -> Result<()> {
     use std::os::unix::fs::DirBuilderExt;
@@ -418,7 +411,7 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<()> {
     made.map_err(|e| StorageError::path("create", path, e))
 }
 
-fn children(path: &Path) -> Result<Vec<PathBuf>> {
+pub(crate) fn children(path: &Path) -> Result<Vec<PathBuf>> {
     let failed = |e| StorageError::path("read", path, e);
     fs::read_dir(path)
         .map_err(failed)?

@@ -7,6 +7,7 @@ mod archive;
 mod btrfs;
 mod changes;
 mod copy;
+mod devicemapper;
 mod diff;
 mod digest;
 mod disk_reserve;

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use crate::btrfs::Btrfs;
+use crate::devicemapper::DeviceMapper;
 use crate::driver::StorageDriver;
 use crate::error::{ErrorKind, Result, StorageError};
 use crate::overlay::Overlay;
@@ -8,17 +9,12 @@ use crate::subvolume;
 use crate::vfs::Vfs;
 
 /// The supported drivers, the default first.
-pub const DRIVER_NAMES: [&str; 3] = ["overlay2", "btrfs", "vfs"];
+pub const DRIVER_NAMES: [&str; 4] = ["overlay2", "btrfs", "vfs", "devicemapper"];
 
 /// Docker's other drivers, with the required file system and the reason why they are not supported.
-const UNSUPPORTED: [(&str, &str, &str); 5] = [
+const UNSUPPORTED: [(&str, &str, &str); 4] = [
     ("overlay", "overlay", "it was replaced by overlay2"),
     ("aufs", "", "no current kernel has aufs; overlay2 has replaced it"),
-    (
-        "devicemapper",
-        "",
-        "Creel does not manage its thin pools, and Docker has removed it",
-    ),
     (
         "zfs",
         "zfs",
@@ -64,6 +60,7 @@ pub fn open(name: Option<&str>, data_root: &Path) -> Result<Box<dyn StorageDrive
         "overlay2" => Ok(Box::new(Overlay::open(&root)?)),
         "btrfs" => Ok(Box::new(Btrfs::open(&root)?)),
         "vfs" => Ok(Box::new(Vfs::open(&root)?)),
+        "devicemapper" => Ok(Box::new(DeviceMapper::open(&root)?)),
         other => Err(unknown(other)),
     }
 }

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use crate::changes::{self, Change};
+use crate::changes::Change;
 use crate::diff::{self, DiffOptions};
 use crate::digest::Digest;
 use crate::driver::{
@@ -80,8 +80,8 @@ pub(crate) trait Backend: Send + Sync {
     /// Reports the container's own files and deletions.
     fn walk(&self, layout: &Layout, container: &ContainerInfo, visitor: &mut dyn Visitor) -> Result<()>;
 
-    /// The directories of the layers below the container, top first.
-    fn below(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<PathBuf>>;
+    /// See [`StorageDriver::changes`].
+    fn changes(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<Change>>;
 }
 
 /// A storage driver: the common part around a [`Backend`].
@@ -290,7 +290,6 @@ impl<B: Backend> StorageDriver for Store<B> {
 
     fn changes(&self, id: &str) -> Result<Vec<Change>> {
         let container = self.layout.container(id)?;
-        let below = self.backend.below(&self.layout, &container)?;
-        changes::list(&below, |list| self.backend.walk(&self.layout, &container, list))
+        self.backend.changes(&self.layout, &container)
     }
 }

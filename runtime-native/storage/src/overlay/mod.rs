@@ -10,6 +10,7 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::changes::{self, Change};
 use crate::digest::Digest;
 use crate::driver::{ContainerInfo, GraphDriverData};
 use crate::error::{Result, StorageError};
@@ -63,7 +64,7 @@ impl Overlay {
     /// Mounts a container's layers, which are accessed through `root`.
     fn stack(&self, layout: &Layout, container: &ContainerInfo, root: &Path) -> Result<PathBuf> {
         let directory = layout.container_dir(&container.id);
-        let mut lower = self.below(layout, container)?;
+        let mut lower = content_dirs(layout, container.top.as_ref())?;
         if !container.without_base {
             lower.push(layout.root().join(BASE));
         } else if lower.is_empty() {
@@ -213,7 +214,7 @@ impl Backend for Overlay {
 
     fn graph_driver_data(&self, layout: &Layout, container: &ContainerInfo) -> GraphDriverData {
         let directory = layout.container_dir(&container.id);
-        let mut data = lower_dir(&self.below(layout, container).unwrap_or_default());
+        let mut data = lower_dir(&content_dirs(layout, container.top.as_ref()).unwrap_or_default());
         for (name, key) in [("UpperDir", UPPER), ("WorkDir", WORK), ("MergedDir", MERGED)] {
             data.insert(name.to_owned(), directory.join(key).display().to_string());
         }
@@ -238,8 +239,9 @@ impl Backend for Overlay {
         walk::upper(&layout.container_dir(&container.id).join(UPPER), visitor)
     }
 
-    fn below(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<PathBuf>> {
-        content_dirs(layout, container.top.as_ref())
+    fn changes(&self, layout: &Layout, container: &ContainerInfo) -> Result<Vec<Change>> {
+        let below = content_dirs(layout, container.top.as_ref())?;
+        changes::list(&below, |list| self.walk(layout, container, list))
     }
 }
 

@@ -14,7 +14,6 @@ fn unknown_drivers_say_what_lacks() {
             ErrorKind::Unsupported,
             "no current kernel has aufs; overlay2 has replaced it",
         ),
-        ("devicemapper", ErrorKind::Unsupported, "thin pools"),
         ("zfs", ErrorKind::Unsupported, "this kernel has no zfs"),
         (
             "fuse-overlayfs",

@@ -186,10 +186,17 @@ impl Drop for Root {
     }
 }
 
-/// Every driver on a data root of its own.
+/// The drivers that `CREEL_TEST_DRIVERS` names, each on a data root of its own. By default all but devicemapper, which changes
+/// the devices of the whole machine and is tested in a virtual one (e2e/vm).
 pub fn drivers() -> Vec<(Box<dyn StorageDriver>, Root)> {
+    let chosen = std::env::var("CREEL_TEST_DRIVERS").ok();
     DRIVER_NAMES
         .iter()
+        .filter(|name| {
+            chosen
+                .as_ref()
+                .map_or(**name != "devicemapper", |chosen| chosen.contains(**name))
+        })
         .map(|name| {
             let root = match *name {
                 "btrfs" => Root::on_btrfs(),
