@@ -8,6 +8,7 @@ export async function until<T>(
   what: string,
   check: () => Promise<T | undefined | false>,
   within = 60_000,
+  interval = 100,
 ): Promise<T> {
   const end = Date.now() + within;
   let last: unknown;
@@ -25,6 +26,6 @@ export async function until<T>(
         { cause: last },
       );
     }
-    await delay(100);
+    await delay(interval);
   }
 }

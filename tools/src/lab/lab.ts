@@ -35,6 +35,8 @@ export interface LabOptions {
   join: boolean;
   /** Additional flags for each creeld. */
   flags?: string[];
+  /** The checkout or package whose creeld the hosts run; default: this one. */
+  installation?: string;
   /** Receives progress messages, one line each. */
   progress?: (line: string) => void;
 }
@@ -172,6 +174,14 @@ export class Lab {
     await this.ready(name);
   }
 
+  /** Replaces the `installation` that a node was created with; it is used when creeld starts the next time. */
+  install(name: string, installation: string): void {
+    const link = join(this.dir, name, "creeld");
+    mkdirSync(join(this.dir, name), { recursive: true });
+    rmSync(link, { force: true });
+    symlinkSync(join(installation, "bin/creeld"), link);
+  }
+
   /** Disconnects a node from the network; the node keeps running. */
   cut(name: string): void {
     this.#native(["port", "cut", this.#network, this.node(name).port]);
@@ -254,6 +264,8 @@ export class Lab {
       });
     }
     writeState(this.dir, this.#state);
+    for (const { name } of this.#state.nodes)
+      if (options.installation) this.install(name, options.installation);
     await Promise.all(this.#state.nodes.map((node) => this.#start(node, options.flags ?? [])));
     await Promise.all(this.#state.nodes.map((node) => this.ready(node.name)));
     report(
@@ -301,7 +313,7 @@ export class Lab {
     mkdirSync(execRoot, { recursive: true });
     symlinkSync(execRoot, run);
     const creeld = [
-      join(root, "bin/creeld"),
+      existsSync(join(home, "creeld")) ? join(home, "creeld") : join(root, "bin/creeld"),
       ["--data-root", join(home, "data")],
       ["--exec-root", execRoot],
       ["--host", `unix://${this.socket(node.name)}`],

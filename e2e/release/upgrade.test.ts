@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { requestWhoami } from "../../tools/src/demo/requests.ts";
+import { writeTree } from "../../tools/src/package/tree.ts";
+import { root } from "../../tools/src/root.ts";
+import { docker } from "../src/cli.ts";
+import { ids, nodeState, note, type Program, pidOf, runningTasks } from "../src/faults.ts";
+import { useLab } from "../src/fixture.ts";
+import { loadTestImages } from "../src/images.ts";
+import { steadyTraffic } from "../src/steady-traffic.ts";
+import { until } from "../src/wait.ts";
+
+const RELEASE = "9cc26e4";
+const PREVIOUS = `/var/cache/creel-test/release-${RELEASE}`;
+/** The worker first, the leader last. */
+const ORDER = ["node4", "node3", "node2", "node1"];
+
+describe(`a cluster of ${RELEASE}`, function () {
+  this.timeout(900_000);
+  const current = mkdtempSync(join(tmpdir(), "ce-package-"));
+  before("builds that release", function () {
+    this.timeout(5_400_000);
+    mkdirSync(PREVIOUS, { recursive: true });
+    execFileSync("tar", ["-xC", PREVIOUS], {
+      input: execFileSync("git", ["archive", RELEASE], { cwd: root, maxBuffer: 1 << 28 }),
+    });
+    execFileSync("npm", ["run", "build"], { cwd: PREVIOUS, stdio: "inherit" });
+    writeTree(current);
+  });
+  const fixture = useLab({ nodes: 4, managers: 3, installation: PREVIOUS });
+  after(() => rmSync(current, { recursive: true, force: true }));
+  const run = (line: string, node = "node1") => docker(fixture.lab, node).ok(...line.split(" "));
+
+  /** Installs a version, stops these programs as systemd would, and waits until both programs are of that version. */
+  async function install(node: string, installation: string, ...programs: Program[]): Promise<void> {
+    const { lab } = fixture;
+    lab.install(node, installation);
+    lab.exec(node, ["kill", ...programs.map((program) => String(pidOf(lab, node, program)))]);
+    const isInstalled = (program: Program) =>
+      lab.exec(node, ["cat", `/proc/${pidOf(lab, node, program)}/cmdline`]).stdout.includes(installation);
+    await until(`the programs of ${node}`, async () => isInstalled("creeld") && isInstalled("engine"));
+    await lab.ready(node);
+    await nodeState(lab, "node1", node, "ready");
+  }
+
+  /** Each node starts a task of a new service, answers for it, and reaches `web` by its name. */
+  async function allWorkTogether(): Promise<void> {
+    await run("service create -q --name probe --mode global --secret token -p 8081:8080 whoami");
+    for (const { name, address } of fixture.lab.nodes) {
+      await until(`${name} answers`, () => requestWhoami(address, 8081));
+      assert.match(await run("exec client wget -qO- http://web:8080/", name), /^hostname: /);
+      assert.equal(await run("exec client cat /data/kept", name), name);
+    }
+    await run("service rm probe");
+  }
+
+  before("runs services and containers", async () => {
+    await loadTestImages(fixture.lab);
+    await docker(fixture.lab).run(["secret", "create", "token", "-"], { input: "open-sesame" });
+    await run("network create -d overlay --attachable app");
+    await run("service create -q --name web --replicas 4 --network app --secret token -p 8080:8080 whoami");
+    for (const node of ORDER) {
+      await run(
+        `run -d --name client --hostname ${node} --network app -v data:/data busybox sleep 10000`,
+        node,
+      );
+      await run("exec client busybox cp /etc/hostname /data/kept", node);
+    }
+  });
+
+  it("is upgraded node by node under 100 requests a second, and a node goes back; none fails, and nothing is lost", async () => {
+    const { lab } = fixture;
+    const tasks = ids(await runningTasks(lab, "node1", "web"));
+    const targets = lab.nodes.map(({ address }) => `${address}:8080`);
+    const stop = steadyTraffic({ targets, rate: 100, standing: 20, slowMs: 1_000, timeoutMs: 15_000 });
+    try {
+      for (const node of ORDER) {
+        await install(node, current, "creeld");
+        await allWorkTogether();
+      }
+      assert.deepEqual(ids(await runningTasks(lab, "node1", "web")), tasks);
+      await run("service update -q --force web");
+      // That release does not replace a running engine by itself.
+      await install("node3", PREVIOUS, "creeld", "engine");
+      await allWorkTogether();
+      assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
+    } catch (error) {
+      await stop();
+      throw error;
+    }
+    const { total, failures } = await stop();
+    note(`${total} requests, ${failures.length} failed`);
+    assert.deepEqual(failures, []);
+  });
+});

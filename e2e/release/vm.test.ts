@@ -1,0 +1,138 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { requestWhoami } from "../../tools/src/demo/requests.ts";
+import { whoamiImage } from "../../tools/src/image.ts";
+import { root } from "../../tools/src/root.ts";
+import { VmCluster } from "../../tools/src/vm/machines.ts";
+import { busyboxImage } from "../src/images.ts";
+import { until } from "../src/wait.ts";
+
+/** Enough for emulated machines. */
+const WAIT_MS = 600_000;
+const NAMES = ["vm1", "vm2", "vm3"];
+
+describe("a cluster of virtual machines with the Debian package", function () {
+  this.timeout(1_800_000);
+  this.slow(0);
+  const dir = mkdtempSync("/var/tmp/creel-vm-");
+  const machines = join(dir, "machines");
+  let cluster: VmCluster;
+  const vm = (...args: string[]) =>
+    execFileSync(join(root, "deploy/vm"), [...args, "--dir", machines], { stdio: "inherit" });
+  const run = (line: string, name = "vm1") => cluster.docker(name, ...line.split(" "));
+  const ask = (name: string) => requestWhoami(cluster.machine(name).address, 8080, 30_000);
+  const eventually = <T>(what: string, check: () => Promise<T | false>) => until(what, check, WAIT_MS, 2_000);
+
+  /** Waits until so many replicas run, and each answers through each of these machines. Returns an answer of each. */
+  function serving(replicas: number, names = NAMES): Promise<Record<string, string>[]> {
+    return eventually(`${replicas} replicas answer`, async () => {
+      assert.equal(await run("service ls -f name=web --format {{.Replicas}}"), `${replicas}/${replicas}`);
+      const answers = new Map<string, Record<string, string>>();
+      for (const name of names) {
+        answers.clear();
+        for (let n = 0; n < 10 * replicas; n++)
+          await ask(name).then((answer) => answers.set(answer.hostname!, answer));
+        assert.equal(answers.size, replicas, `through ${name}`);
+      }
+      return [...answers.values()];
+    });
+  }
+
+  /** The number of times that the container `kept` has started, which it counts in its volume. */
+  const starts = async (name: string) =>
+    (await eventually(`kept on ${name}`, () => run("exec kept cat /data/starts", name))).split("\n").length;
+
+  before("deploy/vm up", async () => {
+    vm("up", "--nodes", "3");
+    cluster = VmCluster.open(machines);
+    const file = join(dir, "file");
+    for (const image of [await whoamiImage(), await busyboxImage()]) {
+      writeFileSync(file, image);
+      await Promise.all(NAMES.map((name) => run(`load -i ${file}`, name)));
+    }
+    writeFileSync(file, "open-sesame");
+    await run(`secret create token ${file}`);
+    const kept = "run -d --init --name kept --restart always -v data:/data busybox sh -c".split(" ");
+    for (const name of NAMES)
+      await cluster.docker(name, ...kept, "echo start >> /data/starts; busybox sync; exec sleep 10000");
+    await run(
+      "service create -d --name web --replicas 3 -p 8080:8080 --secret token -e NODE={{.Node.Hostname}} whoami",
+    );
+  });
+  beforeEach(async () => {
+    await Promise.all(NAMES.map((name) => cluster.start(name)));
+    await eventually(
+      "all nodes are ready",
+      async () => (await run("node ls --format {{.Status}}")) === "Ready\nReady\nReady",
+    );
+    await run("service scale -d web=3");
+    await serving(3);
+  });
+  after("deploy/vm down", () => {
+    if (existsSync(join(machines, "machines.json"))) {
+      vm("down");
+      assert.deepEqual(readdirSync(machines), []);
+    }
+    rmSync(dir, { recursive: true, force: true });
+  });
+
+  it("has systemd and cgroup v2", async () => {
+    for (const name of NAMES) {
+      assert.equal(await run("info -f {{.CgroupVersion}}", name), "2");
+      assert.equal(await run("run --rm --pid host busybox cat /proc/1/comm", name), "systemd");
+    }
+  });
+
+  it("scales a service, which answers on each machine and sees the client's address", async () => {
+    await run("service scale -d web=6");
+    assert.deepEqual(new Set((await serving(6)).map(({ node }) => node)), new Set(NAMES));
+    for (const name of NAMES)
+      assert.equal(
+        (await ask(name)).client!.split(":")[0],
+        cluster.machine(name).address.replace(/\d+$/, "1"),
+      );
+  });
+
+  it("updates a service task by task, and no request fails", async () => {
+    await run("service update -d --env-add TASK=updated web");
+    while ((await run("service inspect -f {{.UpdateStatus}} web")).includes("completed") === false)
+      for (let n = 0; n < 30; n++) await ask(NAMES[n % 3]!);
+    assert.deepEqual(
+      (await serving(3)).map(({ task }) => task),
+      ["updated", "updated", "updated"],
+    );
+  });
+
+  it("replaces the replicas of a machine that has lost its power", async () => {
+    const lost = (await serving(3)).find(({ node }) => node !== "vm1")!.node!;
+    vm("kill", lost);
+    await serving(
+      3,
+      NAMES.filter((name) => name !== lost),
+    );
+  });
+
+  it("takes back a machine that has rebooted", async () => {
+    const before = await starts("vm2");
+    vm("stop", "vm2");
+    vm("start", "vm2");
+    await serving(3);
+    assert.equal(await starts("vm2"), before + 1);
+  });
+
+  it("loses nothing when all machines reboot at once", async () => {
+    const objects = () =>
+      Promise.all(["node", "service", "secret", "network"].map((kind) => run(`${kind} ls -q`)));
+    const [before, counts] = [await objects(), await Promise.all(NAMES.map(starts))];
+    await Promise.all(NAMES.map((name) => cluster.stop(name)));
+    await Promise.all(NAMES.map((name) => cluster.start(name)));
+    await serving(3);
+    assert.deepEqual(await objects(), before);
+    assert.deepEqual(
+      await Promise.all(NAMES.map(starts)),
+      counts.map((count) => count + 1),
+    );
+  });
+});
