@@ -10,6 +10,7 @@ const wanted = [
   { program: "mkfs.btrfs", packages: ["btrfs-progs"] },
   { program: "getfattr", packages: ["attr"] },
   { program: "nft", packages: ["nftables"] },
+  { program: "conntrack", packages: ["conntrack"] },
   { program: "zsh", packages: ["zsh"] },
   { program: "fish", packages: ["fish"] },
   { program: "runc", packages: ["runc"] },

@@ -18,7 +18,10 @@ export async function withNetworkAttachments<T>(
   const reservations: { release(): void }[] = [];
   try {
     for (const attachment of await clusterNetworks(context, networks)) {
-      const reservation = await context.cluster.attachNetwork(attachment.network, attachment.address);
+      const reservation = await context.cluster.attachNetwork(
+        attachment.network,
+        attachment.address || attachment.address6,
+      );
       reservations.push(reservation);
       attachment.address = reservation.address;
     }

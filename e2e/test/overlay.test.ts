@@ -168,6 +168,28 @@ describe("overlay networks between nodes", function () {
       assert.match((await cli.fails(...create, ...words, "refused")).stderr, error);
   });
 
+  it("are replaced on a node that has missed their removal", async () => {
+    const run = (line: string) => on("node1").ok(...line.split(" "));
+    const deploy = async () => {
+      await run("network create -d overlay again");
+      await run("service create -d --name again --network again --constraint node.hostname==node2 whoami");
+    };
+    const runs = () =>
+      until(
+        "the task runs",
+        async () => (await run("service ls -f name=again --format {{.Replicas}}")) === "1/1",
+      );
+    await deploy();
+    await runs();
+    await fixture.lab.kill("node2");
+    await run("service rm again");
+    await run("network rm again");
+    await deploy();
+    await fixture.lab.restart("node2");
+    await runs();
+    await run("service rm again");
+  });
+
   it("stay encrypted and connected when the engine and the whole node restart", async () => {
     await killProgram(fixture.lab, "node1", "engine");
     await transferLarge("private");

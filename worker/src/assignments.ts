@@ -1,5 +1,6 @@
 import { type Logger, messageOf } from "@creel/shared";
 import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Attachments } from "./attachments/attachments.ts";
 import type { Engine } from "./ports.ts";
 import type { Reporter } from "./reporter/reporter.ts";
@@ -18,11 +19,30 @@ export interface AssignmentTargets {
   reporter: Reporter;
 }
 
-/** Carries out what the leader has assigned to this node. Networks and endpoints come before the tasks that use them. */
+/**
+ * Carries out what the leader has assigned to this node. Networks and endpoints come before the tasks that use them. What ends comes
+ * first: a new network cannot be created while a removed one, kept by its tasks, has its name or VXLAN identifier.
+ */
 export async function applyAssignments(
   { engine, logger, networks, attachments, secretsAndConfigs, tasks, reporter }: AssignmentTargets,
   assignments: Assignments,
 ): Promise<void> {
+  for (const [i, task] of assignments.setTasks.entries()) {
+    task.spec = assignments.specs[assignments.specOf[i]!];
+    if (isStopping(task)) tasks.set(task);
+  }
+  for (const id of assignments.removeTasks) {
+    tasks.remove(id);
+    reporter.forget(id);
+  }
+  if (assignments.full) {
+    tasks.retain(new Set(assignments.setTasks.map((task) => task.id)));
+    await networks.retain(
+      new Set(assignments.setNetworks.flatMap(({ network }) => (network ? [network.id] : []))),
+    );
+  } else if (assignments.removeNetworks.length > 0) {
+    await networks.remove(assignments.removeNetworks);
+  }
   await networks.set(assignments.setNetworks);
   for (const request of assignments.endpoints) {
     await engine.applyEndpoints(request).catch((error: unknown) => {
@@ -35,21 +55,10 @@ export async function applyAssignments(
   }
   if (assignments.attachments) attachments.setAssigned(assignments.attachments.attachments);
   secretsAndConfigs.apply(assignments);
-  for (const [i, task] of assignments.setTasks.entries()) {
-    task.spec = assignments.specs[assignments.specOf[i]!];
-    tasks.set(task);
-  }
-  for (const id of assignments.removeTasks) {
-    tasks.remove(id);
-    reporter.forget(id);
-  }
-  if (assignments.full) {
-    tasks.retain(new Set(assignments.setTasks.map((task) => task.id)));
-    await networks.retain(
-      new Set(assignments.setNetworks.flatMap(({ network }) => (network ? [network.id] : []))),
-    );
-    await tasks.endedTasksReported();
-  } else if (assignments.removeNetworks.length > 0) {
-    await networks.remove(assignments.removeNetworks);
-  }
+  for (const task of assignments.setTasks) if (!isStopping(task)) tasks.set(task);
+  if (assignments.full) await tasks.endedTasksReported();
+}
+
+function isStopping({ desiredState }: Task): boolean {
+  return desiredState > TaskState.TASK_STATE_RUNNING;
 }

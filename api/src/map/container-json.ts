@@ -206,8 +206,9 @@ function dnsNames({ networkName, aliases }: Endpoint, { id, name, hostname }: Co
 function toEndpoint(endpoint: Endpoint, container: Container): Json {
   const aliases = endpoint.aliases.length > 0 ? endpoint.aliases : null;
   const wanted = container.networks.find(({ network }) => network === endpoint.networkName);
+  const isIpv6Only = endpoint.address === "" && endpoint.address6 !== "";
   const given = {
-    ...(wanted?.address && { IPv4Address: wanted.address }),
+    ...(wanted?.address && !isIpv6Only && { IPv4Address: wanted.address }),
     ...(wanted?.address6 && { IPv6Address: wanted.address6 }),
     ...(wanted?.linkLocal.length && { LinkLocalIPs: wanted.linkLocal }),
   };

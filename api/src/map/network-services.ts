@@ -1,5 +1,6 @@
 import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { addressesOf } from "@creel/shared/overlay-addresses";
 import type { ClusterView } from "../backend.ts";
 import type { TaskInterface } from "../task-interfaces.ts";
 import { taskName } from "./find.ts";
@@ -25,7 +26,7 @@ export function toNetworkServices(
           .map(({ address }) => ({
             Name: taskName(task),
             EndpointID: interfaces.get(task.id)?.endpointId ?? "",
-            EndpointIP: address,
+            EndpointIP: addressesOf(network, address)[0],
             Info: {
               "Host IP": view.node(task.nodeId)?.status?.addr ?? "",
               ...interfaceInfo(interfaces.get(task.id)),
@@ -35,7 +36,12 @@ export function toNetworkServices(
     const virtual = service.virtualIps.find(({ networkId }) => networkId === network.id);
     if (tasks.length === 0 && !virtual) return [];
     const ports = service.ports.map((port) => `Target: ${port.targetPort}, Publish: ${port.publishedPort}`);
-    const info = { VIP: virtual?.address ?? "", Ports: ports, LocalLBIndex: 0, Tasks: tasks };
+    const info = {
+      VIP: addressesOf(network, virtual?.address ?? "")[0],
+      Ports: ports,
+      LocalLBIndex: 0,
+      Tasks: tasks,
+    };
     return [[service.spec?.name ?? "", info] as const];
   });
   return Object.fromEntries(services);

@@ -2,6 +2,7 @@ import { CreelError } from "@creel/shared";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { ipv6Of } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
 import type { NetworkCreate } from "../schema/swarm.ts";
 
@@ -35,7 +36,7 @@ export interface DockerNetwork {
   Labels: Record<string, string>;
 }
 
-const fixed = { EnableIPv4: true, EnableIPv6: false, ConfigFrom: { Network: "" }, ConfigOnly: false };
+const fixed = { ConfigFrom: { Network: "" }, ConfigOnly: false };
 
 /** Converts a network of this node. */
 export function toLocal(network: LocalNetwork): DockerNetwork {
@@ -44,7 +45,9 @@ export function toLocal(network: LocalNetwork): DockerNetwork {
   const auxiliary =
     Object.keys(network.auxAddresses).length > 0 ? { AuxiliaryAddresses: network.auxAddresses } : {};
   const config =
-    network.subnet === "" ? [] : [{ Subnet: network.subnet, ...range, ...gateway, ...auxiliary }];
+    network.subnet === "" || network.noIpv4
+      ? []
+      : [{ Subnet: network.subnet, ...range, ...gateway, ...auxiliary }];
   const config6 = network.ipv6 ? [{ Subnet: network.subnet6, Gateway: network.gateway6 }] : [];
   return {
     Name: network.name,
@@ -94,6 +97,7 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
     ...(network.gateway !== "" && { Gateway: network.gateway }),
     ...(Object.keys(spec?.auxAddresses ?? {}).length > 0 && { AuxiliaryAddresses: spec!.auxAddresses }),
   };
+  const config6 = spec?.ipv6 ? [{ Subnet: spec.subnet6, Gateway: ipv6Of(network, network.gateway) }] : [];
   const vni: Record<string, string> =
     network.vni === 0 ? {} : { "com.docker.network.driver.overlay.vxlanid_list": String(network.vni) };
   return {
@@ -103,10 +107,12 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
     Scope: "swarm",
     Driver: spec?.driver || "overlay",
     ...fixed,
+    EnableIPv4: !spec?.noIpv4,
+    EnableIPv6: spec?.ipv6 ?? false,
     IPAM: {
       Driver: "default",
       Options: null,
-      Config: network.subnet === "" ? [] : [config],
+      Config: network.subnet === "" ? [] : [...(spec?.noIpv4 ? [] : [config]), ...config6],
     },
     Internal: spec?.internal ?? false,
     Attachable: spec?.attachable ?? false,
@@ -181,11 +187,7 @@ export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
 
 /** Converts the body of POST /networks/create to a network of the cluster. */
 export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
-  const { subnet, gateway, ipRange, auxAddresses, ipv6, noIpv4 } = ipamConfig(body);
-  if (ipv6 || noIpv4)
-    throw new CreelError("unsupported", {
-      message: "overlay networks have only IPv4: leave out --ipv6, --ipv4=false and IPv6 subnets",
-    });
+  const { ipamOptions: _, ...addresses } = ipamConfig(body);
   return NetworkSpec.fromPartial({
     name: body.Name ?? "",
     driver: "overlay",
@@ -194,9 +196,6 @@ export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
     internal: body.Internal ?? false,
     attachable: body.Attachable ?? false,
     ingress: body.Ingress ?? false,
-    subnet,
-    gateway,
-    ipRange,
-    auxAddresses,
+    ...addresses,
   });
 }

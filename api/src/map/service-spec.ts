@@ -32,7 +32,14 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
     update: fromUpdateConfig(body.UpdateConfig),
     rollback: fromUpdateConfig(body.RollbackConfig),
     endpoint: endpointOf(body.EndpointSpec),
+    absentSections: absentSections(body),
   };
+}
+
+function absentSections({ TaskTemplate }: ServiceBody): string[] {
+  const { Resources, Placement } = TaskTemplate ?? {};
+  const sections = { Resources, Placement, Limits: Resources?.Limits, Reservations: Resources?.Reservations };
+  return Object.entries(sections).flatMap(([name, section]) => (section ? [] : [name]));
 }
 
 /** Replaces the network `host`, which is not one of the cluster. */

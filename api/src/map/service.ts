@@ -10,6 +10,7 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { addressesOf } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
 import { toDiscrete } from "./generic-resources.ts";
 import { toDockerMount } from "./mounts.ts";
@@ -24,10 +25,12 @@ const nonEmptyMap = (map: Record<string, unknown>) => (Object.keys(map).length >
 
 const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 
-/** An address with its network's prefix length, as Docker formats addresses on overlay networks. */
-export function withPrefix(address: string, network: Network | undefined): string {
-  const prefix = network?.subnet.split("/")[1];
-  return prefix === undefined ? address : `${address}/${prefix}`;
+/** The addresses for an allocated one with their prefix lengths, as Docker formats addresses on overlay networks. */
+export function withPrefixes(allocated: string, network: Network | undefined): string[] {
+  return addressesOf(network, allocated).map((address) => {
+    const prefix = (address.includes(":") ? network?.spec?.subnet6 : network?.subnet)?.split("/")[1];
+    return prefix === undefined ? address : `${address}/${prefix}`;
+  });
 }
 
 /** A service in Docker's format; with `defaults`, including the defaults of fields that are not set. */
@@ -49,10 +52,9 @@ export function toService(
       Spec: published ? toEndpointSpec(spec?.endpoint) : {},
       Ports: nonEmpty(service.ports.map(toPort)),
       VirtualIPs: nonEmpty(
-        service.virtualIps.map(({ networkId, address }) => ({
-          NetworkID: networkId,
-          Addr: withPrefix(address, networkOf(networkId)),
-        })),
+        service.virtualIps.flatMap(({ networkId, address }) =>
+          withPrefixes(address, networkOf(networkId)).map((Addr) => ({ NetworkID: networkId, Addr })),
+        ),
       ),
     },
     UpdateStatus:
@@ -105,7 +107,7 @@ function toServiceSpec(spec: ServiceSpec, defaults: boolean): Json {
   return {
     Name: spec.name,
     Labels: spec.labels,
-    TaskTemplate: toTemplate(spec.task!, defaults),
+    TaskTemplate: toTemplate(spec.task!, defaults, spec.absentSections),
     Mode: toMode(spec),
     UpdateConfig: toUpdateConfig(spec.update, defaults),
     RollbackConfig: toUpdateConfig(spec.rollback, defaults),
@@ -160,24 +162,30 @@ export function toPort(port: PortConfig): Json {
 }
 
 /** A task's spec in Docker's format. */
-export function toTemplate(task: TaskSpec, defaults: boolean): Json {
+export function toTemplate(task: TaskSpec, defaults: boolean, absent: string[] = []): Json {
   const { limits, reservations, restart, placement } = task;
+  const section = (name: string, value: Json, hasDefault = false) =>
+    absent.includes(name) && !hasDefault ? undefined : value;
   return {
     ContainerSpec: toContainer(task.container!, defaults),
-    Resources: {
-      Limits: {
-        NanoCPUs: limits?.nanoCpus || undefined,
-        MemoryBytes: limits?.memory || undefined,
-        Pids: limits?.pidsLimit || undefined,
+    Resources: section(
+      "Resources",
+      {
+        Limits: section("Limits", {
+          NanoCPUs: limits?.nanoCpus || undefined,
+          MemoryBytes: limits?.memory || undefined,
+          Pids: limits?.pidsLimit || undefined,
+        }),
+        Reservations: section("Reservations", {
+          NanoCPUs: reservations?.nanoCpus || undefined,
+          MemoryBytes: reservations?.memoryBytes || undefined,
+          GenericResources: nonEmpty(
+            Object.entries(reservations?.generic ?? {}).map(([kind, count]) => toDiscrete(kind, count)),
+          ),
+        }),
       },
-      Reservations: {
-        NanoCPUs: reservations?.nanoCpus || undefined,
-        MemoryBytes: reservations?.memoryBytes || undefined,
-        GenericResources: nonEmpty(
-          Object.entries(reservations?.generic ?? {}).map(([kind, count]) => toDiscrete(kind, count)),
-        ),
-      },
-    },
+      defaults,
+    ),
     RestartPolicy:
       restart || defaults
         ? {
@@ -187,15 +195,22 @@ export function toTemplate(task: TaskSpec, defaults: boolean): Json {
             Window: restart?.window ? toNanos(restart.window, restart.windowNanos) : undefined,
           }
         : undefined,
-    Placement: {
-      Constraints: placement && nonEmpty(placement.constraints),
-      Preferences:
-        placement && nonEmpty(placement.spread.map((SpreadDescriptor) => ({ Spread: { SpreadDescriptor } }))),
-      MaxReplicas: placement?.maxReplicas || undefined,
-      Platforms:
-        placement &&
-        nonEmpty(placement.platforms.map(({ architecture, os }) => ({ Architecture: architecture, OS: os }))),
-    },
+    Placement: section(
+      "Placement",
+      {
+        Constraints: placement && nonEmpty(placement.constraints),
+        Preferences:
+          placement &&
+          nonEmpty(placement.spread.map((SpreadDescriptor) => ({ Spread: { SpreadDescriptor } }))),
+        MaxReplicas: placement?.maxReplicas || undefined,
+        Platforms:
+          placement &&
+          nonEmpty(
+            placement.platforms.map(({ architecture, os }) => ({ Architecture: architecture, OS: os })),
+          ),
+      },
+      defaults,
+    ),
     Networks: nonEmpty(
       (task.hostNetwork ? [HOST_NETWORK] : task.networks).map(({ target, aliases, driverOptions }) => ({
         Target: target,

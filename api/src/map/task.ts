@@ -2,7 +2,7 @@ import { CauseKind, type Network, type Task, TaskState } from "@creel/shared/gen
 import { fromMillis } from "../http/time.ts";
 import { toTaskGeneric } from "./generic-resources.ts";
 import { toOverlay } from "./network.ts";
-import { toPort, toTemplate, withPrefix } from "./service.ts";
+import { toPort, toTemplate, withPrefixes } from "./service.ts";
 
 type Json = Record<string, unknown>;
 
@@ -55,7 +55,7 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
           Version: { Index: network.meta?.version ?? 0 },
           ...attachedNetwork(network),
         },
-        Addresses: [withPrefix(address, network)],
+        Addresses: withPrefixes(address, network),
       };
     }),
     GenericResources: toTaskGeneric(task.genericResources),

@@ -1,5 +1,6 @@
 import { CreelError, messageOf } from "@creel/shared";
 import { type Network, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { addressesOf } from "@creel/shared/overlay-addresses";
 import type { ClusterBackend, ClusterView } from "../backend.ts";
 import { taskName } from "../map/find.ts";
 import { MAX_TASKS, type TaskInterface, taskInterface } from "../task-interfaces.ts";
@@ -42,12 +43,15 @@ function findEndpoints(view: ClusterView, name: string): Found[] {
       const network = view.network(id);
       if (!network) return [];
       const aliases = service.spec?.task?.networks.find(({ target }) => target === id)?.aliases ?? [];
-      const names = [service.id, service.spec?.name, virtualAddress(service, network), ...aliases];
+      const names = [service.id, service.spec?.name, ...addressesOn(network, service.virtualIps), ...aliases];
       if (names.some((each) => each?.toLowerCase() === wanted)) return [{ service, network, tasks }];
       const own = tasks.filter((task) =>
-        [task.id, taskName(task), `${task.serviceName}.${task.slot}`, addressOf(task, network)].includes(
-          name,
-        ),
+        [
+          task.id,
+          taskName(task),
+          `${task.serviceName}.${task.slot}`,
+          ...addressesOn(network, task.attachments),
+        ].includes(name),
       );
       return own.length === 0 ? [] : [{ service, network, tasks: own }];
     });
@@ -59,21 +63,21 @@ function isPresent({ status, nodeId }: Task): boolean {
   return nodeId !== "" && state >= TaskState.TASK_STATE_ASSIGNED && state <= TaskState.TASK_STATE_RUNNING;
 }
 
-const virtualAddress = (service: Service, network: Network) =>
-  service.virtualIps.find(({ networkId }) => networkId === network.id)?.address.split("/")[0];
-
-const addressOf = (task: Task, network: Network) =>
-  task.attachments.find(({ networkId }) => networkId === network.id)?.address;
+function addressesOn(network: Network, allocated: { networkId: string; address: string }[]): string[] {
+  return allocated
+    .filter(({ networkId }) => networkId === network.id)
+    .flatMap(({ address }) => addressesOf(network, address));
+}
 
 function summarize({ service, network, tasks }: Found): string {
-  const vip = network.spec?.ingress ? undefined : virtualAddress(service, network);
+  const vip = addressesOn(network, service.virtualIps).join(", ");
   const ports = service.ports
     .filter(({ publishMode, publishedPort }) => publishMode !== "host" && publishedPort !== 0)
     .map(
       ({ publishedPort, protocol, targetPort }) =>
         `port ${publishedPort}/${protocol || "tcp"} of every node → ${targetPort}`,
     );
-  const through = network.spec?.ingress ? ports.join(", ") : (vip ?? "the addresses of its tasks");
+  const through = network.spec?.ingress ? ports.join(", ") : vip || "the addresses of its tasks";
   const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
   return `${service.spec?.name} on network ${network.spec?.name}: ${through} → ${count}`;
 }
@@ -85,7 +89,7 @@ async function describe(
   task: Task,
 ): Promise<Json> {
   const node = view.node(task.nodeId)?.description?.hostname || task.nodeId;
-  const address = addressOf(task, network) ?? "";
+  const addresses = addressesOn(network, task.attachments);
   const serves =
     task.status?.state === TaskState.TASK_STATE_RUNNING &&
     task.status.err === "" &&
@@ -101,12 +105,12 @@ async function describe(
   }
   return {
     Code: serves ? "endpoint" : "endpoint-closed",
-    Text: `${network.spec?.name} → ${address} → ${node} → ${counted}${state}`,
+    Text: `${network.spec?.name} → ${addresses.join(", ")} → ${node} → ${counted}${state}`,
     Tasks: [`${task.serviceName}.${task.slot || node}`],
     Endpoint: {
       ID: found?.endpointId,
       NetworkID: network.id,
-      Address: address,
+      Address: addresses[0] ?? "",
       NodeID: task.nodeId,
       TaskID: task.id,
       Interface: found?.name,

@@ -194,6 +194,38 @@ describe("networks of single containers", function () {
     assert.match(mode.stderr, /invalid macvlan_mode "fast"/);
   });
 
+  it("drop new connections of a container that fills the conntrack table, and of no other", async () => {
+    await cli.ok("network", "create", "--subnet", "10.96.0.0/24", "busy");
+    await cli.ok("run", "-d", "--network", "busy", "-p", "18090:8080", "whoami");
+    const id = await start("flooder", "--network", "busy");
+    await start("neighbour", "--network", "busy");
+    const asks = async (name: string) =>
+      (await cli.run(["exec", name, "busybox", "timeout", "5", "wget", "-qO-", "http://10.96.0.1:18090/"]))
+        .code === 0;
+    await until("an answer", () => asks("flooder"));
+    const setting = "/proc/sys/net/netfilter/nf_conntrack";
+    const size = Number(fixture.lab.exec("node1", ["cat", `${setting}_max`]).stdout);
+    const timeout = (seconds: number) =>
+      fixture.lab.exec("node1", ["sh", "-c", `echo ${seconds} > ${setting}_udp_timeout`]);
+    timeout(120);
+    const inside = ["nsenter", "-n", "-t", await cli.ok("inspect", "-f", "{{.State.Pid}}", "flooder")];
+    const flood = fixture.lab.exec("node1", [
+      ...inside,
+      "bash",
+      "-c",
+      `for ((n = 0; n < ${Math.ceil(size * 0.8)}; n++)); do echo > /dev/udp/10.96.0.1/$((n % 60000 + 1)); done`,
+    ]);
+    timeout(30);
+    assert.equal(flood.code, 0, flood.stderr);
+    const isNamed = async () =>
+      (await cli.ok("info", "-f", "{{.Warnings}}")).includes(`${id.slice(0, 12)} fills the conntrack table`);
+    await until("the warning", isNamed);
+    assert.deepEqual([await asks("flooder"), await asks("neighbour")], [false, true]);
+    assert.equal(fixture.lab.exec("node1", ["conntrack", "-F"]).code, 0);
+    await until("the end of the warning", async () => !(await isNamed()));
+    assert.ok(await asks("flooder"));
+  });
+
   it("refuse packets with the address of a neighbour", async () => {
     await cli.ok("network", "create", "--subnet", "10.94.0.0/24", "street");
     await start("victim", "--network", "street");

@@ -13,6 +13,7 @@ import {
   type StoreView,
   takenSubnets,
 } from "../store/mod.ts";
+import { ipv6Subnet } from "./network-ipv6.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkName, invalid } from "./validation.ts";
 
@@ -32,7 +33,8 @@ export function createNetwork(spec: NetworkSpec, { view, random }: RequestContex
   if (spec.ingress) checkIngress(spec, view);
   checkAddresses(spec, view);
   checkMtu(spec);
-  const network = newNetwork(newId(random), { ...spec, driver });
+  const id = newId(random);
+  const network = newNetwork(id, { ...spec, driver, subnet6: ipv6Subnet(id, spec, view) });
   network.encrypted = isEncryptionRequested(network);
   if (network.encrypted) checkEncryption(view);
   return {
@@ -130,10 +132,11 @@ function checkContained(what: string, address: string, subnet: string, range: Ci
 
 const MTU = "com.docker.network.driver.mtu";
 
-function checkMtu({ options }: NetworkSpec): void {
+function checkMtu({ options, ipv6 }: NetworkSpec): void {
   const text = options[MTU];
   if (text === undefined) return;
   const mtu = Number(text);
-  if (!/^\d+$/.test(text) || mtu < 68 || mtu > 65_000)
-    throw invalid(`invalid ${MTU} "${text}": use a number from 68 to 65000`);
+  const least = ipv6 ? 1280 : 68;
+  if (!/^\d+$/.test(text) || mtu < least || mtu > 65_000)
+    throw invalid(`invalid ${MTU} "${text}": use a number from ${least} to 65000`);
 }

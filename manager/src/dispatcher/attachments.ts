@@ -5,6 +5,7 @@ import type {
   AttachmentRequest,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Network, NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ipv4Of, parseRange } from "@creel/shared/overlay-addresses";
 import type { StoreView } from "../store/mod.ts";
 
 /** Limit of attachments per node, as each uses an address and is sent to all nodes on the network. */
@@ -24,9 +25,22 @@ export function checkAttachments(
       if (attachments.length >= MAX_ATTACHMENTS) {
         throw new CreelError("too_many_attachments", { max: MAX_ATTACHMENTS });
       }
-      const { id: networkId } = networkFor(request, existing.has(request.id), view);
-      const { id, address, names, container } = request;
-      attachments.push({ id, networkId, requestedAddress: address, names, container, address: "", err: "" });
+      const network = networkFor(request, existing.has(request.id), view);
+      if (network.spec?.ipv6 && !existing.has(request.id) && !view.node(nodeId)?.description?.ipv6)
+        throw new CreelError("unsupported", {
+          message: `the network ${network.spec.name} has IPv6: upgrade Creel on this node, or enable IPv6 in its kernel`,
+        });
+      const { id, names, container } = request;
+      const requestedAddress = allocatedAddress(network, request.address);
+      attachments.push({
+        id,
+        networkId: network.id,
+        requestedAddress,
+        names,
+        container,
+        address: "",
+        err: "",
+      });
     } catch (error) {
       const code = isCreelError(error) ? error.code : "internal";
       refusals.push({ id: request.id, code, text: messageOf(error) });
@@ -42,4 +56,17 @@ function networkFor({ network: reference }: AttachmentRequest, exists: boolean, 
     throw new CreelError("network_not_attachable", { name: network.spec.name });
   }
   return network;
+}
+
+/** The IPv4 address to allocate for a requested address. */
+function allocatedAddress(network: Network, requested: string): string {
+  if (!requested.includes(":")) return requested;
+  const address = ipv4Of(network, requested);
+  if (address !== "") return address;
+  const { name, ipv6, subnet6 } = network.spec!;
+  throw new CreelError("invalid_parameter", {
+    message: ipv6
+      ? `${requested} is not available on the network ${name}: use one of the first ${parseRange(network.subnet)?.count} addresses of ${subnet6}`
+      : `the network ${name} has no IPv6 addresses: create it with --ipv6`,
+  });
 }

@@ -46,6 +46,14 @@ const encryption: Filter = {
     "is on an encrypted network, which needs a release of Creel that encrypts, and a kernel with WireGuard or /dev/net/tun",
 };
 
+const ipv6: Filter = {
+  name: "ipv6",
+  stable: true,
+  passes: (requirements, { node }) => !requirements.ipv6 || node.description?.ipv6 === true,
+  short: onNodes("no IPv6"),
+  detail: () => "is on a network with IPv6, which the node's kernel and its release of Creel must have",
+};
+
 const constraint: Filter = {
   name: "constraint",
   stable: true,
@@ -119,6 +127,7 @@ export const filters: readonly Filter[] = [
   ready,
   plugin,
   encryption,
+  ipv6,
   constraint,
   platform,
   volume,

@@ -141,7 +141,7 @@ export class Pool {
 }
 
 /** The cache key of the pool for these requirements. */
-export function poolKey({ spec, plugins, encrypted, volumes }: Requirements): string {
+export function poolKey({ spec, plugins, encrypted, ipv6, volumes }: Requirements): string {
   const { constraints = [], platforms = [], spread = [] } = spec.placement ?? {};
   return JSON.stringify([
     constraints,
@@ -149,6 +149,7 @@ export function poolKey({ spec, plugins, encrypted, volumes }: Requirements): st
     spread,
     plugins,
     encrypted,
+    ipv6,
     volumes.map(({ name }) => name),
   ]);
 }

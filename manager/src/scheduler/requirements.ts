@@ -1,5 +1,5 @@
 import type { PortConfig, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { StoreView, TaskGroup } from "../store/mod.ts";
+import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
 import { type ExistingVolume, existingVolumes, volumeTemplates } from "./volumes.ts";
 
@@ -28,6 +28,8 @@ export interface Requirements extends Reservation {
   plugins: string[];
   /** Whether one of its networks is encrypted. */
   encrypted: boolean;
+  /** Whether one of its networks has IPv6, including the ingress network. */
+  ipv6: boolean;
   maxReplicas: number;
   /** Volumes with data that the task uses: only nodes with all of them are suitable. */
   volumes: ExistingVolume[];
@@ -51,6 +53,9 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     constraints: constraintsOf(spec),
     plugins: pluginsOf(view, spec),
     encrypted: spec.networks.some(({ target }) => view.network(target)?.encrypted),
+    ipv6:
+      spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||
+      (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
     ...reservationOf(template),
     maxReplicas: spec.placement?.maxReplicas ?? 0,
     volumes: existingVolumes(view, template),

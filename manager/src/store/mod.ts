@@ -16,7 +16,7 @@ export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./publi
 export { isGlobal, isJob, isPerNode, isReplicated, isUpdating } from "./service-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
-export { freeSubnet, takenSubnets } from "./subnets.ts";
+export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";
 export type { TaskGroup, TaskNetwork, TaskRecord } from "./task-row.ts";
 export { couldNotStart, hasFailed, isFinished, isLive, isWanted, occupiesNode } from "./task-state.ts";
 export type { StoreView } from "./view.ts";

@@ -1,4 +1,5 @@
-import { type Cidr, overlaps, parseCidr } from "./ip.ts";
+import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Cidr, formatIp, overlaps, parseCidr } from "./ip.ts";
 import type { StoreView } from "./view.ts";
 
 const DEFAULT_POOLS = ["10.0.0.0/8"];
@@ -27,4 +28,13 @@ export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
     }
   }
   return undefined;
+}
+
+/** The requested gateway, or else the first address that may be allocated. */
+export function gatewayOf(spec: NetworkSpec | undefined, subnet: Cidr): string {
+  if (spec?.gateway) return spec.gateway;
+  const reserved = Object.values(spec?.auxAddresses ?? {});
+  const range = parseCidr(spec?.ipRange ?? "") ?? subnet;
+  for (let address = range.base + 1; ; address++)
+    if (!reserved.includes(formatIp(address))) return formatIp(address);
 }

@@ -26,6 +26,7 @@ export function aNode(id: string, change: Partial<Node> = {}): Node {
       engineVersion: "0.1.0",
       plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
       tunnelKey: Buffer.alloc(32, 1),
+      ipv6: true,
     },
     status: { state: NodeState.NODE_STATE_READY, addr: "10.9.0.1" },
     dataPathAddr: "10.9.0.1",

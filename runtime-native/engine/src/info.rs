@@ -21,6 +21,11 @@ pub fn info(engine: &Engine) -> InfoReply {
     if engine.remap.is_some() {
         security_options.push("name=userns".to_owned());
     }
+    let mut warnings = warnings(&KernelFeatures::detect());
+    warnings.extend(engine.networks.blocked_containers().iter().map(|id| {
+        format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
+             net.netfilter.nf_conntrack_max")
+    }));
     InfoReply {
         engine_version: env!("CARGO_PKG_VERSION").into(),
         storage_driver: engine.storage.name().into(),
@@ -39,7 +44,8 @@ pub fn info(engine: &Engine) -> InfoReply {
         images: engine.images.count(),
         log_driver: engine.config.log.driver.clone(),
         log_drivers: driver::NAMES.map(|(name, _)| name.into()).into(),
-        warnings: warnings(&KernelFeatures::detect()),
+        warnings,
+        ipv6: creel_net::has_ipv6(),
         instance_id: engine.instance_id.clone(),
         tunnel_key: engine.networks.tunnel_key.clone(),
     }

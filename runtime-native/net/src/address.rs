@@ -3,8 +3,88 @@
 use crate::error::{Error, Kind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+
+/// A version of IP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Family {
+    V4,
+    V6,
+}
+
+impl Family {
+    pub(crate) const ALL: [Self; 2] = [Self::V4, Self::V6];
+
+    pub(crate) fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() { Self::V4 } else { Self::V6 }
+    }
+
+    /// Its number in sockets and in netfilter.
+    pub(crate) fn number(self) -> u8 {
+        match self {
+            Self::V4 => libc::AF_INET as u8,
+            Self::V6 => libc::AF_INET6 as u8,
+        }
+    }
+
+    /// The length of an address.
+    pub(crate) fn bytes(self) -> u32 {
+        match self {
+            Self::V4 => 4,
+            Self::V6 => 16,
+        }
+    }
+
+    pub(crate) fn unspecified(self) -> IpAddr {
+        match self {
+            Self::V4 => Ipv4Addr::UNSPECIFIED.into(),
+            Self::V6 => Ipv6Addr::UNSPECIFIED.into(),
+        }
+    }
+
+    pub(crate) fn loopback(self) -> Prefix {
+        match self {
+            Self::V4 => Prefix::new(Ipv4Addr::LOCALHOST, 8),
+            Self::V6 => Prefix::new(Ipv6Addr::LOCALHOST, 128),
+        }
+    }
+}
+
+/// An address in network order.
+pub(crate) fn octets(address: IpAddr) -> Vec<u8> {
+    match address {
+        IpAddr::V4(v4) => v4.octets().to_vec(),
+        IpAddr::V6(v6) => v6.octets().to_vec(),
+    }
+}
+
+/// A subnet of either family, as packet rules need it: in network order.
+#[derive(Clone, Debug)]
+pub(crate) struct Prefix {
+    pub(crate) first: Vec<u8>,
+    pub(crate) mask: Vec<u8>,
+}
+
+impl Prefix {
+    /// The subnet with `length` bits that contains `address`.
+    pub(crate) fn new(address: impl Into<IpAddr>, length: u8) -> Self {
+        let address = octets(address.into());
+        let bits = !u128::MAX.checked_shr(length.into()).unwrap_or(0);
+        let mask = bits.to_be_bytes()[..address.len()].to_vec();
+        let first = address.iter().zip(&mask).map(|(a, m)| a & m).collect();
+        Self { first, mask }
+    }
+
+    /// The first address after the subnet, if there is one.
+    pub(crate) fn end(&self) -> Option<Vec<u8>> {
+        let mut last: Vec<u8> = self.first.iter().zip(&self.mask).map(|(a, m)| a | !m).collect();
+        let carry = last.iter().rposition(|byte| *byte != u8::MAX)?;
+        last[carry] += 1;
+        last[carry + 1..].fill(0);
+        Some(last)
+    }
+}
 
 /// An Ethernet address.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -15,6 +95,12 @@ impl Mac {
     pub fn derived(address: Ipv4Addr) -> Self {
         let [a, b, c, d] = address.octets();
         Self([0x02, 0x42, a, b, c, d])
+    }
+
+    /// The same for an IPv6 address: 06 and its last five bytes.
+    pub fn derived6(address: Ipv6Addr) -> Self {
+        let [.., a, b, c, d, e] = address.octets();
+        Self([0x06, a, b, c, d, e])
     }
 }
 
@@ -143,6 +229,17 @@ mod tests {
                 .unwrap()
                 .contains(Ipv4Addr::BROADCAST)
         );
+    }
+
+    #[test]
+    fn prefixes() {
+        let bytes = |text: &str| octets(text.parse().unwrap());
+        let prefix = |text: &str, length| Prefix::new(text.parse::<IpAddr>().unwrap(), length);
+        assert_eq!(prefix("10.1.255.3", 20).first, bytes("10.1.240.0"));
+        assert_eq!(prefix("10.1.255.3", 20).end(), Some(bytes("10.2.0.0")));
+        assert_eq!(prefix("fd00:1::7", 64).end(), Some(bytes("fd00:1:0:1::")));
+        assert_eq!(prefix("::1", 128).first, bytes("::1"));
+        assert_eq!(prefix("255.0.0.0", 8).end(), None);
     }
 
     #[test]

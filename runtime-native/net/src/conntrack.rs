@@ -2,12 +2,13 @@
 //! port or virtual address. Otherwise a client that keeps sending from one port by UDP would not reach the new container
 //! as long as it sends. Established connections to removed addresses are aborted, so that their programs do not wait for ever.
 
+use crate::address::Family;
 use crate::error::{Context, Result};
 use crate::netlink::{Attributes, Message, Socket};
 use crate::netns::Netns;
 use crate::sock_diag::abort_connections;
-use std::collections::{BTreeSet, HashSet};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -28,15 +29,16 @@ const PROTOCOL_SOURCE_PORT: u16 = 2;
 const PROTOCOL_DESTINATION_PORT: u16 = 3;
 const IP_SOURCE: u16 = 1;
 const IP_DESTINATION: u16 = 2;
+const ALL_FAMILIES: [u8; 4] = [0; 4];
 const QUEUE: usize = 256;
 /// Changes come in bursts, and each flush reads the kernel's whole table, which all namespaces share.
 const BATCH_DELAY: Duration = Duration::from_millis(300);
 
 enum Command {
-    Flush(Vec<Netns>, Vec<Ipv4Addr>),
-    FlushUnanswered(Vec<Netns>, Vec<u16>, Vec<Ipv4Addr>),
-    FlushUnreplied(Vec<Netns>, Vec<Ipv4Addr>),
-    Keep(Vec<Ipv4Addr>),
+    Flush(Vec<Netns>, Vec<IpAddr>),
+    FlushUnanswered(Vec<Netns>, Vec<u16>, Vec<IpAddr>),
+    FlushUnreplied(Vec<Netns>, Vec<IpAddr>),
+    Keep(Vec<IpAddr>),
 }
 
 /// A thread that collects removed addresses and flushes their entries together.
@@ -65,14 +67,14 @@ impl ConntrackFlusher {
     }
 
     /// Flushes connections that are translated to these addresses in these namespaces, after a short delay.
-    pub(crate) fn flush(&self, namespaces: Vec<Netns>, addresses: Vec<Ipv4Addr>) {
+    pub(crate) fn flush(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
         if !addresses.is_empty() && !namespaces.is_empty() {
             self.send(Command::Flush(namespaces, addresses));
         }
     }
 
     /// Flushes UDP connections to these ports or addresses that are not translated, after a short delay.
-    pub(crate) fn flush_unanswered(&self, namespaces: Vec<Netns>, ports: Vec<u16>, addresses: Vec<Ipv4Addr>) {
+    pub(crate) fn flush_unanswered(&self, namespaces: Vec<Netns>, ports: Vec<u16>, addresses: Vec<IpAddr>) {
         if !(namespaces.is_empty() || ports.is_empty() && addresses.is_empty()) {
             self.send(Command::FlushUnanswered(namespaces, ports, addresses));
         }
@@ -80,14 +82,14 @@ impl ConntrackFlusher {
 
     /// Flushes connections that are translated to these addresses and were never answered, after a short delay: when the
     /// client sends its first packet again, another backend gets it.
-    pub(crate) fn flush_unreplied(&self, namespaces: Vec<Netns>, addresses: Vec<Ipv4Addr>) {
+    pub(crate) fn flush_unreplied(&self, namespaces: Vec<Netns>, addresses: Vec<IpAddr>) {
         if !addresses.is_empty() {
             self.send(Command::FlushUnreplied(namespaces, addresses));
         }
     }
 
     /// Cancels pending flushes of these addresses, because they are in use again.
-    pub(crate) fn keep(&self, addresses: Vec<Ipv4Addr>) {
+    pub(crate) fn keep(&self, addresses: Vec<IpAddr>) {
         if !addresses.is_empty() {
             self.send(Command::Keep(addresses));
         }
@@ -105,6 +107,7 @@ impl Drop for ConntrackFlusher {
 
 /// An entry to delete.
 struct Entry {
+    family: Family,
     /// Its original tuple.
     tuple: Vec<u8>,
     id: Vec<u8>,
@@ -116,12 +119,12 @@ struct Entry {
 #[derive(Default)]
 struct Obsolete {
     /// Translated to these addresses.
-    removed: HashSet<Ipv4Addr>,
+    removed: HashSet<IpAddr>,
     /// Translated to these addresses, and never answered.
-    silent: HashSet<Ipv4Addr>,
+    silent: HashSet<IpAddr>,
     /// UDP, not translated, to these ports or addresses.
     ports: HashSet<u16>,
-    addresses: HashSet<Ipv4Addr>,
+    addresses: HashSet<IpAddr>,
 }
 
 fn run(commands: &Receiver<Command>) {
@@ -174,7 +177,7 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
         return Ok(());
     }
     let (mut entries, mut translated) = (Vec::new(), HashSet::new());
-    let dump = Message::new(GET, 0, &generic());
+    let dump = Message::new(GET, 0, &ALL_FAMILIES);
     socket
         .query_each(dump, true, |_, payload| {
             if let Some(entry) = payload.get(4..).and_then(|p| obsolete.find(p)) {
@@ -187,7 +190,7 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
         .context(what)?;
     for entry in entries {
         let about = |kind| {
-            let mut m = Message::new(kind, 0, &generic());
+            let mut m = Message::new(kind, 0, &[entry.family.number(), 0, 0, 0]);
             m.nested(TUPLE_ORIGINAL, |m| {
                 m.raw(&entry.tuple);
             });
@@ -216,15 +219,15 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
     }
     // Connections that the other side has closed go on: there may be data to read.
     abort_connections(netns, |own, peer| {
-        obsolete.removed.contains(peer.ip()) || translated.contains(&(own, peer))
+        obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer))
     })
 }
 
 /// The number of conntrack entries in the socket's namespace; none if the kernel does not report it.
-fn entry_count(socket: &mut Socket) -> std::io::Result<Option<u32>> {
+pub(crate) fn entry_count(socket: &mut Socket) -> std::io::Result<Option<u32>> {
     let mut count = None;
     socket.query_each(
-        Message::new(GET_STATISTICS, 0, &generic()),
+        Message::new(GET_STATISTICS, 0, &ALL_FAMILIES),
         false,
         |_, payload| {
             let value = payload.get(4..).and_then(|p| Attributes::parse(p).get(ENTRIES));
@@ -258,6 +261,7 @@ impl Obsolete {
             is_removed || self.silent.contains(&target) && !is_answered(&entry)
         };
         is_obsolete.then_some(Entry {
+            family: Family::of(target),
             tuple: original.to_vec(),
             id: entry.get(ID)?.to_vec(),
             unless_answered: sent_to != target && !is_removed,
@@ -272,14 +276,14 @@ fn is_answered(entry: &Attributes) -> bool {
 }
 
 /// The addresses and ports of a TCP connection's tuple.
-fn ends(tuple: &[u8]) -> Option<(SocketAddrV4, SocketAddrV4)> {
+fn ends(tuple: &[u8]) -> Option<(SocketAddr, SocketAddr)> {
     let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
     if protocol.get(PROTOCOL_NUMBER)? != [libc::IPPROTO_TCP as u8] {
         return None;
     }
     let end = |ip, port| {
         let port = protocol.get(port)?.try_into().ok()?;
-        Some(SocketAddrV4::new(address(tuple, ip)?, u16::from_be_bytes(port)))
+        Some(SocketAddr::new(address(tuple, ip)?, u16::from_be_bytes(port)))
     };
     Some((
         end(IP_SOURCE, PROTOCOL_SOURCE_PORT)?,
@@ -297,12 +301,25 @@ fn udp_port(tuple: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes(port.try_into().ok()?))
 }
 
-fn address(tuple: &[u8], which: u16) -> Option<Ipv4Addr> {
-    let ip = Attributes::parse(tuple).get(TUPLE_IP)?;
-    let bytes: [u8; 4] = Attributes::parse(ip).get(which)?.try_into().ok()?;
-    Some(Ipv4Addr::from(bytes))
+fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
+    let ip = Attributes::parse(Attributes::parse(tuple).get(TUPLE_IP)?);
+    match ip.get(which) {
+        Some(bytes) => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
+        // The two attributes for IPv6 follow those for IPv4.
+        None => <[u8; 16]>::try_from(ip.get(which + 2)?).ok().map(IpAddr::from),
+    }
 }
 
-fn generic() -> [u8; 4] {
-    [libc::AF_INET as u8, 0, 0, 0]
+/// The number of tracked connections in the socket's namespace, by the address that opened them.
+pub(crate) fn count_by_source(socket: &mut Socket) -> std::io::Result<HashMap<IpAddr, u32>> {
+    let mut counts = HashMap::new();
+    socket.query_each(Message::new(GET, 0, &ALL_FAMILIES), true, |_, payload| {
+        let tuple = payload
+            .get(4..)
+            .and_then(|p| Attributes::parse(p).get(TUPLE_ORIGINAL));
+        if let Some(source) = tuple.and_then(|tuple| address(tuple, IP_SOURCE)) {
+            *counts.entry(source).or_default() += 1;
+        }
+    })?;
+    Ok(counts)
 }

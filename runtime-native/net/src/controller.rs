@@ -4,21 +4,18 @@ use crate::conntrack::ConntrackFlusher;
 use crate::dns::Dns;
 use crate::error::{Error, Kind, Result};
 use crate::firewall::HostFirewall;
-use crate::firewall::forwarding::{self, Family};
 use crate::host_table::HostTable;
-use crate::ipv6_table::Ipv6Table;
 use crate::link::{Links, Peer as LinkPeer};
-use crate::model::{Balancer, BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
+use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
 use crate::netns::{self, Netns};
 use crate::network::{Devices, Network, NetworkRecord, Spec, ensure_bridge};
-use crate::nft::{BRIDGE, Nft, TABLE};
+use crate::nft::Nft;
 use crate::overlay::{Overlay, Underlay};
 use crate::port_allocator::PortAllocator;
 use crate::record_store::RecordStore;
 use crate::sandbox::{PreparedNetns, Sandbox};
 use crate::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -29,9 +26,8 @@ pub(crate) struct Controller {
     pub(crate) netns: Netns,
     pub(crate) links: Links,
     pub(crate) table: HostTable,
-    spoof_guard: SpoofGuard,
-    ipv6_table: Ipv6Table,
-    firewall: HostFirewall,
+    pub(crate) spoof_guard: SpoofGuard,
+    pub(crate) firewall: HostFirewall,
     pub(crate) ports: PortAllocator,
     pub(crate) records: RecordStore,
     pub(crate) dns: Dns,
@@ -43,6 +39,8 @@ pub(crate) struct Controller {
     pub(crate) sandboxes: BTreeMap<String, Sandbox>,
     /// The data-path addresses of nodes that do not answer.
     pub(crate) silent_nodes: BTreeSet<Ipv4Addr>,
+    /// The sandboxes that may not open connections, because they fill the conntrack table.
+    pub(crate) blocked: BTreeSet<String>,
 }
 
 impl Controller {
@@ -53,7 +51,6 @@ impl Controller {
             links: Links::open(&netns)?,
             table: HostTable::new(netns.run(Nft::open_here)??),
             spoof_guard: SpoofGuard::default(),
-            ipv6_table: Ipv6Table::default(),
             firewall: HostFirewall::default(),
             netns,
             ports: PortAllocator::default(),
@@ -66,6 +63,7 @@ impl Controller {
             networks: BTreeMap::new(),
             sandboxes: BTreeMap::new(),
             silent_nodes: BTreeSet::new(),
+            blocked: BTreeSet::new(),
         };
         controller.underlay = match config.underlay {
             Some(address) => Some(address),
@@ -97,7 +95,8 @@ impl Controller {
                     address,
                     port,
                 };
-                Overlay::ensure(&path, o, &self.netns, &mut self.links, underlay).map(Devices::Overlay)
+                let overlay = Overlay::ensure(&path, o, &self.netns, &mut self.links, underlay)?;
+                Ok(Devices::Overlay(Box::new(overlay)))
             }
         }
     }
@@ -327,14 +326,21 @@ impl Controller {
             netns::remove(&self.records.netns_path(checked_id(id)?))?;
             self.records.delete("sandboxes", id)?;
         }
-        self.guard_bridges()?;
-        if endpoints.iter().any(|e| e.address6.is_some()) {
-            self.rebuild_ipv6_table()?;
+        for network in endpoints.iter().map(|e| &e.network_id).collect::<BTreeSet<_>>() {
+            self.guard_network(network)?;
+            self.update_endpoint_names(network);
         }
-        for endpoint in endpoints {
-            self.update_dns_names(&endpoint.network_id);
-            self.flush_endpoint_connections(&endpoint);
-        }
+        endpoints
+            .iter()
+            .for_each(|endpoint| self.flush_endpoint_connections(endpoint));
+        // The next container may get the address of a blocked one.
+        self.set_blocked(
+            self.blocked
+                .iter()
+                .filter(|id| !ids.contains(id))
+                .cloned()
+                .collect(),
+        )?;
         Ok(removed)
     }
 
@@ -342,19 +348,12 @@ impl Controller {
     /// translation.
     pub(crate) fn flush_endpoint_connections(&self, endpoint: &Endpoint) {
         let network = self.networks.get(&endpoint.network_id);
-        if !endpoint.published.is_empty() || network.is_some_and(Network::is_overlay) {
-            self.flush_address_connections(&endpoint.network_id, endpoint.address);
-        }
-    }
-
-    /// Flushes connections that are translated to a removed address.
-    pub(crate) fn flush_address_connections(&self, network: &str, address: Ipv4Addr) {
-        let on_overlay = self.networks.get(network).is_some_and(Network::is_overlay);
-        let namespaces = match on_overlay {
-            true => self.namespaces_on(network),
+        let namespaces = match network.is_some_and(Network::is_overlay) {
+            true => self.namespaces_on(&endpoint.network_id),
+            false if endpoint.published.is_empty() => return,
             false => vec![self.netns.clone()],
         };
-        self.conntrack.flush(namespaces, vec![address]);
+        self.conntrack.flush(namespaces, endpoint.addresses().collect());
     }
 
     /// The node's own namespace, and those of the sandboxes on a network.
@@ -374,100 +373,6 @@ impl Controller {
             .get(sandbox)
             .ok_or_else(|| Error::not_found("sandbox", sandbox))?;
         Ok(found.record.endpoints.clone())
-    }
-
-    pub(crate) fn rebuild_host_table(&mut self) -> Result<()> {
-        let interfaces: Vec<_> = self
-            .networks
-            .values()
-            .filter_map(Network::host_interface)
-            .collect();
-        let filter = self.reserve_ingress_ports()?;
-        let vxlan = self.vxlan_filter();
-        let restrict_forwarding = !forwarding::is_enabled_by_others(&self.netns, Family::V4)?;
-        let endpoints = self.sandboxes.values().flat_map(|s| &s.record.endpoints);
-        self.table.rebuild(
-            &interfaces,
-            restrict_forwarding,
-            endpoints,
-            ingress_balancers(&self.networks, &self.silent_nodes),
-            filter,
-            vxlan,
-        )?;
-        self.guard_bridges()?;
-        self.rebuild_ipv6_table()?;
-        (self.firewall.restrict_forwarding, self.firewall.released) = (restrict_forwarding, false);
-        self.allow_forwarding();
-        // Forwarding is enabled after the rules, so that no foreign packets are forwarded in between.
-        forwarding::enable(&self.netns, Family::V4)
-    }
-
-    /// Replaces the IPv6 rules and enables IPv6 forwarding, if there are networks with IPv6.
-    pub(crate) fn rebuild_ipv6_table(&mut self) -> Result<()> {
-        let networks = self.networks.values();
-        let interfaces: Vec<_> = networks
-            .filter_map(|n| n.host_interface().zip(n.ipv6()))
-            .collect();
-        let restrict = !interfaces.is_empty() && !forwarding::is_enabled_by_others(&self.netns, Family::V6)?;
-        let endpoints = self.sandboxes.values().flat_map(|s| &s.record.endpoints);
-        self.ipv6_table
-            .rebuild(self.table.nft(), &interfaces, restrict, endpoints)?;
-        match interfaces.is_empty() {
-            true => Ok(()),
-            false => forwarding::enable(&self.netns, Family::V6),
-        }
-    }
-
-    /// Updates the rules against containers that use addresses of others.
-    pub(crate) fn guard_bridges(&mut self) -> Result<()> {
-        let networks = &self.networks;
-        let gateways = networks.values().filter_map(|n| match &n.record.spec {
-            Spec::Bridge(b) if !b.no_ipv4 => Some(b.gateway),
-            _ => None,
-        });
-        let on_bridge = |e: &&Endpoint| {
-            !e.no_ipv4
-                && networks
-                    .get(&e.network_id)
-                    .is_some_and(|n| matches!(n.record.spec, Spec::Bridge(_)))
-        };
-        let sandboxes = self.sandboxes.values();
-        let endpoints = sandboxes.map(|s| s.record.endpoints.iter().filter(on_bridge).collect());
-        self.spoof_guard.update(self.table.nft(), gateways, endpoints)
-    }
-
-    fn allow_forwarding(&mut self) {
-        let interfaces = self.networks.values().filter_map(Network::host_interface);
-        let interfaces: Vec<_> = interfaces.map(|interface| interface.name).collect();
-        self.firewall
-            .allow_forwarding(&self.netns, self.table.nft(), &interfaces);
-    }
-
-    /// Restores Creel's rules after another program has changed the host's firewall or forwarding.
-    pub(crate) fn firewall_changed(&mut self) -> Result<()> {
-        if self.firewall.released {
-            return Ok(());
-        }
-        let restrict_forwarding = !forwarding::is_enabled_by_others(&self.netns, Family::V4)?;
-        if self.spoof_guard.is_active() && !self.table.nft().has_table(BRIDGE, TABLE)? {
-            self.spoof_guard.forget();
-            self.guard_bridges()?;
-        }
-        if self.firewall.restrict_forwarding != restrict_forwarding || !self.table.exists()? {
-            return self.rebuild_host_table();
-        }
-        self.allow_forwarding();
-        Ok(())
-    }
-
-    /// Restores the host's firewall and forwarding, unless a sandbox or an overlay network still needs them.
-    pub(crate) fn release_firewall(&mut self) -> Result<()> {
-        if !self.sandboxes.is_empty() || self.networks.values().any(Network::is_overlay) {
-            return Ok(());
-        }
-        self.firewall.release_firewall(&self.netns, self.table.nft())?;
-        self.spoof_guard.clear(self.table.nft())?;
-        self.table.clear()
     }
 
     pub(crate) fn save_network(&self, id: &str) -> Result<()> {
@@ -491,17 +396,6 @@ impl Controller {
         }
         self.release_firewall()
     }
-}
-
-/// The balancers of the ingress network, without backends on these nodes.
-pub(crate) fn ingress_balancers<'a>(
-    networks: &'a BTreeMap<String, Network>,
-    silent: &'a BTreeSet<Ipv4Addr>,
-) -> impl Iterator<Item = Cow<'a, Balancer>> {
-    networks
-        .values()
-        .filter(|n| n.record.spec.is_ingress())
-        .flat_map(|n| n.balancers(silent))
 }
 
 /// The name of the interface that macvlan interfaces without a real parent have.

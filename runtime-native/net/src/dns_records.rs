@@ -1,10 +1,10 @@
 //! Keeps the DNS server informed about networks and sandboxes.
 
+use crate::address::Family;
 use crate::controller::Controller;
-use crate::dns::{NetworkNames, SandboxView, Upstream, VisibleNetwork};
+use crate::dns::{Names, SandboxView, Upstream, VisibleNetwork};
 use crate::error::Result;
 use crate::model::Endpoint;
-use std::net::IpAddr;
 
 impl Controller {
     /// Updates the DNS names of a network.
@@ -12,16 +12,24 @@ impl Controller {
         let Some(network) = self.networks.get(id) else {
             return;
         };
-        let endpoints = self.sandboxes.values().filter_map(|s| s.endpoint(id));
-        let own: Vec<_> = endpoints
-            .flat_map(|e| {
-                let v4 = (!e.no_ipv4).then_some(IpAddr::V4(e.address));
-                let all = v4.into_iter().chain(e.address6.map(IpAddr::V6));
-                all.map(|address| (address, e.dns_names.clone()))
-            })
-            .collect();
+        let (domain, balancers) = (
+            network.name.to_ascii_lowercase(),
+            Names::of_balancers(network, &self.silent_nodes),
+        );
         self.dns
-            .set_network(id, NetworkNames::of(network, &own, &self.silent_nodes));
+            .change_network(id, |names| (names.domain, names.balancers) = (domain, balancers));
+        self.update_endpoint_names(id);
+    }
+
+    /// Updates only the names of this node's endpoints on a network.
+    pub(crate) fn update_endpoint_names(&mut self, id: &str) {
+        let mut own = Names::default();
+        for endpoint in self.sandboxes.values().filter_map(|s| s.endpoint(id)) {
+            for name in &endpoint.dns_names {
+                endpoint.addresses().for_each(|address| own.add(name, address));
+            }
+        }
+        self.dns.change_network(id, |names| names.endpoints = own);
     }
 
     /// Starts or updates DNS in a sandbox.
@@ -47,7 +55,10 @@ impl Controller {
         );
         // The host's servers are not asked for a sandbox that cannot reach the outside itself.
         let has_way_out = sandbox.record.endpoints.iter().any(|e| {
-            let gateway6 = self.networks.get(&e.network_id).and_then(|n| n.gateway6());
+            let gateway6 = self
+                .networks
+                .get(&e.network_id)
+                .and_then(|n| n.gateway(Family::V6));
             e.default_route || e.address6.and(gateway6).is_some()
         });
         let upstream = (has_way_out || !servers.is_empty()).then(|| Upstream {

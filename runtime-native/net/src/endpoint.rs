@@ -1,17 +1,14 @@
-//! Connects sandboxes to networks, and applies updates of a network's peers and load balancers.
+//! Connects sandboxes to networks.
 
-use crate::address::Mac;
-use crate::controller::{Controller, ingress_balancers, veth_name};
+use crate::address::{Family, Mac};
+use crate::controller::{Controller, veth_name};
 use crate::error::{Error, Kind, Result};
-use crate::ingress_filter::IngressFilter;
 use crate::link::Peer as LinkPeer;
-use crate::model::{Endpoint, Protocol, Update};
-use crate::network::{Devices, Spec, vip_of};
-use crate::reachability::without_nodes;
-use crate::sandbox_table::{IngressEndpoint, Vip, return_mark};
+use crate::model::{Endpoint, Protocol};
+use crate::network::Spec;
+use crate::sandbox_table::IngressEndpoint;
 use crate::sysctl;
-use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 impl Controller {
     pub(crate) fn connect(&mut self, mut endpoint: Endpoint) -> Result<Endpoint> {
@@ -19,8 +16,8 @@ impl Controller {
             endpoint.ifname = self.free_interface_name(&endpoint.sandbox);
         }
         endpoint.default_route = false;
-        let network = self.networks.get(&endpoint.network_id);
-        endpoint.no_ipv4 = network.is_some_and(|n| matches!(&n.record.spec, Spec::Bridge(b) if b.no_ipv4));
+        let spec = self.networks.get(&endpoint.network_id).map(|n| &n.record.spec);
+        endpoint.no_ipv4 = spec.is_some_and(|spec| !spec.has(Family::V4));
         self.check(&endpoint)?;
         self.ports.reserve(&self.netns, &mut endpoint)?;
         let done = self.attach(&endpoint);
@@ -85,7 +82,7 @@ impl Controller {
                 "address {address} is already in use on network {network_id}"
             ));
         }
-        if endpoint.address6.is_some() && network.ipv6().is_none() {
+        if endpoint.address6.is_some() && network.record.spec.ipv6().is_none() {
             let text = format!("network {network_id} has no IPv6");
             return Err(Error::new(Kind::Invalid, text));
         }
@@ -136,7 +133,7 @@ impl Controller {
                 .links
                 .add_address(inner, IpAddr::V4(endpoint.address), prefix)?;
         }
-        let prefix6 = network.ipv6().map_or(64, |ipv6| ipv6.prefix);
+        let prefix6 = network.record.spec.ipv6().map_or(64, |ipv6| ipv6.prefix);
         let global = endpoint.address6.map(|address| (IpAddr::V6(address), prefix6));
         let link_local = endpoint
             .link_local
@@ -163,14 +160,9 @@ impl Controller {
         if chosen || remembered || network.is_overlay() {
             sandbox.links.announce(inner, endpoint.mac())?;
         }
-        if !on_overlay {
-            self.guard_bridges()?;
-        }
-        self.conntrack.keep(vec![endpoint.address]);
+        self.guard_network(&endpoint.network_id)?;
+        self.conntrack.keep(endpoint.addresses().collect());
         self.table.publish(endpoint, true)?;
-        if endpoint.address6.is_some() {
-            self.rebuild_ipv6_table()?;
-        }
         self.choose_gateway(&endpoint.sandbox)?;
         let udp = endpoint.published.iter().filter(|p| p.protocol == Protocol::Udp);
         self.conntrack.flush_unanswered(
@@ -179,7 +171,7 @@ impl Controller {
             Vec::new(),
         );
         self.rebuild_sandbox(&endpoint.sandbox)?;
-        self.update_dns_names(&endpoint.network_id);
+        self.update_endpoint_names(&endpoint.network_id);
         self.serve_dns(&endpoint.sandbox)?;
         match self.networks[&endpoint.network_id].record.spec.is_ingress() {
             // Also saves the ingress nodes that have return routes.
@@ -206,13 +198,13 @@ impl Controller {
                 .record
                 .endpoints
                 .retain(|e| e.network_id != endpoint.network_id);
-            self.guard_bridges()?;
-            if endpoint.address6.is_some() {
-                self.rebuild_ipv6_table()?;
+            if let Some(ingress) = network.filter(|n| n.record.spec.is_ingress()) {
+                sandbox.update_return_routes(ingress)?;
             }
+            self.guard_network(&endpoint.network_id)?;
             self.choose_gateway(&endpoint.sandbox)?;
             self.rebuild_sandbox(&endpoint.sandbox)?;
-            self.update_dns_names(&endpoint.network_id);
+            self.update_endpoint_names(&endpoint.network_id);
             self.serve_dns(&endpoint.sandbox)?;
             self.save_sandbox(&endpoint.sandbox)?;
             self.flush_endpoint_connections(endpoint);
@@ -277,258 +269,61 @@ impl Controller {
         endpoint
             .ok_or_else(|| Error::not_found("endpoint of sandbox", id))?
             .dns_names = names;
-        self.update_dns_names(network);
+        self.update_endpoint_names(network);
         self.save_sandbox(id)
     }
 
     /// Rebuilds a sandbox's packet rules, if one of its networks needs any.
-    fn rebuild_sandbox(&mut self, id: &str) -> Result<()> {
+    pub(crate) fn rebuild_sandbox(&mut self, id: &str) -> Result<()> {
+        let ingress = self.ingress_endpoints(id);
         let Some(sandbox) = self.sandboxes.get_mut(id) else {
             return Ok(());
         };
-        let networks = &self.networks;
-        let of = |network: &str| networks.get(network);
-        let attached = || {
-            sandbox
-                .record
-                .endpoints
-                .iter()
-                .filter_map(|e| Some((e, of(&e.network_id)?)))
-        };
-        if !attached().any(|(_, n)| n.is_overlay()) && sandbox.table.is_stale() {
-            return Ok(());
-        }
-        let vips: Vec<Vip> = attached().flat_map(|(_, n)| n.vips(&self.silent_nodes)).collect();
-        let ingress = attached().find(|(_, n)| n.record.spec.is_ingress());
-        let ingress_endpoint = ingress.map(|(e, n)| IngressEndpoint {
-            ifname: e.ifname.clone(),
-            address: e.address,
-            subnet: n.record.spec.subnet(),
-            default_source: sandbox.default_source(),
-            zones: sandbox.record.ingress_zones,
-        });
-        let nodes: BTreeSet<_> = ingress
-            .map(|(_, n)| n.nodes())
-            .unwrap_or_default()
-            .into_iter()
+        let endpoints = sandbox.record.endpoints.iter();
+        let networks: Vec<_> = endpoints
+            .filter_map(|e| self.networks.get(&e.network_id))
             .collect();
-        if ingress_endpoint.is_some() {
-            // Makes the reply to a SYN use the route of the SYN's mark.
-            sysctl::write(&sandbox.netns, &[("ipv4/tcp_fwmark_accept".into(), "1")])?;
-        }
-        let ifname = ingress_endpoint.as_ref().map(|a| a.ifname.clone());
-        sandbox.table.rebuild(vips, ingress_endpoint.as_ref())?;
-        // The kernel deletes routes with their interface, but not policy rules.
-        self.update_return_routes(id, nodes, ifname.as_deref())
-    }
-
-    /// Updates the policy routes back to the ingress nodes.
-    fn update_return_routes(
-        &mut self,
-        id: &str,
-        nodes: BTreeSet<Ipv4Addr>,
-        ifname: Option<&str>,
-    ) -> Result<()> {
-        let Some(sandbox) = self.sandboxes.get_mut(id) else {
+        if !networks.iter().any(|n| n.is_overlay()) && sandbox.table.is_stale() {
             return Ok(());
-        };
-        let old = std::mem::take(&mut sandbox.record.nodes);
-        for obsolete in old.difference(&nodes) {
-            sandbox
-                .links
-                .delete_mark_rule(return_mark(*obsolete), return_mark(*obsolete))?;
         }
-        if let Some(ifname) = ifname {
-            let index = sandbox.links.index(ifname)?;
-            for node in &nodes {
-                let mark = return_mark(*node);
-                sandbox
-                    .links
-                    .add_route(None, Some(IpAddr::V4(*node)), index, Some(mark))?;
-                if !old.contains(node) {
-                    sandbox.links.add_mark_rule(mark, mark)?;
-                }
-            }
-        }
-        sandbox.record.nodes = nodes;
-        Ok(())
-    }
-
-    pub(crate) fn apply(&mut self, id: &str, update: Update) -> Result<()> {
-        let nodes_changed = update.full || !update.set_peers.is_empty() || !update.remove_peers.is_empty();
-        self.apply_peers(id, &update)?;
-        let (vips, opened) = self.apply_balancers(id, update)?;
-        let network = self
-            .networks
-            .get(id)
-            .ok_or_else(|| Error::not_found("network", id))?;
-        if network.record.spec.is_ingress() {
-            self.update_ingress()?;
-        }
-        self.update_sandboxes(id, &vips)?;
-        if nodes_changed && self.networks[id].record.spec.is_ingress() {
-            self.update_ingress_nodes(id)?;
-        }
-        self.forget_unanswered(id, opened);
-        self.update_dns_names(id);
-        self.save_network(id)
-    }
-
-    /// Changes these virtual addresses in the sandboxes on the network.
-    pub(crate) fn update_sandboxes(&mut self, network: &str, vips: &[Vip]) -> Result<()> {
-        for id in self.sandboxes_on(network) {
-            let sandbox = self.sandboxes.get_mut(&id).expect("was just listed");
-            if sandbox.table.is_stale() {
-                self.rebuild_sandbox(&id)?;
-                self.save_sandbox(&id)?;
-            } else {
-                sandbox.table.change(vips.to_vec())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Changes the return routes in the sandboxes on the ingress network.
-    fn update_ingress_nodes(&mut self, network: &str) -> Result<()> {
-        let nodes: BTreeSet<_> = self.networks[network].nodes().into_iter().collect();
-        for id in self.sandboxes_on(network) {
-            let sandbox = &self.sandboxes[&id];
-            if sandbox.record.nodes != nodes {
-                let ifname = sandbox.endpoint(network).map(|e| e.ifname.clone());
-                self.update_return_routes(&id, nodes.clone(), ifname.as_deref())?;
-                self.save_sandbox(&id)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn sandboxes_on(&self, network: &str) -> Vec<String> {
-        let attached = self
-            .sandboxes
+        let families: &[Family] = match networks
             .iter()
-            .filter(|(_, s)| s.endpoint(network).is_some());
-        attached.map(|(id, _)| id.clone()).collect()
-    }
-
-    /// Reserves the published ports of the cluster and translates them, except those that programs of the host have.
-    pub(crate) fn update_ingress(&mut self) -> Result<()> {
-        let filter = self.reserve_ingress_ports()?;
-        if self.table.is_stale() || *self.table.ingress_filter() != filter {
-            self.rebuild_host_table()
-        } else {
-            self.table
-                .balance(ingress_balancers(&self.networks, &self.silent_nodes))
-        }
-    }
-
-    /// Flushes UDP connections to these destinations that were tracked before anything answered there.
-    fn forget_unanswered(&self, network: &str, opened: Opened) {
-        self.conntrack
-            .flush_unanswered(vec![self.netns.clone()], opened.ports, Vec::new());
-        let inside = self.sandboxes.values().filter(|s| s.endpoint(network).is_some());
-        let namespaces = inside.map(|s| s.netns.clone()).collect();
-        self.conntrack
-            .flush_unanswered(namespaces, Vec::new(), opened.vips);
-    }
-
-    fn apply_peers(&mut self, id: &str, update: &Update) -> Result<()> {
-        let network = self
-            .networks
-            .get(id)
-            .ok_or_else(|| Error::not_found("network", id))?;
-        if !network.is_overlay() {
-            return Ok(());
-        }
-        let here = self.data_path()?;
-        let network = self
-            .networks
-            .get_mut(id)
-            .ok_or_else(|| Error::not_found("network", id))?;
-        let Devices::Overlay(overlay) = &mut network.devices else {
-            return Ok(());
+            .any(|n| n.is_overlay() && n.record.spec.has(Family::V6))
+        {
+            true => &Family::ALL,
+            false => &[Family::V4],
         };
-        self.conntrack
-            .keep(update.set_peers.iter().map(|p| p.address).collect());
-        let peers = &mut network.record.peers;
-        let mut obsolete: BTreeSet<_> = update.remove_peers.iter().copied().collect();
-        if update.full {
-            obsolete.extend(peers.keys());
-        }
-        for peer in &update.set_peers {
-            obsolete.remove(&peer.address);
-            match peers.get(&peer.address) {
-                Some(old) if old == peer => continue,
-                Some(old) if old.mac != peer.mac => overlay.delete_peer(old)?,
-                _ => {}
-            }
-            overlay.set_peer(peer, here)?;
-            peers.insert(peer.address, peer.clone());
-        }
-        let mut removed = Vec::new();
-        for address in obsolete {
-            if let Some(old) = peers.remove(&address) {
-                overlay.delete_peer(&old)?;
-                removed.push(address);
-            }
-        }
-        removed
+        let vips = networks
             .iter()
-            .for_each(|address| self.flush_address_connections(id, *address));
-        match self.networks[id].is_encrypted() {
-            true => self.update_tunnel(),
-            false => self.update_vxlan_senders(id),
+            .flat_map(|n| n.record.spec.vips_of_families(&n.vips(&self.silent_nodes)));
+        sandbox
+            .table
+            .rebuild(families, &vips.collect::<Vec<_>>(), &ingress)?;
+        if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
+            sandbox.answer_by_mark(network)?;
+            sandbox.update_return_routes(network)?;
         }
+        Ok(())
     }
 
-    /// Applies the update's balancers and returns the changes of virtual addresses, and what has its first backends now.
-    fn apply_balancers(&mut self, id: &str, update: Update) -> Result<(Vec<Vip>, Opened)> {
-        let network = self
-            .networks
-            .get_mut(id)
-            .ok_or_else(|| Error::not_found("network", id))?;
-        let balancers = &mut network.record.balancers;
-        let mut obsolete: BTreeSet<String> = update.remove.into_iter().collect();
-        if update.full {
-            obsolete.extend(balancers.keys().cloned());
-        }
-        let (mut freed, mut vips, mut opened) = (BTreeSet::new(), Vec::new(), Opened::default());
-        for balancer in update.set {
-            obsolete.remove(&balancer.id);
-            vips.extend(vip_of(&without_nodes(
-                &balancer,
-                &network.record.peers,
-                &self.silent_nodes,
-            )));
-            let answered = balancers
-                .get(&balancer.id)
-                .is_some_and(|old| !old.backends.is_empty());
-            if !answered && !balancer.backends.is_empty() {
-                let udp = balancer.ports.iter().filter(|p| p.protocol == Protocol::Udp);
-                opened.ports.extend(udp.map(|p| p.published));
-                opened.vips.extend(balancer.vip);
-            }
-            let old = balancers.insert(balancer.id.clone(), balancer);
-            freed.extend(old.and_then(|b| b.vip));
-        }
-        freed.extend(obsolete.iter().filter_map(|id| balancers.remove(id)?.vip));
-        let removed = freed.into_iter().filter(|vip| !vips.iter().any(|v| v.0 == *vip));
-        let removed: Vec<Vip> = removed.map(|vip| (vip, None)).collect();
-        Ok((removed.into_iter().chain(vips).collect(), opened))
+    /// A sandbox's endpoint on the ingress network, for each of its families.
+    fn ingress_endpoints(&self, id: &str) -> Vec<IngressEndpoint> {
+        let of_family = |spec: &Spec, family| {
+            let sandbox = self.sandboxes.get(id)?;
+            let endpoint = sandbox.endpoint(spec.id())?;
+            Some(IngressEndpoint {
+                ifname: endpoint.ifname.clone(),
+                address: endpoint.address_of(family)?,
+                subnet: spec.prefix(family)?,
+                default_source: self
+                    .default_route(id, family, None)
+                    .and_then(|(e, _)| e.address_of(family)),
+                zones: sandbox.record.ingress_zones,
+            })
+        };
+        let all = self
+            .ingress()
+            .flat_map(|n| Family::ALL.map(|family| of_family(&n.record.spec, family)));
+        all.flatten().collect()
     }
-
-    pub(crate) fn reserve_ingress_ports(&mut self) -> Result<IngressFilter> {
-        let ports: Vec<_> = ingress_balancers(&self.networks, &BTreeSet::new())
-            .flat_map(|b| b.ports.clone())
-            .collect();
-        let listeners = self.ports.reserve_ingress(&self.netns, &ports)?;
-        Ok(IngressFilter::new(&ports, &listeners))
-    }
-}
-
-/// Destinations that have had no backends until now.
-#[derive(Default)]
-struct Opened {
-    /// UDP ports that are published on every node.
-    ports: Vec<u16>,
-    vips: Vec<Ipv4Addr>,
 }

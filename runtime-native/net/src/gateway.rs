@@ -1,7 +1,9 @@
 //! Which endpoint of a sandbox has the default route and the published ports.
 
+use crate::address::Family;
 use crate::controller::{Controller, veth_name};
 use crate::error::Result;
+use crate::model::Endpoint;
 use crate::network::Spec;
 use std::cmp::Reverse;
 use std::net::IpAddr;
@@ -12,16 +14,30 @@ pub fn gateway_order(priority: i32, network: &str) -> impl Ord + '_ {
 }
 
 impl Controller {
-    /// The network that comes first in the order of gateways, apart from `without`.
-    fn preferred_gateway(&self, sandbox: &str, without: Option<&str>) -> Option<String> {
+    /// The endpoint that comes first in the order of gateways, apart from that on `without`, and its gateway.
+    pub(crate) fn default_route(
+        &self,
+        sandbox: &str,
+        family: Family,
+        without: Option<&str>,
+    ) -> Option<(&Endpoint, IpAddr)> {
         let endpoints = &self.sandboxes.get(sandbox)?.record.endpoints;
-        let candidates = endpoints.iter().filter_map(|e| {
-            let network = self.networks.get(&e.network_id)?;
-            network.gateway()?;
-            (without != Some(&e.network_id)).then_some((e, network))
-        });
-        let first = candidates.min_by_key(|(e, network)| gateway_order(e.gateway_priority, &network.name));
-        first.map(|(e, _)| e.network_id.clone())
+        let candidates = endpoints
+            .iter()
+            .filter(|e| without != Some(&e.network_id))
+            .filter_map(|e| {
+                let network = self.networks.get(&e.network_id)?;
+                e.address_of(family)
+                    .and(Some((e, network, network.gateway(family)?)))
+            });
+        let first = candidates.min_by_key(|(e, network, _)| gateway_order(e.gateway_priority, &network.name));
+        first.map(|(endpoint, _, gateway)| (endpoint, gateway))
+    }
+
+    /// The network for the IPv4 default route, apart from `without`.
+    fn preferred_gateway(&self, sandbox: &str, without: Option<&str>) -> Option<String> {
+        let (endpoint, _) = self.default_route(sandbox, Family::V4, without)?;
+        Some(endpoint.network_id.clone())
     }
 
     /// Gives the default route and the published ports to the endpoint that comes first in the order of gateways.
@@ -30,7 +46,7 @@ impl Controller {
         let Some(chosen) = self.preferred_gateway(id, None) else {
             return Ok(());
         };
-        let gateway = self.networks[&chosen].gateway().map(IpAddr::V4);
+        let gateway = self.networks[&chosen].gateway(Family::V4);
         let sandbox = self.sandboxes.get_mut(id).expect("it has endpoints");
         let endpoints = &mut sandbox.record.endpoints;
         if endpoints
@@ -59,21 +75,13 @@ impl Controller {
 
     /// Sets the IPv6 default route, which may use another network than that of IPv4.
     fn choose_gateway6(&mut self, id: &str) -> Result<()> {
-        let Some(sandbox) = self.sandboxes.get_mut(id) else {
+        let Some((endpoint, gateway)) = self.default_route(id, Family::V6, None) else {
             return Ok(());
         };
-        let candidates = sandbox.record.endpoints.iter().filter_map(|e| {
-            let network = self.networks.get(&e.network_id)?;
-            e.address6.and(Some((e, network, network.gateway6()?)))
-        });
-        let first = candidates.min_by_key(|(e, network, _)| gateway_order(e.gateway_priority, &network.name));
-        if let Some((endpoint, _, gateway)) = first {
-            let index = sandbox.links.index(&endpoint.ifname)?;
-            sandbox
-                .links
-                .add_route(None, Some(IpAddr::V6(gateway)), index, None)?;
-        }
-        Ok(())
+        let ifname = endpoint.ifname.clone();
+        let links = &mut self.sandboxes.get_mut(id).expect("it has endpoints").links;
+        let index = links.index(&ifname)?;
+        links.add_route(None, Some(gateway), index, None)
     }
 
     /// Gives the published ports of an endpoint that will be removed to the next one with a gateway.
@@ -100,7 +108,6 @@ impl Controller {
         let index = self.links.index(&veth_name(&after))?;
         self.links.enable_hairpin(index)?;
         self.table.move_ports(&before, &after)?;
-        let ipv6 = before.address6.or(after.address6).is_some();
         self.ports.rename(&before, &after);
         for endpoint in &mut sandbox.record.endpoints {
             match endpoint.network_id.as_str() {
@@ -108,9 +115,6 @@ impl Controller {
                 network if network == to => endpoint.published.clone_from(&before.published),
                 _ => {}
             }
-        }
-        if ipv6 {
-            self.rebuild_ipv6_table()?;
         }
         self.save_sandbox(id)
     }

@@ -1,6 +1,7 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
 use crate::address::Subnet;
+use crate::conntrack_limit::ConntrackLimit;
 use crate::controller::Controller;
 use crate::dns::Dns;
 use crate::error::Result;
@@ -24,6 +25,9 @@ pub struct Host {
     /// Dropped first, because they use the controller.
     _firewall: Watch,
     _probe: NodeProbe,
+    _limit: ConntrackLimit,
+    /// A copy of the controller's, so that reading it waits for nothing.
+    blocked: Arc<Mutex<Vec<String>>>,
     controller: Arc<Mutex<Controller>>,
     /// A separate socket for slow deletions.
     undoing: Mutex<Links>,
@@ -55,10 +59,20 @@ impl Host {
             move || lock(&probing).other_nodes(),
             move |silent| lock(&updating).set_silent_nodes(silent),
         )?;
+        let blocked = Arc::new(Mutex::new(Vec::new()));
+        let (limiting, shown) = (controller.clone(), blocked.clone());
+        let limit = ConntrackLimit::start(&netns, move |opened, most| {
+            let mut controller = lock(&limiting);
+            controller.limit_connections(opened, most)?;
+            *lock(&shown) = controller.blocked.iter().cloned().collect();
+            Ok(())
+        })?;
         Ok(Self {
             sandboxes,
             _firewall: firewall,
             _probe: probe,
+            _limit: limit,
+            blocked,
             controller,
             undoing,
             netns_pool: NetnsPool::start()?,
@@ -89,6 +103,11 @@ impl Host {
         self.controller().sandbox_ids()
     }
 
+    /// The sandboxes whose new connections are dropped, because they fill the node's conntrack table.
+    pub fn blocked_sandboxes(&self) -> Vec<String> {
+        lock(&self.blocked).clone()
+    }
+
     /// A sandbox's endpoints with their allocated ports.
     pub fn endpoints(&self, sandbox: &str) -> Result<Vec<Endpoint>> {
         self.controller().endpoints(sandbox)
@@ -98,7 +117,7 @@ impl Host {
     /// other calls for long. Missing sandboxes are no error.
     pub fn delete_sandboxes(&self, ids: &[String]) -> Result<()> {
         let (links, namespaces) = self.controller().early_deletions(ids);
-        let mut undoing = self.undoing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut undoing = lock(&self.undoing);
         undoing.delete_all(&links)?;
         namespaces.iter().try_for_each(|path| netns::remove(path))?;
         drop(undoing);
@@ -200,6 +219,6 @@ impl Host {
     }
 }
 
-fn lock(controller: &Mutex<Controller>) -> MutexGuard<'_, Controller> {
-    controller.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,7 @@ use crate::netns::Netns;
 use crate::sock_diag::{InetSocket, LISTEN, UNCONNECTED, inet_sockets};
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 /// A port on which a program of the host accepts connections or datagrams.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +16,7 @@ pub struct HostListener {
     /// Its protocol.
     pub protocol: Protocol,
     /// The only address on which the program listens; none: all.
-    pub address: Option<Ipv4Addr>,
+    pub address: Option<IpAddr>,
     /// The program's name; empty if it is not known.
     pub program: String,
 }
@@ -27,7 +27,7 @@ pub fn host_listeners(netns: &Netns) -> Result<Vec<HostListener>> {
     let mut found: BTreeMap<u32, HostListener> = BTreeMap::new();
     let wanted = [(Protocol::Tcp, LISTEN), (Protocol::Udp, UNCONNECTED)];
     inet_sockets(netns, &wanted, |protocol, socket| {
-        found.extend(listener(&socket, protocol).map(|listener| (socket.inode, listener)));
+        found.insert(socket.inode, listener(&socket, protocol));
     })?;
     let outgoing = netns.run(outgoing_ports)?;
     found.retain(|_, l| l.protocol == Protocol::Tcp || !outgoing.contains(&l.port));
@@ -52,19 +52,14 @@ pub fn host_listeners(netns: &Netns) -> Result<Vec<HostListener>> {
     Ok(listeners)
 }
 
-/// Where a program listens; none for IPv6 only.
-fn listener(socket: &InetSocket, protocol: Protocol) -> Option<HostListener> {
-    let address = match socket.address {
-        IpAddr::V4(address) => address,
-        IpAddr::V6(address) if address.is_unspecified() => Ipv4Addr::UNSPECIFIED,
-        IpAddr::V6(address) => address.to_ipv4_mapped()?,
-    };
-    Some(HostListener {
+fn listener(socket: &InetSocket, protocol: Protocol) -> HostListener {
+    let address = socket.address;
+    HostListener {
         port: socket.port,
         protocol,
         address: (!address.is_unspecified()).then_some(address),
         program: String::new(),
-    })
+    }
 }
 
 fn outgoing_ports() -> std::ops::RangeInclusive<u16> {

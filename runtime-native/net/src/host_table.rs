@@ -1,60 +1,52 @@
-//! The nf_tables of the node's own namespace: published ports, the cluster's ingress, isolation and masquerading.
+//! The nf_tables of the node's own namespace, one table for each version of IP in use, and their changes.
 
-use crate::address::Subnet;
+use crate::address::{Family, octets};
 use crate::error::Result;
+use crate::host_rules::{self, HostInterface, PUBLISH, address_and_port_key, port_key};
 use crate::ingress_filter::IngressFilter;
-use crate::model::{Balancer, Endpoint, Protocol, PublishedPort};
-use crate::nft::{Batch, Data, Element, Expr, Hook, Map, Nft, TABLE, Verdict, ct, meta, rules};
+use crate::model::{Endpoint, IngressPort, PublishedPort};
+use crate::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
 use crate::nft_balancer::{BalancerSets, NftBalancer};
 use crate::vxlan_filter::VxlanFilter;
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-
-const LOOPBACK: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 0);
-const LOOPBACK_MASK: Ipv4Addr = Ipv4Addr::new(255, 0, 0, 0);
 
 const INGRESS: BalancerSets = BalancerSets {
     keys: "ingress",
     slots: "slots",
     known: None,
-    pick: |n| {
-        let mut expressions = vec![Expr::Random {
+    pick: |family, n| {
+        let slot = [Expr::Random {
             modulus: n as u32,
             into: 0,
         }];
-        expressions.extend(rules::protocol_and_port(1));
-        expressions.push(Expr::Lookup {
-            set: "slots",
-            key: 0,
-            into: Some(0),
-            invert: false,
-        });
-        expressions.push(Expr::Dnat {
-            address: 0,
-            port: Some(1),
-        });
-        expressions
+        [
+            &slot[..],
+            &rules::protocol_and_port(1),
+            &rules::translate_by(family, "slots"),
+        ]
+        .concat()
     },
 };
 
-/// An interface of a network in the node's namespace, and its forwarding policy.
-pub(crate) struct HostInterface {
-    pub(crate) name: String,
-    /// No new connections are routed in or out (internal networks, the ingress network).
-    pub(crate) internal: bool,
-    /// Whether its containers may communicate with each other.
-    pub(crate) icc: bool,
-    /// Packets that leave from this subnet get the node's address.
-    pub(crate) masquerade: Option<Subnet>,
-    /// Whether packets that leave get the node's address, of whichever family.
-    pub(crate) masquerades: bool,
+/// What the table of one version of IP is made from.
+pub(crate) struct FamilyRules {
+    pub(crate) family: Family,
+    pub(crate) interfaces: Vec<HostInterface>,
+    /// Whether forwarded packets are dropped unless they are from or to these interfaces.
+    pub(crate) restrict_forwarding: bool,
+    /// Addresses of containers that may not open connections.
+    pub(crate) blocked: Vec<IpAddr>,
 }
 
-/// The node's table and its content.
+/// A published port of the cluster and one of its backends.
+pub(crate) type IngressBackend = (IngressPort, IpAddr);
+
+/// The node's tables and their content.
 pub(crate) struct HostTable {
     nft: Nft,
-    ingress: NftBalancer,
+    /// An entry for each table.
+    ingress: BTreeMap<Family, NftBalancer>,
     filter: IngressFilter,
     vxlan: VxlanFilter,
     stale: bool,
@@ -64,38 +56,51 @@ impl HostTable {
     pub(crate) fn new(nft: Nft) -> Self {
         Self {
             nft,
-            ingress: NftBalancer::default(),
+            ingress: BTreeMap::new(),
             filter: IngressFilter::default(),
             vxlan: VxlanFilter::default(),
             stale: true,
         }
     }
 
-    /// Replaces the whole table atomically; existing connections keep their translation. `restrict_forwarding`: drops
-    /// forwarded packets unless they are from or to these interfaces.
+    /// Replaces all tables atomically; existing connections keep their translation.
     pub(crate) fn rebuild<'a>(
         &mut self,
-        interfaces: &[HostInterface],
-        restrict_forwarding: bool,
+        families: &[FamilyRules],
         endpoints: impl Iterator<Item = &'a Endpoint>,
-        balancers: impl Iterator<Item = Cow<'a, Balancer>>,
+        backends: &[IngressBackend],
         filter: IngressFilter,
         vxlan: VxlanFilter,
     ) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        batch.restart();
-        sets(&mut batch, interfaces);
-        chains(&mut batch, restrict_forwarding, &filter);
-        vxlan.write(&mut batch);
-        for endpoint in endpoints {
-            for (set, element) in port_elements(endpoint) {
-                batch.add(set, &[element]);
-            }
+        for family in self
+            .ingress
+            .keys()
+            .filter(|known| families.iter().all(|f| f.family != **known))
+        {
+            batch.select(*family).clear();
         }
-        let mut ingress = NftBalancer::default();
-        for (key, targets) in ingress_targets(balancers, &filter) {
-            ingress.change(&mut batch, &INGRESS, &key, Some(targets));
+        let mut ingress = BTreeMap::new();
+        for wanted in families {
+            batch.select(wanted.family).restart();
+            host_rules::sets(&mut batch, &wanted.interfaces);
+            host_rules::chains(&mut batch, wanted.restrict_forwarding);
+            host_rules::block_new_connections(&mut batch, &wanted.blocked);
+            filter.write(&mut batch, PUBLISH);
+            let balance = Expr::LookupVerdict {
+                set: INGRESS.keys,
+                key: 0,
+            };
+            batch.rule(PUBLISH, rules::protocol_and_port(0).into_iter().chain([balance]));
+            write_ingress(
+                &mut batch,
+                ingress.entry(wanted.family).or_default(),
+                backends,
+                &filter,
+            );
         }
+        vxlan.write(batch.select(Family::V4));
+        endpoints.for_each(|endpoint| write_ports(&mut batch, endpoint, true));
         self.nft.commit(batch, "write the node's packet rules")?;
         self.ingress = ingress;
         self.filter = filter;
@@ -107,39 +112,23 @@ impl HostTable {
     /// Opens (or closes) the published ports of one endpoint.
     pub(crate) fn publish(&mut self, endpoint: &Endpoint, open: bool) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        for (set, element) in port_elements(endpoint) {
-            if open {
-                batch.add(set, &[element]);
-            } else {
-                batch.delete(set, &[element]);
-            }
-        }
+        write_ports(&mut batch, endpoint, open);
         self.nft.commit(batch, "write the published ports")
     }
 
     /// Moves published ports from one endpoint to another.
     pub(crate) fn move_ports(&mut self, from: &Endpoint, to: &Endpoint) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        for (set, element) in port_elements(from) {
-            batch.delete(set, &[element]);
-        }
-        for (set, element) in port_elements(to) {
-            batch.add(set, &[element]);
-        }
+        write_ports(&mut batch, from, false);
+        write_ports(&mut batch, to, true);
         self.nft.commit(batch, "move the published ports")
     }
 
-    /// Updates the ingress map to match the balancers, changing only what differs.
-    pub(crate) fn balance<'a>(&mut self, balancers: impl Iterator<Item = Cow<'a, Balancer>>) -> Result<()> {
-        let mut wanted = ingress_targets(balancers, &self.filter);
+    /// Updates the ingress maps, changing only what differs.
+    pub(crate) fn balance(&mut self, backends: &[IngressBackend]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        for key in self.ingress.keys() {
-            if !wanted.contains_key(&key) {
-                self.ingress.change(&mut batch, &INGRESS, &key, None);
-            }
-        }
-        while let Some((key, targets)) = wanted.pop_first() {
-            self.ingress.change(&mut batch, &INGRESS, &key, Some(targets));
+        for (family, balancer) in &mut self.ingress {
+            write_ingress(batch.select(*family), balancer, backends, &self.filter);
         }
         let done = self.nft.commit(batch, "write the ingress ports");
         self.stale = done.is_err();
@@ -158,19 +147,24 @@ impl HostTable {
         done
     }
 
-    /// The exceptions that the kernel's table has.
+    /// The exceptions that the kernel's tables have.
     pub(crate) fn ingress_filter(&self) -> &IngressFilter {
         &self.filter
     }
 
-    /// Whether the kernel's table may differ from the recorded content, so that it must be rebuilt.
+    /// Whether the kernel's tables may differ from the recorded content, so that they must be rebuilt.
     pub(crate) fn is_stale(&self) -> bool {
         self.stale
     }
 
-    /// Whether the kernel has the table: `nft flush ruleset` deletes it with all others.
+    /// Whether the kernel has the tables: `nft flush ruleset` deletes them with all others.
     pub(crate) fn exists(&mut self) -> Result<bool> {
-        self.nft.has_table(libc::AF_INET as u8, TABLE)
+        for family in self.ingress.keys() {
+            if !self.nft.has_table(family.number(), TABLE)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// The node's nftables.
@@ -180,300 +174,72 @@ impl HostTable {
 
     pub(crate) fn clear(&mut self) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        batch.clear();
+        self.ingress
+            .keys()
+            .for_each(|family| batch.select(*family).clear());
         self.stale = true;
         self.nft.commit(batch, "remove the node's packet rules")
     }
 }
 
-fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
-    batch.set("bridges", 16, Map::Set);
-    batch.set("internal", 16, Map::Set);
-    batch.set("icc", 32, Map::Set);
-    batch.set("subnets", 4, Map::Intervals);
-    batch.set("ports", 8, Map::Values(8));
-    batch.set("ports_by_address", 12, Map::Values(8));
-    batch.set("slots", 12, Map::Values(8));
-    batch.set("ingress", 8, Map::Verdicts);
-    let name_element = |interface: &HostInterface| Element {
-        key: rules::interface_key(&interface.name),
-        data: Data::None,
-    };
-    batch.add(
-        "bridges",
-        &interfaces.iter().map(name_element).collect::<Vec<_>>(),
-    );
-    batch.add(
-        "internal",
-        &interfaces
-            .iter()
-            .filter(|i| i.internal)
-            .map(name_element)
-            .collect::<Vec<_>>(),
-    );
-    let name_pair_element = |interface: &HostInterface| Element {
-        key: rules::interface_key(&interface.name).repeat(2),
-        data: Data::None,
-    };
-    batch.add(
-        "icc",
-        &interfaces
-            .iter()
-            .filter(|i| i.icc)
-            .map(name_pair_element)
-            .collect::<Vec<_>>(),
-    );
-    for subnet in interfaces.iter().filter_map(|i| i.masquerade) {
-        let mut ends = vec![Element {
-            key: subnet.network.octets().to_vec(),
-            data: Data::None,
-        }];
-        if let Some(next) = u32::from(subnet.broadcast()).checked_add(1) {
-            ends.push(Element {
-                key: next.to_be_bytes().to_vec(),
-                data: Data::IntervalEnd,
-            });
-        }
-        batch.add("subnets", &ends);
-    }
+fn address_and_port(address: IpAddr, port: u16) -> Vec<u8> {
+    [&octets(address)[..], &port.to_be_bytes(), &[0, 0]].concat()
 }
 
-fn chains(batch: &mut Batch, restrict_forwarding: bool, filter: &IngressFilter) {
-    let hook = |kind, number, priority| {
-        Some(Hook {
-            kind,
-            number,
-            priority,
-        })
-    };
-    let then = |mut expressions: Vec<Expr>, last: Expr| {
-        expressions.push(last);
-        expressions
-    };
-    let accept = || Expr::Verdict(Verdict::Accept);
-    let drop = || Expr::Verdict(Verdict::Drop);
-
-    // Loopback addresses are routable through these bridges (route_localnet), so packets from containers to them are
-    // dropped.
-    batch.chain("loopback-guard", hook("filter", Hook::PREROUTING, -300));
-    let to_loopback = rules::masked(rules::destination(0), LOOPBACK, LOOPBACK_MASK, true);
-    // Every packet passes this rule: it compares the address first, which costs less than looking up an interface.
-    let guard = [
-        &to_loopback[..],
-        &rules::interface_in(meta::IIFNAME, "bridges", false)[..],
-    ]
-    .concat();
-    batch.rule("loopback-guard", then(guard, drop()));
-
-    batch.chain("publish", None);
-    let mut by_address = vec![rules::destination(0)];
-    by_address.extend(rules::protocol_and_port(1));
-    by_address.push(Expr::Lookup {
-        set: "ports_by_address",
-        key: 0,
-        into: Some(0),
-        invert: false,
-    });
-    batch.rule(
-        "publish",
-        then(
-            by_address,
-            Expr::Dnat {
-                address: 0,
-                port: Some(1),
-            },
-        ),
-    );
-    let mut any = rules::protocol_and_port(0).to_vec();
-    any.push(Expr::Lookup {
-        set: "ports",
-        key: 0,
-        into: Some(0),
-        invert: false,
-    });
-    batch.rule(
-        "publish",
-        then(
-            any,
-            Expr::Dnat {
-                address: 0,
-                port: Some(1),
-            },
-        ),
-    );
-    filter.write(batch, "publish");
-    let ingress = rules::protocol_and_port(0).to_vec();
-    batch.rule(
-        "publish",
-        then(
-            ingress,
-            Expr::LookupVerdict {
-                set: "ingress",
-                key: 0,
-            },
-        ),
-    );
-
-    for (name, number) in [("prerouting", Hook::PREROUTING), ("output", Hook::OUTPUT)] {
-        batch.chain(name, hook("nat", number, -100));
-        let local = rules::to_local_address().to_vec();
-        batch.rule(name, then(local, Expr::Verdict(Verdict::Jump("publish".into()))));
-    }
-
-    batch.chain("forward", hook("filter", Hook::FORWARD, 0));
-    let known = rules::any_of(ct::STATE, ct::ESTABLISHED | ct::RELATED).to_vec();
-    batch.rule("forward", then(known, accept()));
-    if restrict_forwarding {
-        drop_foreign_forwarding(batch);
-    }
-    let published = rules::any_of(ct::STATUS, ct::DNAT).to_vec();
-    batch.rule("forward", then(published, accept()));
-    // Bridged packets also pass this chain if the kernel's br_netfilter is enabled.
-    let same_network = vec![
-        Expr::Meta {
-            key: meta::IIFNAME,
-            into: 0,
-        },
-        Expr::Meta {
-            key: meta::OIFNAME,
-            into: 4,
-        },
-        rules::is_in("icc"),
-    ];
-    batch.rule("forward", then(same_network, accept()));
-    for (key, set) in [(meta::IIFNAME, "internal"), (meta::OIFNAME, "bridges")] {
-        batch.rule(
-            "forward",
-            then(rules::interface_in(key, set, false).to_vec(), drop()),
-        );
-    }
-
-    batch.chain("postrouting", hook("nat", Hook::POSTROUTING, 100));
-    let from_loopback = rules::masked(rules::source(0), LOOPBACK, LOOPBACK_MASK, true);
-    let to_bridges = rules::interface_in(meta::OIFNAME, "bridges", false);
-    let own = [rules::source(0), rules::is_in("subnets")];
-    batch.rule(
-        "postrouting",
-        then([&from_loopback[..], &to_bridges[..]].concat(), Expr::Masquerade),
-    );
-    let hairpin = [
-        &own[..],
-        &rules::any_of(ct::STATUS, ct::DNAT)[..],
-        &to_bridges[..],
-    ]
-    .concat();
-    batch.rule("postrouting", then(hairpin, Expr::Masquerade));
-    let away = rules::interface_in(meta::OIFNAME, "bridges", true);
-    batch.rule(
-        "postrouting",
-        then([&own[..], &away[..]].concat(), Expr::Masquerade),
-    );
-}
-
-/// Drops packets that are forwarded between foreign interfaces. Frames within a foreign bridge are accepted: with
-/// br_netfilter they pass this chain too, with the same bridge as input and output.
-fn drop_foreign_forwarding(batch: &mut Batch) {
-    let name = |key, into| Expr::Meta { key, into };
-    batch.set("same-bridge", 32, Map::Dynamic);
-    batch.chain("foreign-forward", None);
-    // nf_tables cannot compare two registers, so the input name is added to a set as a pair, and the real pair is
-    // looked up there.
-    batch.rule(
-        "foreign-forward",
-        [
-            name(meta::IIFKIND, 0),
-            Expr::Compare {
-                register: 0,
-                equal: true,
-                value: rules::interface_key("bridge"),
-            },
-            name(meta::IIFNAME, 0),
-            name(meta::IIFNAME, 4),
-            Expr::AddTo {
-                set: "same-bridge",
-                key: 0,
-            },
-            name(meta::OIFNAME, 4),
-            rules::is_in("same-bridge"),
-            Expr::Verdict(Verdict::Accept),
-        ],
-    );
-    batch.rule("foreign-forward", [Expr::Verdict(Verdict::Drop)]);
-    let from_others = rules::interface_in(meta::IIFNAME, "bridges", true);
-    let to_others = rules::interface_in(meta::OIFNAME, "bridges", true);
-    let judge = Expr::Verdict(Verdict::Goto("foreign-forward".into()));
-    batch.rule("forward", from_others.into_iter().chain(to_others).chain([judge]));
-}
-
-pub(crate) fn port_key(protocol: Protocol, port: u16) -> Vec<u8> {
-    let [high, low] = port.to_be_bytes();
-    vec![protocol.number(), 0, 0, 0, high, low, 0, 0]
-}
-
-pub(crate) fn address_and_port_key(address: Ipv4Addr, protocol: Protocol, port: u16) -> Vec<u8> {
-    [&address.octets()[..], &port_key(protocol, port)[..]].concat()
-}
-
-fn address_and_port(address: Ipv4Addr, port: u16) -> Vec<u8> {
-    let mut value = address.octets().to_vec();
-    value.extend_from_slice(&port.to_be_bytes());
-    value.extend_from_slice(&[0, 0]);
-    value
-}
-
-/// The node's IPv4 and IPv6 address that a port is published on; unspecified for all addresses, none for no address of
-/// the family.
-pub(crate) fn host_addresses(
-    endpoint: &Endpoint,
-    port: &PublishedPort,
-) -> (Option<Ipv4Addr>, Option<Ipv6Addr>) {
-    let (v4, v6) = match port.host_ip {
-        None => (Some(Ipv4Addr::UNSPECIFIED), Some(Ipv6Addr::UNSPECIFIED)),
-        Some(IpAddr::V4(v4)) => (Some(v4), None),
+/// The node's addresses that a port is published on, at most one of each family; unspecified stands for all.
+pub(crate) fn host_addresses(endpoint: &Endpoint, port: &PublishedPort) -> Vec<IpAddr> {
+    let mut addresses = match port.host_ip {
+        None => Family::ALL.map(Family::unspecified).to_vec(),
         // Without IPv6, `::` means all addresses.
-        Some(IpAddr::V6(v6)) if v6.is_unspecified() && endpoint.address6.is_none() => {
-            (Some(Ipv4Addr::UNSPECIFIED), None)
+        Some(any) if any == Ipv6Addr::UNSPECIFIED && endpoint.address6.is_none() => {
+            vec![Family::V4.unspecified()]
         }
-        Some(IpAddr::V6(v6)) => (None, Some(v6)),
+        Some(address) => vec![address],
     };
-    (
-        v4.filter(|_| !endpoint.no_ipv4),
-        v6.filter(|_| endpoint.address6.is_some()),
-    )
+    addresses.retain(|address| endpoint.address_of(Family::of(*address)).is_some());
+    addresses
 }
 
-fn port_elements(endpoint: &Endpoint) -> Vec<(&'static str, Element)> {
-    let element = |port: &PublishedPort| {
-        let data = Data::Value(address_and_port(endpoint.address, port.container_port));
-        let key = port_key(port.protocol, port.host_port);
-        let address = host_addresses(endpoint, port).0?;
-        if address.is_unspecified() {
-            return Some(("ports", Element { key, data }));
-        }
-        let key = address_and_port_key(address, port.protocol, port.host_port);
-        Some(("ports_by_address", Element { key, data }))
-    };
-    endpoint.published.iter().filter_map(element).collect()
-}
-
-type Targets = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
-
-fn ingress_targets<'a>(
-    balancers: impl Iterator<Item = Cow<'a, Balancer>>,
-    filter: &IngressFilter,
-) -> Targets {
-    let mut targets = Targets::new();
-    for balancer in balancers {
-        for port in balancer.ports.iter().filter(|port| !filter.is_taken(port)) {
-            let backends = balancer
-                .backends
-                .iter()
-                .map(|b| address_and_port(b.address, port.target));
-            targets
-                .entry(port_key(port.protocol, port.published))
-                .or_default()
-                .extend(backends);
+fn write_ports(batch: &mut Batch, endpoint: &Endpoint, open: bool) {
+    for port in &endpoint.published {
+        for host in host_addresses(endpoint, port) {
+            let family = Family::of(host);
+            let inside = endpoint
+                .address_of(family)
+                .expect("ports are published for the endpoint's families");
+            let (set, key) = match host.is_unspecified() {
+                true => ("ports", port_key(port.protocol, port.host_port)),
+                false => (
+                    "ports_by_address",
+                    address_and_port_key(host, port.protocol, port.host_port),
+                ),
+            };
+            let data = Data::Value(address_and_port(inside, port.container_port));
+            match open {
+                true => batch.select(family).add(set, &[Element { key, data }]),
+                false => batch.select(family).delete(set, &[Element { key, data }]),
+            }
         }
     }
-    targets
+}
+
+fn write_ingress(
+    batch: &mut Batch,
+    balancer: &mut NftBalancer,
+    backends: &[IngressBackend],
+    filter: &IngressFilter,
+) {
+    let mut wanted: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
+    for (port, address) in backends {
+        if Family::of(*address) == batch.ip_family() && !filter.is_taken(port) {
+            let targets = wanted.entry(port_key(port.protocol, port.published)).or_default();
+            targets.push(address_and_port(*address, port.target));
+        }
+    }
+    for key in balancer.keys().iter().filter(|key| !wanted.contains_key(*key)) {
+        balancer.change(batch, &INGRESS, key, None);
+    }
+    for (key, targets) in wanted {
+        balancer.change(batch, &INGRESS, &key, Some(targets));
+    }
 }

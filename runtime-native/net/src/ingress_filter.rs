@@ -2,9 +2,9 @@
 //! port is published on another address only.
 
 use crate::host_listeners::HostListener;
-use crate::host_table::{address_and_port_key, port_key};
+use crate::host_rules::{address_and_port_key, port_key};
 use crate::model::{IngressPort, Protocol};
-use crate::nft::{Batch, Data, Element, Expr, Map, Verdict, rules};
+use crate::nft::{Batch, Element, Expr, Map, Verdict, rules};
 use std::collections::BTreeSet;
 
 /// The exceptions of this node, as keys of the kernel's sets.
@@ -25,9 +25,11 @@ impl IngressFilter {
         for port in ports {
             if let Some(address) = port.address {
                 filter.bound.insert(port_key(port.protocol, port.published));
-                filter
-                    .bound_addresses
-                    .insert(address_and_port_key(address, port.protocol, port.published));
+                filter.bound_addresses.insert(address_and_port_key(
+                    address.into(),
+                    port.protocol,
+                    port.published,
+                ));
             }
         }
         for listener in listeners {
@@ -55,28 +57,19 @@ impl IngressFilter {
 
     /// Adds the sets, and rules that end the translation of such packets.
     pub(crate) fn write(&self, batch: &mut Batch, chain: &str) {
-        let elements = |keys: &BTreeSet<Vec<u8>>| -> Vec<Element> {
-            let element = |key: &Vec<u8>| Element {
-                key: key.clone(),
-                data: Data::None,
-            };
-            keys.iter().map(element).collect()
-        };
+        let family = batch.ip_family();
         for (set, length, keys) in [
-            ("kept", 12, &self.kept),
+            ("kept", family.bytes() + 8, &self.kept),
             ("bound", 8, &self.bound),
-            ("bound_addresses", 12, &self.bound_addresses),
+            ("bound_addresses", family.bytes() + 8, &self.bound_addresses),
         ] {
+            let of_family = keys.iter().filter(|key| key.len() == length as usize);
             batch.set(set, length, Map::Set);
-            batch.add(set, &elements(keys));
+            batch.add(set, &of_family.cloned().map(Element::member).collect::<Vec<_>>());
         }
-        let address_and_port = || {
-            let [protocol, port] = rules::protocol_and_port(1);
-            [rules::destination(0), protocol, port]
-        };
         let accept = || Expr::Verdict(Verdict::Accept);
         if !self.kept.is_empty() {
-            let rule = address_and_port()
+            let rule = rules::destination_and_port(family)
                 .into_iter()
                 .chain([rules::is_in("kept"), accept()]);
             batch.rule(chain, rule);
@@ -91,7 +84,7 @@ impl IngressFilter {
             let rule = rules::protocol_and_port(0)
                 .into_iter()
                 .chain([rules::is_in("bound")])
-                .chain(address_and_port())
+                .chain(rules::destination_and_port(family))
                 .chain([elsewhere, accept()]);
             batch.rule(chain, rule);
         }

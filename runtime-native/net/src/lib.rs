@@ -1,8 +1,9 @@
 //! A node's network: sandboxes, bridges, overlays, virtual addresses, published ports and names, straight
-//! by netlink. [`Host`] is the door; [`link`] is a toolkit for others who build networks out of namespaces.
+//! by netlink. [`Host`] is the entry point; [`link`] is a toolkit for others who build networks out of namespaces.
 
 mod address;
 mod conntrack;
+mod conntrack_limit;
 mod controller;
 mod dns;
 mod dns_records;
@@ -13,9 +14,9 @@ mod firewall;
 mod gateway;
 mod host;
 mod host_listeners;
+mod host_rules;
 mod host_table;
 mod ingress_filter;
-mod ipv6_table;
 pub mod link;
 mod listening_ports;
 mod model;
@@ -27,10 +28,12 @@ mod nft;
 mod nft_balancer;
 mod node_probe;
 mod overlay;
+mod packet_rules;
 mod port_allocator;
 mod reachability;
 mod record_store;
 mod restore;
+mod return_routes;
 mod route;
 mod sandbox;
 mod sandbox_table;
@@ -38,6 +41,7 @@ mod sock_diag;
 mod spoof_guard;
 mod sysctl;
 mod tunnel;
+mod update;
 mod vxlan_filter;
 
 pub use address::{Mac, Subnet};
@@ -50,4 +54,5 @@ pub use model::{
     Backend, Balancer, BridgeSpec, DnsConfig, Endpoint, HostConfig, IngressPort, Ipv6Gateway, MacvlanMode,
     MacvlanSpec, OverlaySpec, Peer, Protocol, PublishedPort, Update,
 };
+pub use sysctl::has_ipv6;
 pub use tunnel::{PublicKey, run_tunnel};

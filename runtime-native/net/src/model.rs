@@ -1,6 +1,6 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
-use crate::address::{Mac, Subnet};
+use crate::address::{Family, Mac, Subnet};
 use crate::tunnel::PublicKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -61,13 +61,22 @@ pub struct BridgeSpec {
     pub no_ipv4: bool,
 }
 
-/// The IPv6 address of a bridge, which is the containers' default gateway.
+/// The IPv6 subnet of a network, by the address of its gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ipv6Gateway {
     /// The address.
     pub gateway: Ipv6Addr,
     /// The prefix length of the containers' subnet.
     pub prefix: u8,
+}
+
+impl Ipv6Gateway {
+    /// The address that has the same position in this subnet as `address` has in its own. On overlay networks one allocation gives
+    /// both, so peers and balancers need only the IPv4 address.
+    pub fn address_like(&self, subnet: Subnet, address: Ipv4Addr) -> Ipv6Addr {
+        let first = u128::from(self.gateway) & !(u128::MAX >> self.prefix);
+        (first | u128::from(u32::from(address & !subnet.mask()))).into()
+    }
 }
 
 /// A network of the same link layer as an interface of the node.
@@ -85,6 +94,12 @@ pub struct MacvlanSpec {
     pub gateway: Option<Ipv4Addr>,
     /// 0: that of the parent.
     pub mtu: u32,
+    /// The IPv6 subnet, if the network has one.
+    #[serde(default)]
+    pub ipv6: Option<Ipv6Gateway>,
+    /// As [`BridgeSpec::no_ipv4`].
+    #[serde(default)]
+    pub no_ipv4: bool,
 }
 
 /// The modes of macvlan interfaces.
@@ -119,6 +134,19 @@ pub struct OverlaySpec {
     /// Whether packets between nodes are encrypted.
     #[serde(default)]
     pub encrypted: bool,
+    /// The IPv6 subnet, if the network has one. It is at least as large as `subnet`.
+    #[serde(default)]
+    pub ipv6: Option<Ipv6Gateway>,
+    /// As [`BridgeSpec::no_ipv4`].
+    #[serde(default)]
+    pub no_ipv4: bool,
+}
+
+impl OverlaySpec {
+    /// The IPv6 address that belongs to an IPv4 address, if the network has IPv6.
+    pub(crate) fn address6(&self, address: Ipv4Addr) -> Option<Ipv6Addr> {
+        Some(self.ipv6?.address_like(self.subnet, address))
+    }
 }
 
 /// A transport protocol that ports are published for.
@@ -179,7 +207,7 @@ pub struct Endpoint {
     pub ifname: String,
     /// Its address, in the network's subnet.
     pub address: Ipv4Addr,
-    /// Its IPv6 address, if the network has IPv6.
+    /// Its IPv6 address, if the network has IPv6; on overlay networks [`Ipv6Gateway::address_like`].
     #[serde(default)]
     pub address6: Option<Ipv6Addr>,
     /// More addresses, which are valid only on this link.
@@ -206,6 +234,21 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
+    /// The interface's address of this family.
+    pub(crate) fn address_of(&self, family: Family) -> Option<IpAddr> {
+        match family {
+            Family::V4 => (!self.no_ipv4).then_some(self.address.into()),
+            Family::V6 => self.address6.map(IpAddr::V6),
+        }
+    }
+
+    /// The interface's addresses.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        Family::ALL
+            .into_iter()
+            .filter_map(|family| self.address_of(family))
+    }
+
     /// The hardware address of the endpoint.
     pub fn mac(&self) -> Mac {
         self.mac.unwrap_or_else(|| Mac::derived(self.address))

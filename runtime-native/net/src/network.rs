@@ -1,10 +1,13 @@
 //! A network on this node: its bridge or overlay, its peers and its load balancers.
 
-use crate::address::Subnet;
+use crate::address::{Family, Prefix, Subnet};
 use crate::error::{Error, Kind, Result};
-use crate::host_table::HostInterface;
+use crate::host_rules::HostInterface;
+use crate::host_table::IngressBackend;
 use crate::link::Links;
-use crate::model::{Balancer, BridgeSpec, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer};
+use crate::model::{
+    Balancer, BridgeSpec, IngressPort, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer,
+};
 use crate::netns::Netns;
 use crate::overlay::Overlay;
 use crate::reachability::without_nodes;
@@ -13,7 +16,7 @@ use crate::sysctl;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The saved state of a network, from which it is restored after a restart.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -50,6 +53,66 @@ impl Spec {
         }
     }
 
+    pub(crate) fn ipv6(&self) -> Option<Ipv6Gateway> {
+        match self {
+            Self::Bridge(b) => b.ipv6,
+            Self::Overlay(o) => o.ipv6,
+            Self::Macvlan(m) => m.ipv6,
+        }
+    }
+
+    /// Whether the network has addresses of this family.
+    pub(crate) fn has(&self, family: Family) -> bool {
+        match (family, self) {
+            (Family::V6, _) => self.ipv6().is_some(),
+            (Family::V4, Self::Bridge(b)) => !b.no_ipv4,
+            (Family::V4, Self::Overlay(o)) => !o.no_ipv4,
+            (Family::V4, Self::Macvlan(m)) => !m.no_ipv4,
+        }
+    }
+
+    pub(crate) fn families(&self) -> impl Iterator<Item = Family> {
+        Family::ALL.into_iter().filter(|family| self.has(*family))
+    }
+
+    pub(crate) fn prefix(&self, family: Family) -> Option<Prefix> {
+        match family {
+            Family::V4 => self
+                .has(family)
+                .then(|| Prefix::new(self.subnet().network, self.subnet().prefix)),
+            Family::V6 => self.ipv6().map(|ipv6| Prefix::new(ipv6.gateway, ipv6.prefix)),
+        }
+    }
+
+    /// The address of this family for a peer, backend or virtual address, which are known by their IPv4 address.
+    pub(crate) fn address(&self, family: Family, address: Ipv4Addr) -> Option<IpAddr> {
+        match (family, self) {
+            (Family::V4, _) => self.has(family).then_some(address.into()),
+            (Family::V6, Self::Overlay(o)) => o.address6(address).map(IpAddr::V6),
+            (Family::V6, _) => None,
+        }
+    }
+
+    /// The same for all families.
+    pub(crate) fn addresses(&self, address: Ipv4Addr) -> impl Iterator<Item = IpAddr> {
+        self.families()
+            .filter_map(move |family| self.address(family, address))
+    }
+
+    /// These virtual addresses and their backends, for each family.
+    pub(crate) fn vips_of_families(&self, vips: &[Vip]) -> Vec<Vip<IpAddr>> {
+        let of_family = |family| {
+            let address = move |address: &Ipv4Addr| self.address(family, *address);
+            vips.iter().filter_map(move |(vip, backends)| {
+                Some((
+                    address(vip)?,
+                    backends.as_ref().map(|b| b.iter().filter_map(address).collect()),
+                ))
+            })
+        };
+        self.families().flat_map(of_family).collect()
+    }
+
     /// The mode of a macvlan network.
     pub(crate) fn macvlan(&self) -> Option<MacvlanMode> {
         match self {
@@ -66,7 +129,7 @@ impl Spec {
 /// The kernel devices of a network.
 pub(crate) enum Devices {
     Bridge { index: u32 },
-    Overlay(Overlay),
+    Overlay(Box<Overlay>),
     Macvlan { parent: u32 },
 }
 
@@ -109,21 +172,24 @@ impl Network {
     }
 
     /// The network's interface in the node's own namespace, if it has one.
-    pub(crate) fn host_interface(&self) -> Option<HostInterface> {
+    pub(crate) fn host_interface(&self, family: Family) -> Option<HostInterface> {
+        let subnet = self.record.spec.prefix(family);
+        // IPv6 is disabled on interfaces without it; IPv4 cannot be.
+        if family == Family::V6 && subnet.is_none() {
+            return None;
+        }
         match &self.record.spec {
             Spec::Bridge(b) => Some(HostInterface {
                 name: b.name.clone(),
                 internal: b.internal,
                 icc: b.icc,
-                masquerade: (b.masquerade && !b.internal && !b.no_ipv4).then_some(b.subnet),
-                masquerades: b.masquerade && !b.internal,
+                masquerade: subnet.filter(|_| b.masquerade && !b.internal),
             }),
             Spec::Overlay(o) => o.ingress.then(|| HostInterface {
                 name: crate::overlay::host_interface_name(o),
                 internal: true,
                 icc: false,
                 masquerade: None,
-                masquerades: false,
             }),
             Spec::Macvlan(_) => None,
         }
@@ -139,27 +205,16 @@ impl Network {
     }
 
     /// The gateway for default routes, if this network has one.
-    pub(crate) fn gateway(&self) -> Option<Ipv4Addr> {
-        match &self.record.spec {
-            Spec::Bridge(b) if !b.internal && !b.no_ipv4 => Some(b.gateway),
-            Spec::Macvlan(m) => m.gateway,
-            _ => None,
-        }
-    }
-
-    /// The bridge's IPv6 address and prefix length, if the network has IPv6.
-    pub(crate) fn ipv6(&self) -> Option<Ipv6Gateway> {
-        match &self.record.spec {
-            Spec::Bridge(b) => b.ipv6,
-            _ => None,
-        }
-    }
-
-    /// The gateway for IPv6 default routes, if this network has one.
-    pub(crate) fn gateway6(&self) -> Option<Ipv6Addr> {
-        match &self.record.spec {
-            Spec::Bridge(b) if !b.internal => b.ipv6.map(|ipv6| ipv6.gateway),
-            _ => None,
+    pub(crate) fn gateway(&self, family: Family) -> Option<IpAddr> {
+        let spec = &self.record.spec;
+        let gateway = match spec {
+            Spec::Bridge(b) if !b.internal => b.gateway,
+            Spec::Macvlan(m) => m.gateway?,
+            _ => return None,
+        };
+        match family {
+            Family::V4 => spec.address(family, gateway),
+            Family::V6 => spec.ipv6().map(|ipv6| ipv6.gateway.into()),
         }
     }
 
@@ -176,7 +231,27 @@ impl Network {
         self.balancers(silent).filter_map(|b| vip_of(&b)).collect()
     }
 
-    /// The ingress nodes' addresses, including this node's.
+    /// The ports that are published on every node.
+    pub(crate) fn ports(&self) -> impl Iterator<Item = &IngressPort> {
+        self.record.balancers.values().flat_map(|b| &b.ports)
+    }
+
+    /// The backends of these ports, without those on these nodes.
+    pub(crate) fn ingress_backends(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<IngressBackend> {
+        let mut all = Vec::new();
+        for balancer in self.balancers(silent) {
+            for address in balancer
+                .backends
+                .iter()
+                .flat_map(|b| self.record.spec.addresses(b.address))
+            {
+                all.extend(balancer.ports.iter().map(|port| (*port, address)));
+            }
+        }
+        all
+    }
+
+    /// The ingress nodes' addresses, this node's first.
     pub(crate) fn nodes(&self) -> Vec<Ipv4Addr> {
         match &self.record.spec {
             Spec::Overlay(o) if o.ingress => {

@@ -1,5 +1,6 @@
 //! Random load balancing in nf_tables: key → chain for n targets → (slot, key) → target.
 
+use crate::address::Family;
 use crate::nft::{Batch, Data, Element, Expr, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ pub(crate) struct BalancerSets {
     /// The map from (slot, key) to a target.
     pub(crate) slots: &'static str,
     /// The expressions of the chain for `n` targets.
-    pub(crate) pick: fn(n: usize) -> Vec<Expr>,
+    pub(crate) pick: fn(Family, n: usize) -> Vec<Expr>,
     /// A set of all keys, including those without targets. (The verdict map cannot be used for this: nf_tables only
     /// allows it in chains that may execute its verdicts.)
     pub(crate) known: Option<&'static str>,
@@ -52,7 +53,7 @@ impl NftBalancer {
         if !new.is_empty() && self.chains.insert(new.len()) {
             let chain = chain_of(new.len());
             batch.chain(&chain, None);
-            batch.rule(&chain, (shape.pick)(new.len()));
+            batch.rule(&chain, (shape.pick)(batch.ip_family(), new.len()));
         }
         batch.add(shape.slots, &slots(key, &new));
         if !new.is_empty() {

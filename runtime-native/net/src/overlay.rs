@@ -5,6 +5,8 @@ use crate::error::{Error, Kind, Result};
 use crate::link::{Links, Peer as LinkPeer};
 use crate::model::{OverlaySpec, Peer};
 use crate::netns::{self, Netns};
+use crate::nft::Nft;
+use crate::spoof_guard::SpoofGuard;
 use crate::sysctl;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
@@ -13,6 +15,8 @@ const BRIDGE: &str = "br0";
 const VXLAN: &str = "vxlan0";
 const HOST_SIDE: &str = "host0";
 const OVERHEAD: u32 = 50;
+/// The kernel disables IPv6 on interfaces with a smaller MTU.
+const IPV6_MIN_MTU: u32 = 1280;
 
 /// The kernel devices of an overlay.
 pub(crate) struct Overlay {
@@ -20,7 +24,11 @@ pub(crate) struct Overlay {
     pub(crate) links: Links,
     pub(crate) bridge: u32,
     pub(crate) mtu: u32,
+    pub(crate) nft: Nft,
+    pub(crate) spoof_guard: SpoofGuard,
     vxlan: u32,
+    /// For the IPv6 addresses of peers.
+    spec: OverlaySpec,
 }
 
 /// What carries the VXLAN packets between nodes.
@@ -48,7 +56,7 @@ impl Overlay {
         underlay: Underlay,
     ) -> Result<Self> {
         if netns::is_bound(path) {
-            if let Ok(overlay) = Self::open(path) {
+            if let Ok(overlay) = Self::open(path, spec) {
                 return Ok(overlay);
             }
             Self::remove(path, spec, host_links)?;
@@ -61,13 +69,16 @@ impl Overlay {
         made
     }
 
-    fn open(path: &Path) -> Result<Self> {
+    fn open(path: &Path, spec: &OverlaySpec) -> Result<Self> {
         let netns = Netns::open(path)?;
         let mut links = Links::open(&netns)?;
         let missing = || Error::new(Kind::NotFound, "the overlay is incomplete");
         let vxlan = links.get(VXLAN)?.ok_or_else(missing)?;
         let bridge = links.get(BRIDGE)?.ok_or_else(missing)?.index;
         Ok(Self {
+            nft: netns.run(Nft::open_here)??,
+            spoof_guard: SpoofGuard::of_overlay(spec),
+            spec: spec.clone(),
             netns,
             links,
             bridge,
@@ -94,6 +105,7 @@ impl Overlay {
         } else {
             underlay_mtu(sender, address)? - OVERHEAD
         };
+        let mtu = spec.ipv6.map_or(mtu, |_| mtu.max(IPV6_MIN_MTU));
         let (netns, mut links) = Netns::make(None, || {
             sysctl::disable_ipv6_here("default")?;
             sysctl::disable_bridge_netfilter_here()?;
@@ -101,9 +113,12 @@ impl Overlay {
         })?;
         netns.bind(path)?;
         let bridge = links.add_bridge(BRIDGE, None, mtu)?;
-        let vxlan = add_vxlan(&netns, &mut links, bridge, sender, spec.vni, (address, port), mtu)?;
+        let vxlan = add_vxlan(&netns, &mut links, bridge, sender, spec, (address, port), mtu)?;
         links.set_up(bridge)?;
         let mut overlay = Self {
+            nft: netns.run(Nft::open_here)??,
+            spoof_guard: SpoofGuard::of_overlay(spec),
+            spec: spec.clone(),
             netns,
             links,
             bridge,
@@ -132,7 +147,7 @@ impl Overlay {
             &mut self.links,
             self.bridge,
             sender,
-            spec.vni,
+            spec,
             at,
             self.mtu,
         )?;
@@ -165,6 +180,11 @@ impl Overlay {
         let inside = self.links.index(HOST_SIDE)?;
         self.links.attach(inside, self.bridge)?;
         host_links.set_up(index)?;
+        if let Some((address6, ipv6)) = spec.address6(address).zip(spec.ipv6) {
+            sysctl::enable_ipv6(host, &interface)?;
+            host_links.add_address(index, address6.into(), ipv6.prefix)?;
+            host_links.accept_ipv6_loopback(index)?;
+        }
         host_links.add_address(index, IpAddr::V4(address), spec.subnet.prefix)
     }
 
@@ -174,7 +194,7 @@ impl Overlay {
             host_links.delete(&host_interface_name(spec))?;
         }
         // Deletes the VXLAN device explicitly, so that its identifier is free immediately.
-        if let Ok(mut overlay) = Self::open(path) {
+        if let Ok(mut overlay) = Self::open(path, spec) {
             overlay.links.delete(VXLAN)?;
         }
         netns::remove(path)
@@ -188,12 +208,19 @@ impl Overlay {
         }
         self.links.set_vxlan_fdb_entry(self.vxlan, peer.mac, peer.vtep)?;
         self.links.set_bridge_fdb_entry(self.vxlan, peer.mac)?;
-        self.links.set_neighbour(self.vxlan, peer.address, peer.mac)
+        if let Some(address) = self.spec.address6(peer.address) {
+            self.links.set_neighbour(self.vxlan, address.into(), peer.mac)?;
+        }
+        self.links
+            .set_neighbour(self.vxlan, peer.address.into(), peer.mac)
     }
 
     /// Deletes the location of an address.
     pub(crate) fn delete_peer(&mut self, peer: &Peer) -> Result<()> {
-        self.links.delete_neighbour(self.vxlan, peer.address)?;
+        if let Some(address) = self.spec.address6(peer.address) {
+            self.links.delete_neighbour(self.vxlan, address.into())?;
+        }
+        self.links.delete_neighbour(self.vxlan, peer.address.into())?;
         self.links.delete_bridge_fdb_entry(self.vxlan, peer.mac)?;
         self.links.delete_vxlan_fdb_entry(self.vxlan, peer.mac)
     }
@@ -205,10 +232,11 @@ fn add_vxlan(
     links: &mut Links,
     bridge: u32,
     sender: &mut Links,
-    vni: u32,
+    spec: &OverlaySpec,
     (address, port): (Ipv4Addr, u16),
     mtu: u32,
 ) -> Result<u32> {
+    let vni = spec.vni;
     let temporary_name = format!("cx{vni:06x}");
     sender.delete(&temporary_name)?;
     let index = sender.add_vxlan(&temporary_name, vni, address, port, mtu)?;
@@ -216,6 +244,11 @@ fn add_vxlan(
         let _ = sender.delete(&temporary_name);
     })?;
     let vxlan = links.index(VXLAN)?;
+    if spec.ipv6.is_some() {
+        // Neighbour entries need IPv6 on the device, but no address.
+        sysctl::write(netns, &[(format!("ipv6/conf/{VXLAN}/addr_gen_mode"), "1")])?;
+        sysctl::enable_ipv6(netns, VXLAN)?;
+    }
     links.attach(vxlan, bridge)?;
     // Forwarding entries are static, as on the VXLAN device: a learned entry would stay for minutes after an address has
     // moved to this node.

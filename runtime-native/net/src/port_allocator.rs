@@ -1,13 +1,14 @@
 //! Reserves published ports, so that neither another program nor another container can use them.
 
+use crate::address::Family;
 use crate::error::{Error, Kind, Result};
 use crate::host_listeners::{HostListener, host_listeners};
 use crate::host_table::host_addresses;
 use crate::model::{Endpoint, IngressPort, Protocol, PublishedPort};
 use crate::netns::Netns;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 const ATTEMPTS: usize = 16;
@@ -16,7 +17,7 @@ const ATTEMPTS: usize = 16;
 #[derive(Default)]
 pub(crate) struct PortAllocator {
     published: HashMap<(String, String), Vec<OwnedFd>>,
-    ingress: HashMap<(u8, u16), Option<OwnedFd>>,
+    ingress: HashMap<(Family, Protocol, u16), OwnedFd>,
 }
 
 impl PortAllocator {
@@ -59,40 +60,37 @@ impl PortAllocator {
     pub(crate) fn reserve_ingress(
         &mut self,
         host: &Netns,
+        families: &[Family],
         ports: &[IngressPort],
     ) -> Result<Vec<HostListener>> {
-        let wanted: Vec<_> = ports.iter().map(|p| (p.protocol, p.published)).collect();
-        self.ingress.retain(|(n, port), fd| {
-            fd.is_some() && wanted.iter().any(|w| w.0.number() == *n && w.1 == *port)
-        });
-        let reserved = &self.ingress;
-        let new: Vec<_> = wanted
-            .iter()
-            .filter(|(p, port)| !reserved.contains_key(&(p.number(), *port)))
-            .collect();
-        if new.is_empty() {
+        let of_family = |family: &Family| {
+            ports
+                .iter()
+                .map(|p| (*family, p.protocol, p.published))
+                .collect::<Vec<_>>()
+        };
+        let mut missing: HashSet<_> = families.iter().flat_map(of_family).collect();
+        self.ingress.retain(|key, _| missing.remove(key));
+        if missing.is_empty() {
             return Ok(Vec::new());
         }
-        let bound = host.run(|| {
-            let bind_port = |(p, port): &&(Protocol, u16)| {
-                (
-                    (p.number(), *port),
-                    bind(*p, Ipv4Addr::UNSPECIFIED.into(), *port).ok().map(|b| b.0),
-                )
-            };
-            new.iter().map(bind_port).collect::<Vec<_>>()
-        })?;
-        self.ingress.extend(bound);
-        let refused = |port: u16, protocol: Protocol| {
-            self.ingress
-                .get(&(protocol.number(), port))
-                .is_some_and(Option::is_none)
-        };
-        if !wanted.iter().any(|(protocol, port)| refused(*port, *protocol)) {
+        self.ingress.extend(host.run(|| {
+            let bound = missing.iter().filter_map(|&(family, protocol, port)| {
+                let (socket, _) = bind(protocol, family.unspecified(), port).ok()?;
+                Some(((family, protocol, port), socket))
+            });
+            bound.collect::<Vec<_>>()
+        })?);
+        missing.retain(|key| !self.ingress.contains_key(key));
+        if missing.is_empty() {
             return Ok(Vec::new());
         }
         let mut listeners = host_listeners(host)?;
-        listeners.retain(|l| refused(l.port, l.protocol));
+        listeners.retain(|l| {
+            families
+                .iter()
+                .any(|family| missing.contains(&(*family, l.protocol, l.port)))
+        });
         Ok(listeners)
     }
 }
@@ -113,8 +111,7 @@ fn program_on(host: &Netns, ports: &[PublishedPort]) -> Option<String> {
 
 /// Binds a port on the addresses of both families.
 fn reserve_port(port: &mut PublishedPort, endpoint: &Endpoint) -> Result<Vec<OwnedFd>> {
-    let (v4, v6) = host_addresses(endpoint, port);
-    let addresses: Vec<IpAddr> = v4.map(IpAddr::V4).into_iter().chain(v6.map(IpAddr::V6)).collect();
+    let addresses = host_addresses(endpoint, port);
     let Some(address) = addresses.first() else {
         let given = port.host_ip.map(|ip| ip.to_string()).unwrap_or_default();
         let text = format!(

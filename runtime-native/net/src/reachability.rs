@@ -37,8 +37,7 @@ impl Controller {
     }
 
     fn node_peers(&self) -> impl Iterator<Item = &Peer> {
-        let ingress = self.networks.values().filter(|n| n.record.spec.is_ingress());
-        ingress
+        self.ingress()
             .flat_map(|n| n.record.peers.values())
             .filter(|peer| peer.node)
     }
@@ -56,7 +55,9 @@ impl Controller {
             let network = &self.networks[&id];
             let peers = network.record.peers.values();
             let lost = peers.filter(|peer| self.silent_nodes.contains(&peer.vtep));
-            let lost = lost.map(|peer| peer.address).collect();
+            let lost = lost
+                .flat_map(|peer| network.record.spec.addresses(peer.address))
+                .collect();
             self.update_sandboxes(&id, &network.vips(&self.silent_nodes))?;
             self.update_dns_names(&id);
             self.conntrack.flush_unreplied(self.namespaces_on(&id), lost);

@@ -1,11 +1,11 @@
 //! Addresses, routes, policy rules and neighbours of a namespace.
 
-use crate::address::{Mac, Subnet};
-use crate::error::{Context, Error, Result};
+use crate::address::{Family, Mac, Subnet, octets};
+use crate::error::{Context, Result};
 use crate::link::Links;
 use crate::netlink::{Attributes, Message};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 const IFA_F_NODAD: u8 = 2;
 const IFA_ADDRESS: u16 = 1;
@@ -18,6 +18,8 @@ const RTA_TABLE: u16 = 15;
 const FRA_PRIORITY: u16 = 6;
 const FRA_FWMARK: u16 = 10;
 const FRA_TABLE: u16 = 15;
+const FRA_IP_PROTO: u16 = 22;
+const FRA_SPORT_RANGE: u16 = 23;
 const NDA_DST: u16 = 1;
 const NDA_LLADDR: u16 = 2;
 const NUD_NOARP: u16 = 0x40;
@@ -26,8 +28,18 @@ const NTF_SELF: u8 = 2;
 const NTF_MASTER: u8 = 4;
 const RTPROT_STATIC: u8 = 4;
 const RTNH_F_ONLINK: u32 = 4;
-/// After the rule of the local table (0), before that of the main table (32766).
-const RULE_PRIORITY: u32 = 1000;
+/// Priorities of rules: that of the local table has 0, that of the main table 32766.
+const BEFORE_MAIN: u32 = 1000;
+const AFTER_MAIN: u32 = 40000;
+
+/// The packets of a policy rule.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Selector {
+    /// Those with this mark.
+    Mark(u32),
+    /// UDP from this port, if the main table has no route.
+    UnroutedUdp(u16),
+}
 
 impl Links {
     /// Adds an address to a link.
@@ -89,47 +101,50 @@ impl Links {
             .context(|| format!("add a route by link {index}"))
     }
 
-    /// Routes packets with `mark` by `table`.
-    pub fn add_mark_rule(&mut self, mark: u32, table: u32) -> Result<()> {
-        match self.mark_rule(
+    /// Delivers packets from a link whose destination was translated back to `::1`, like `route_localnet` of IPv4. The kernel still
+    /// drops those that arrive with this destination.
+    pub(crate) fn accept_ipv6_loopback(&mut self, index: u32) -> Result<()> {
+        let mut fixed = vec![Family::V6.number(), 128, 0, 0];
+        fixed.extend_from_slice(&[
+            libc::RT_TABLE_LOCAL,
+            RTPROT_STATIC,
+            libc::RT_SCOPE_HOST,
+            libc::RTN_LOCAL,
+        ]);
+        fixed.extend_from_slice(&[0; 4]);
+        let mut m = Message::new(libc::RTM_NEWROUTE, libc::NLM_F_CREATE, &fixed);
+        m.attribute(RTA_DST, &Ipv6Addr::LOCALHOST.octets())
+            .u32(RTA_OIF, index);
+        self.socket
+            .request(m)
+            .context(|| format!("add a route to ::1 from link {index}"))
+    }
+
+    /// Routes the selected packets by `table`; an existing rule is no error.
+    pub(crate) fn add_rule(&mut self, family: Family, selector: Selector, table: u32) -> Result<()> {
+        let mut m = rule(
             libc::RTM_NEWRULE,
             libc::NLM_F_CREATE | libc::NLM_F_EXCL,
-            mark,
-            table,
-        ) {
-            Err(e) if e.raw_os_error() != Some(libc::EEXIST) => {
-                Err(Error::system(format!("add the rule of mark {mark:#x}"), e))
-            }
-            _ => Ok(()),
+            family,
+            selector,
+        );
+        m.u32(FRA_TABLE, table);
+        match self.socket.request(m) {
+            Err(e) if e.raw_os_error() == Some(libc::EEXIST) => Ok(()),
+            done => done.context(|| format!("add the routing rule for {selector:?}")),
         }
     }
 
-    /// Deletes a rule of [`Links::add_mark_rule`].
-    pub fn delete_mark_rule(&mut self, mark: u32, table: u32) -> Result<()> {
-        match self.mark_rule(libc::RTM_DELRULE, 0, mark, table) {
-            Err(e) if e.raw_os_error() != Some(libc::ENOENT) => {
-                Err(Error::system(format!("delete the rule of mark {mark:#x}"), e))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn mark_rule(&mut self, kind: u16, flags: i32, mark: u32, table: u32) -> io::Result<()> {
-        const TO_TABLE: u8 = 1;
-        let mut fixed = [0u8; 12];
-        fixed[0] = libc::AF_INET as u8;
-        fixed[7] = TO_TABLE;
-        let mut m = Message::new(kind, flags, &fixed);
-        m.u32(FRA_PRIORITY, RULE_PRIORITY)
-            .u32(FRA_FWMARK, mark)
-            .u32(FRA_TABLE, table);
-        self.socket.request(m)
+    /// Deletes a rule of [`Links::add_rule`]; a missing one is no error.
+    pub(crate) fn delete_rule(&mut self, family: Family, selector: Selector) -> Result<()> {
+        ignore_missing(self.socket.request(rule(libc::RTM_DELRULE, 0, family, selector)))
+            .context(|| format!("delete the routing rule for {selector:?}"))
     }
 
     /// Adds or replaces a permanent neighbour entry: `address` is at `mac` behind the link.
-    pub fn set_neighbour(&mut self, index: u32, address: Ipv4Addr, mac: Mac) -> Result<()> {
-        let mut m = neighbour(libc::RTM_NEWNEIGH, libc::AF_INET as u8, index, NUD_PERMANENT, 0);
-        m.attribute(NDA_DST, &address.octets())
+    pub fn set_neighbour(&mut self, index: u32, address: IpAddr, mac: Mac) -> Result<()> {
+        let mut m = neighbour(libc::RTM_NEWNEIGH, family(address), index, NUD_PERMANENT, 0);
+        m.attribute(NDA_DST, &octets(address))
             .attribute(NDA_LLADDR, &mac.0);
         self.socket
             .request(m)
@@ -137,9 +152,9 @@ impl Links {
     }
 
     /// Deletes a neighbour entry; a missing one is no error.
-    pub fn delete_neighbour(&mut self, index: u32, address: Ipv4Addr) -> Result<()> {
-        let mut m = neighbour(libc::RTM_DELNEIGH, libc::AF_INET as u8, index, 0, 0);
-        m.attribute(NDA_DST, &address.octets());
+    pub fn delete_neighbour(&mut self, index: u32, address: IpAddr) -> Result<()> {
+        let mut m = neighbour(libc::RTM_DELNEIGH, family(address), index, 0, 0);
+        m.attribute(NDA_DST, &octets(address));
         ignore_missing(self.socket.request(m)).context(|| format!("delete the neighbour {address}"))
     }
 
@@ -223,6 +238,22 @@ impl Links {
     }
 }
 
+fn rule(kind: u16, flags: i32, family: Family, selector: Selector) -> Message {
+    const TO_TABLE: u8 = 1;
+    let mut fixed = [0u8; 12];
+    fixed[0] = family.number();
+    fixed[7] = TO_TABLE;
+    let mut m = Message::new(kind, flags, &fixed);
+    match selector {
+        Selector::Mark(mark) => m.u32(FRA_PRIORITY, BEFORE_MAIN).u32(FRA_FWMARK, mark),
+        Selector::UnroutedUdp(port) => m
+            .u32(FRA_PRIORITY, AFTER_MAIN)
+            .u8(FRA_IP_PROTO, libc::IPPROTO_UDP as u8)
+            .attribute(FRA_SPORT_RANGE, &port.to_ne_bytes().repeat(2)),
+    };
+    m
+}
+
 fn neighbour(kind: u16, family: u8, index: u32, state: u16, flags: u8) -> Message {
     let mut fixed = [0u8; 12];
     fixed[0] = family;
@@ -245,16 +276,5 @@ fn ignore_missing(done: io::Result<()>) -> io::Result<()> {
 }
 
 fn family(address: IpAddr) -> u8 {
-    if address.is_ipv4() {
-        libc::AF_INET as u8
-    } else {
-        libc::AF_INET6 as u8
-    }
-}
-
-fn octets(address: IpAddr) -> Vec<u8> {
-    match address {
-        IpAddr::V4(v4) => v4.octets().to_vec(),
-        IpAddr::V6(v6) => v6.octets().to_vec(),
-    }
+    Family::of(address).number()
 }

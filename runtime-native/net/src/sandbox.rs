@@ -30,6 +30,9 @@ pub(crate) struct SandboxRecord {
     /// The ingress nodes that have return routes.
     #[serde(default)]
     pub(crate) nodes: BTreeSet<Ipv4Addr>,
+    /// The UDP ports whose answers have a route if there is no default route.
+    #[serde(default)]
+    pub(crate) udp_ports: BTreeSet<u16>,
 }
 
 /// The settings of a sandbox's DNS server, beside its `resolvers`.
@@ -129,14 +132,5 @@ impl Sandbox {
 
     pub(crate) fn endpoint(&self, network: &str) -> Option<&Endpoint> {
         self.record.endpoints.iter().find(|e| e.network_id == network)
-    }
-
-    /// The address of the endpoint with the default route.
-    pub(crate) fn default_source(&self) -> Option<Ipv4Addr> {
-        self.record
-            .endpoints
-            .iter()
-            .find(|e| e.default_route)
-            .map(|e| e.address)
     }
 }

@@ -1,22 +1,23 @@
 //! The nf_tables of a sandbox: virtual addresses, and return routes to the ingress nodes.
 
-use crate::address::Subnet;
+use crate::address::{Family, Prefix, octets};
 use crate::error::Result;
 use crate::nft::{Batch, Expr, Hook, Map, Nft, TABLE, Verdict, ct, meta, rules};
 use crate::nft_balancer::{BalancerSets, NftBalancer};
-use std::net::Ipv4Addr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 
 const VIPS: BalancerSets = BalancerSets {
     keys: "vips",
     slots: "slots",
     known: Some("known"),
-    pick: |n| {
+    pick: |family, n| {
         vec![
             Expr::Random {
                 modulus: n as u32,
                 into: 0,
             },
-            rules::destination(1),
+            rules::destination(family, 1),
             Expr::Lookup {
                 set: "slots",
                 key: 0,
@@ -32,24 +33,25 @@ const VIPS: BalancerSets = BalancerSets {
 };
 
 /// A virtual address and its backends; `None` removes it.
-pub(crate) type Vip = (Ipv4Addr, Option<Vec<Ipv4Addr>>);
+pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<Vec<Address>>);
 
-/// The sandbox's endpoint on the ingress network.
+/// The sandbox's endpoint on the ingress network, for one version of IP.
 pub(crate) struct IngressEndpoint {
     pub(crate) ifname: String,
-    pub(crate) address: Ipv4Addr,
-    pub(crate) subnet: Subnet,
+    pub(crate) address: IpAddr,
+    pub(crate) subnet: Prefix,
     /// The source address of replies to unconnected UDP: that of the default route.
-    pub(crate) default_source: Option<Ipv4Addr>,
+    pub(crate) default_source: Option<IpAddr>,
     /// Whether connections from each ingress node are tracked in a zone of their own.
     pub(crate) zones: bool,
 }
 
-/// The table of one sandbox and its content.
+/// The tables of one sandbox, one for each version of IP on its overlay networks, and their content.
 pub(crate) struct SandboxTable {
     /// Kept open, because closing a socket that has changed rules takes about 10 ms.
     pub(crate) nft: Nft,
-    vips: NftBalancer,
+    /// An entry for each table.
+    vips: BTreeMap<Family, NftBalancer>,
     stale: bool,
 }
 
@@ -57,7 +59,7 @@ impl SandboxTable {
     pub(crate) fn new(nft: Nft) -> Self {
         Self {
             nft,
-            vips: NftBalancer::default(),
+            vips: BTreeMap::new(),
             stale: true,
         }
     }
@@ -67,24 +69,35 @@ impl SandboxTable {
         self.stale
     }
 
-    /// Replaces the whole table atomically; existing connections keep their translation.
-    pub(crate) fn rebuild(&mut self, vips: Vec<Vip>, ingress: Option<&IngressEndpoint>) -> Result<()> {
+    /// Replaces all tables atomically; existing connections keep their translation.
+    pub(crate) fn rebuild(
+        &mut self,
+        families: &[Family],
+        vips: &[Vip<IpAddr>],
+        ingress: &[IngressEndpoint],
+    ) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        batch.restart();
-        chains(&mut batch);
-        if let Some(ingress) = ingress {
-            ingress_chains(&mut batch, ingress);
+        for family in self.vips.keys().filter(|known| !families.contains(known)) {
+            batch.select(*family).clear();
         }
-        let mut balancer = NftBalancer::default();
-        write_vips(&mut batch, &mut balancer, vips);
+        let mut balancers = BTreeMap::new();
+        for family in families {
+            batch.select(*family).restart();
+            chains(&mut batch);
+            balancers.insert(*family, NftBalancer::default());
+        }
+        for endpoint in ingress {
+            ingress_chains(batch.select(Family::of(endpoint.address)), endpoint);
+        }
+        write_vips(&mut batch, &mut balancers, vips);
         self.nft.commit(batch, "write a sandbox's packet rules")?;
-        self.vips = balancer;
+        self.vips = balancers;
         self.stale = false;
         Ok(())
     }
 
     /// Updates some virtual addresses in one batch.
-    pub(crate) fn change(&mut self, vips: Vec<Vip>) -> Result<()> {
+    pub(crate) fn change(&mut self, vips: &[Vip<IpAddr>]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
         write_vips(&mut batch, &mut self.vips, vips);
         let done = self.nft.commit(batch, "write a sandbox's virtual addresses");
@@ -93,17 +106,22 @@ impl SandboxTable {
     }
 }
 
-fn write_vips(batch: &mut Batch, balancer: &mut NftBalancer, vips: Vec<Vip>) {
+fn write_vips(batch: &mut Batch, balancers: &mut BTreeMap<Family, NftBalancer>, vips: &[Vip<IpAddr>]) {
     for (vip, backends) in vips {
-        let targets = backends.map(|b| b.iter().map(|a| a.octets().to_vec()).collect());
-        balancer.change(batch, &VIPS, &vip.octets(), targets);
+        let family = Family::of(*vip);
+        let targets = backends.as_ref().map(|b| b.iter().copied().map(octets).collect());
+        balancers
+            .entry(family)
+            .or_default()
+            .change(batch.select(family), &VIPS, &octets(*vip), targets);
     }
 }
 
 fn chains(batch: &mut Batch) {
-    batch.set("vips", 4, Map::Verdicts);
-    batch.set("known", 4, Map::Set);
-    batch.set("slots", 8, Map::Values(4));
+    let family = batch.ip_family();
+    batch.set("vips", family.bytes(), Map::Verdicts);
+    batch.set("known", family.bytes(), Map::Set);
+    batch.set("slots", 4 + family.bytes(), Map::Values(family.bytes()));
     batch.chain(
         "output",
         Some(Hook {
@@ -114,7 +132,10 @@ fn chains(batch: &mut Batch) {
     );
     batch.rule(
         "output",
-        [rules::destination(0), Expr::LookupVerdict { set: "vips", key: 0 }],
+        [
+            rules::destination(family, 0),
+            Expr::LookupVerdict { set: "vips", key: 0 },
+        ],
     );
 
     // A virtual address that was not translated has no backends: reject the connection.
@@ -133,7 +154,7 @@ fn chains(batch: &mut Batch) {
     let goto = Expr::Verdict(Verdict::Goto("reject-unserved".into()));
     batch.rule(
         "filter-output",
-        [rules::destination(0), rules::is_in("known"), goto],
+        [rules::destination(family, 0), rules::is_in("known"), goto],
     );
 }
 
@@ -141,6 +162,7 @@ fn chains(batch: &mut Batch) {
 /// hardware address (see [`crate::Mac::derived`]). A policy rule for the mark selects the return route.
 fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
     const LINK_LAYER: u32 = 0;
+    let family = batch.ip_family();
     let here = || rules::interface_is(meta::IIFNAME, &ingress.ifname).into_iter();
     // A client may use the same port for connections through two nodes, which are then the same to this sandbox. With a zone
     // for each node, the kernel sees the conflict and gives the second one another source port.
@@ -237,22 +259,17 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
             }),
         );
         let udp = rules::protocol_is(libc::IPPROTO_UDP as u8);
-        let outside = rules::masked(
-            rules::source(0),
-            ingress.subnet.network,
-            ingress.subnet.mask(),
-            false,
-        );
+        let outside = rules::masked(rules::source(family, 0), &ingress.subnet, false);
         let mine = [
-            rules::destination(0),
+            rules::destination(family, 0),
             Expr::Compare {
                 register: 0,
                 equal: true,
-                value: ingress.address.octets().to_vec(),
+                value: octets(ingress.address),
             },
             Expr::Value {
                 into: 0,
-                value: source.octets().to_vec(),
+                value: octets(source),
             },
             Expr::Dnat {
                 address: 0,

@@ -1,7 +1,7 @@
 //! Lists and aborts sockets of a network namespace by sock_diag(7), which reads only those in the wanted states.
 //! /proc/PID/net/tcp would read every connection of the machine (7 ms).
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::error::{Context, Result};
 use crate::model::Protocol;
@@ -52,30 +52,32 @@ pub(crate) fn inet_sockets(
     Ok(())
 }
 
-/// Aborts the TCP connections by IPv4 for which `is_dead` returns true, given their own address and the peer's. Programs
+/// Aborts the TCP connections for which `is_dead` returns true, given their own address and the peer's. Programs
 /// that wait for an answer get an error at once. Kernels without CONFIG_INET_DIAG_DESTROY refuse this.
 pub(crate) fn abort_connections(
     netns: &Netns,
-    is_dead: impl Fn(SocketAddrV4, SocketAddrV4) -> bool,
+    is_dead: impl Fn(SocketAddr, SocketAddr) -> bool,
 ) -> Result<()> {
     let what = || "abort connections to removed addresses".into();
     let mut socket = netns
         .run(|| Socket::open(libc::NETLINK_SOCK_DIAG))?
         .context(what)?;
-    let tcp = |kind, id: &[u8]| request(kind, libc::AF_INET, Protocol::Tcp, ESTABLISHED, id);
+    let tcp = |kind, family, id: &[u8]| request(kind, family, Protocol::Tcp, ESTABLISHED, id);
     let mut dead = Vec::new();
-    let found = |_, answer: &[u8]| {
-        if let Some(id) = answer.get(4..4 + ID_LENGTH)
-            && is_dead(end_of(id, 4, 0), end_of(id, 20, 2))
-        {
-            dead.push(id.to_vec());
-        }
-    };
-    socket
-        .query_each(tcp(SOCK_DIAG_BY_FAMILY, &[0; ID_LENGTH]), true, found)
-        .context(what)?;
-    for id in dead {
-        match socket.request(tcp(SOCK_DESTROY, &id)) {
+    for family in [libc::AF_INET, libc::AF_INET6] {
+        let found = |_, answer: &[u8]| {
+            if let Some(id) = answer.get(4..4 + ID_LENGTH)
+                && is_dead(end_of(family, id, 4, 0), end_of(family, id, 20, 2))
+            {
+                dead.push((family, id.to_vec()));
+            }
+        };
+        socket
+            .query_each(tcp(SOCK_DIAG_BY_FAMILY, family, &[0; ID_LENGTH]), true, found)
+            .context(what)?;
+    }
+    for (family, id) in dead {
+        match socket.request(tcp(SOCK_DESTROY, family, &id)) {
             // It has ended meanwhile.
             Err(error) if error.raw_os_error() == Some(libc::ENOENT) => {}
             done => done.context(what)?,
@@ -85,9 +87,13 @@ pub(crate) fn abort_connections(
 }
 
 /// The address and port at these offsets of a socket's identification.
-fn end_of(id: &[u8], address: usize, port: usize) -> SocketAddrV4 {
-    let octets: [u8; 4] = id[address..address + 4].try_into().expect("four bytes");
-    SocketAddrV4::new(octets.into(), u16::from_be_bytes([id[port], id[port + 1]]))
+fn end_of(family: i32, id: &[u8], address: usize, port: usize) -> SocketAddr {
+    let bytes: [u8; 16] = id[address..address + 16].try_into().expect("sixteen bytes");
+    let address = match family {
+        libc::AF_INET => Ipv4Addr::new(bytes[0], bytes[1], bytes[2], bytes[3]).into(),
+        _ => Ipv6Addr::from(bytes).to_canonical(),
+    };
+    SocketAddr::new(address, u16::from_be_bytes([id[port], id[port + 1]]))
 }
 
 /// An inet_diag_req_v2: family, protocol, no extensions, states, and the identification of a socket, or zeros for any.
@@ -101,14 +107,10 @@ fn request(kind: u16, family: i32, protocol: Protocol, states: u32, id: &[u8]) -
 /// Reads an inet_diag_msg: family, state, timer, retransmissions, then the socket: ports in network order, addresses, and at last
 /// its inode.
 fn parse(answer: &[u8]) -> Option<InetSocket> {
-    let address: [u8; 16] = answer.get(8..24)?.try_into().ok()?;
-    let address = match i32::from(*answer.first()?) {
-        libc::AF_INET => Ipv4Addr::new(address[0], address[1], address[2], address[3]).into(),
-        _ => Ipv6Addr::from(address).into(),
-    };
+    let own = end_of((*answer.first()?).into(), answer.get(4..4 + ID_LENGTH)?, 4, 0);
     Some(InetSocket {
-        port: u16::from_be_bytes([*answer.get(4)?, *answer.get(5)?]),
-        address,
+        port: own.port(),
+        address: own.ip(),
         inode: u32::from_ne_bytes(answer.get(68..72)?.try_into().ok()?),
     })
 }

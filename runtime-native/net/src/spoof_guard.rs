@@ -1,26 +1,28 @@
-//! Drops IP and ARP packets in which a container uses the address of another one on its bridge, or of the gateway.
-//! Addresses that nobody has are accepted: a container may route packets of others.
+//! Drops packets in which a container uses the address of another one on its network, or of the gateway: as their source, in ARP,
+//! or in neighbour advertisements. Addresses that nobody has are accepted: a container may route packets of others.
 
-use crate::controller::veth_name;
+use crate::address::{Family, Prefix, octets};
 use crate::error::{Kind, Result};
-use crate::model::Endpoint;
-use crate::nft::{BRIDGE, Batch, Data, Element, Expr, Hook, Map, Nft, TABLE, Verdict, meta, rules};
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use crate::model::OverlaySpec;
+use crate::nft::{BRIDGE, Batch, Element, Expr, Hook, Map, Nft, TABLE, Verdict, meta, rules};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
+const CHAIN: &str = "from-containers";
 /// The interfaces of containers.
 const PORTS: &str = "ports";
-/// The addresses that have an owner.
-const OWNED: &str = "owned";
-/// The interfaces with the addresses that they may use.
-const OWNERS: &str = "owners";
-const ARP_SENDER: u32 = 14;
+/// The addresses that have an owner, by family.
+const OWNED: [&str; 2] = ["owned", "owned6"];
+/// The interfaces with the addresses that they may use, by family.
+const OWNERS: [&str; 2] = ["owners", "owners6"];
 
 type Entries = BTreeSet<(&'static str, Vec<u8>)>;
 
-/// The table of the node's bridges.
+/// The table of the node's bridges, or of an overlay's bridge.
 #[derive(Default)]
 pub(crate) struct SpoofGuard {
+    /// The subnets of an overlay: each of their addresses may have an owner on another node.
+    subnets: BTreeMap<Family, Prefix>,
     /// What the kernel's table contains; none: there is no table yet.
     entries: Option<Entries>,
     /// The kernel cannot filter bridges.
@@ -28,49 +30,52 @@ pub(crate) struct SpoofGuard {
 }
 
 impl SpoofGuard {
-    /// Updates the table. Each sandbox has a list of its endpoints on bridges.
-    pub(crate) fn update<'a>(
+    pub(crate) fn of_overlay(spec: &OverlaySpec) -> Self {
+        let mut subnets =
+            BTreeMap::from([(Family::V4, Prefix::new(spec.subnet.network, spec.subnet.prefix))]);
+        subnets.extend(
+            spec.ipv6
+                .map(|ipv6| (Family::V6, Prefix::new(ipv6.gateway, ipv6.prefix))),
+        );
+        Self {
+            subnets,
+            ..Self::default()
+        }
+    }
+
+    /// Updates the table. `ports` are the interfaces of containers, with the addresses that they may use.
+    pub(crate) fn update(
         &mut self,
         nft: &mut Nft,
-        gateways: impl Iterator<Item = Ipv4Addr>,
-        sandboxes: impl Iterator<Item = Vec<&'a Endpoint>>,
+        gateways: Vec<IpAddr>,
+        ports: Vec<(String, Vec<IpAddr>)>,
     ) -> Result<()> {
         if self.unsupported {
             return Ok(());
         }
-        let mut wanted: Entries = gateways.map(|g| (OWNED, g.octets().to_vec())).collect();
-        for endpoints in sandboxes {
-            for port in &endpoints {
-                let port = rules::interface_key(&veth_name(port));
-                // Replies may leave by another interface of the container than requests arrived by.
-                wanted.extend(
-                    endpoints
-                        .iter()
-                        .map(|e| (OWNERS, [&port[..], &e.address.octets()].concat())),
-                );
-                wanted.insert((PORTS, port));
+        let owned = |address| (OWNED[Family::of(address) as usize], octets(address));
+        let mut wanted: Entries = gateways.into_iter().map(owned).collect();
+        for (name, addresses) in ports {
+            let port = rules::interface_key(&name);
+            for address in addresses {
+                wanted.insert(owned(address));
+                wanted.insert((
+                    OWNERS[Family::of(address) as usize],
+                    [&port[..], &octets(address)].concat(),
+                ));
             }
-            wanted.extend(endpoints.iter().map(|e| (OWNED, e.address.octets().to_vec())));
+            wanted.insert((PORTS, port));
         }
         let mut batch = Batch::of(BRIDGE, TABLE);
         let known = self.entries.take().unwrap_or_else(|| {
-            write_rules(&mut batch);
+            write_rules(&mut batch, &self.subnets);
             Entries::new()
         });
-        let element = |key: &Vec<u8>| Element {
-            key: key.clone(),
-            data: Data::None,
-        };
-        for set in [PORTS, OWNERS, OWNED] {
-            let of_set = |entries: BTreeSet<&(&'static str, Vec<u8>)>| -> Vec<Element> {
-                entries
-                    .iter()
-                    .filter(|e| e.0 == set)
-                    .map(|e| element(&e.1))
-                    .collect()
-            };
-            batch.delete(set, &of_set(known.difference(&wanted).collect()));
-            batch.add(set, &of_set(wanted.difference(&known).collect()));
+        for (set, key) in known.difference(&wanted) {
+            batch.delete(set, &[Element::member(key.clone())]);
+        }
+        for (set, key) in wanted.difference(&known) {
+            batch.add(set, &[Element::member(key.clone())]);
         }
         match nft.commit(batch, "write the rules of the node's bridges") {
             Err(error) if error.kind == Kind::Unsupported => {
@@ -109,58 +114,77 @@ impl SpoofGuard {
     }
 }
 
-fn write_rules(batch: &mut Batch) {
-    const CHAIN: &str = "from-containers";
+fn write_rules(batch: &mut Batch, subnets: &BTreeMap<Family, Prefix>) {
+    const LINK: u32 = 0;
+    const NETWORK: u32 = 1;
+    const TRANSPORT: u32 = 2;
+    const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
     batch.restart();
     batch.set(PORTS, 16, Map::Set);
-    batch.set(OWNED, 4, Map::Set);
-    batch.set(OWNERS, 20, Map::Set);
-    let hook = Hook {
-        kind: "filter",
-        number: Hook::PREROUTING,
-        priority: -300,
-    };
-    batch.chain(CHAIN, Some(hook));
+    for family in Family::ALL {
+        batch.set(OWNED[family as usize], family.bytes(), Map::Set);
+        batch.set(OWNERS[family as usize], 16 + family.bytes(), Map::Set);
+    }
+    batch.chain(
+        CHAIN,
+        Some(Hook {
+            kind: "filter",
+            number: Hook::PREROUTING,
+            priority: -300,
+        }),
+    );
     let foreign = rules::interface_in(meta::IIFNAME, PORTS, true);
     batch.rule(CHAIN, foreign.into_iter().chain([Expr::Verdict(Verdict::Accept)]));
-    let sender_in_arp = |into| Expr::Payload {
-        base: 1,
-        offset: ARP_SENDER,
-        length: 4,
+
+    let field = |base, offset, length, into| Expr::Payload {
+        base,
+        offset,
+        length,
         into,
     };
-    let senders: [(i32, &dyn Fn(u32) -> Expr); 2] = [
-        (libc::ETH_P_IP, &rules::source),
-        (libc::ETH_P_ARP, &sender_in_arp),
-    ];
-    for (protocol, sender) in senders {
-        let name = Expr::Meta {
-            key: meta::IIFNAME,
-            into: 0,
-        };
-        let is_own = Expr::Lookup {
-            set: OWNERS,
-            key: 0,
-            into: None,
-            invert: true,
-        };
-        let matches = [
+    let equals = |load, value: &[u8]| {
+        vec![
+            load,
+            Expr::Compare {
+                register: 0,
+                equal: true,
+                value: value.to_vec(),
+            },
+        ]
+    };
+    let is = |protocol: i32| {
+        equals(
             Expr::Meta {
                 key: meta::PROTOCOL,
                 into: 0,
             },
-            Expr::Compare {
-                register: 0,
-                equal: true,
-                value: (protocol as u16).to_be_bytes().to_vec(),
-            },
-            sender(0),
-            rules::is_in(OWNED),
-            name,
-            sender(4),
-            is_own,
-            Expr::Verdict(Verdict::Drop),
-        ];
-        batch.rule(CHAIN, matches);
+            &(protocol as u16).to_be_bytes(),
+        )
+    };
+    let is_advertisement = [
+        is(libc::ETH_P_IPV6),
+        rules::protocol_is(libc::IPPROTO_ICMPV6 as u8).to_vec(),
+        equals(field(TRANSPORT, 0, 1, 0), &[NEIGHBOUR_ADVERTISEMENT]),
+    ];
+    // Kinds of packets, and where they have the address that the sender claims.
+    let mut claims = vec![
+        (is(libc::ETH_P_IP), Family::V4, NETWORK, 12),
+        (is(libc::ETH_P_ARP), Family::V4, NETWORK, 14),
+        (is(libc::ETH_P_IPV6), Family::V6, NETWORK, 8),
+        (is_advertisement.concat(), Family::V6, TRANSPORT, 8),
+    ];
+    // An overlay's bridge learns hardware addresses, which end with the IPv4 address.
+    if !subnets.is_empty() {
+        claims.push((Vec::new(), Family::V4, LINK, 8));
+    }
+    for (mut rule, family, base, offset) in claims {
+        let claimed = |into| field(base, offset, family.bytes(), into);
+        match subnets.get(&family) {
+            Some(subnet) => rule.extend(rules::masked(claimed(0), subnet, true)),
+            None => rule.extend([claimed(0), rules::is_in(OWNED[family as usize])]),
+        }
+        let [port, is_not_owner] = rules::interface_in(meta::IIFNAME, OWNERS[family as usize], true);
+        rule.extend([port, claimed(4), is_not_owner, Expr::Verdict(Verdict::Drop)]);
+        batch.rule(CHAIN, rule);
     }
 }

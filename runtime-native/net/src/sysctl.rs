@@ -24,6 +24,11 @@ pub(crate) fn interface_setting(interface: &str, name: &str) -> String {
     format!("ipv4/conf/{interface}/{name}")
 }
 
+/// Whether the kernel has IPv6, which `ipv6.disable=1` removes.
+pub fn has_ipv6() -> bool {
+    std::path::Path::new("/proc/sys/net/ipv6").exists()
+}
+
 /// Disables IPv6 on an interface without IPv6 addresses.
 pub(crate) fn disable_ipv6(netns: &Netns, interface: &str) -> Result<()> {
     netns.run(|| disable_ipv6_here(interface))?
@@ -34,7 +39,12 @@ pub(crate) fn enable_ipv6(netns: &Netns, interface: &str) -> Result<()> {
     let setting = |name: &str| format!("ipv6/conf/{interface}/{name}");
     write(
         netns,
-        &[(setting("accept_ra"), "0"), (setting("disable_ipv6"), "0")],
+        // Until a search for duplicates of the link-local address has ended, no packet would be forwarded there.
+        &[
+            (setting("accept_ra"), "0"),
+            (setting("accept_dad"), "0"),
+            (setting("disable_ipv6"), "0"),
+        ],
     )
 }
 
@@ -45,6 +55,7 @@ pub(crate) fn disable_ipv6_here(interface: &str) -> Result<()> {
 
 /// Disables packet filtering of bridged frames in the calling thread's namespace.
 pub(crate) fn disable_bridge_netfilter_here() -> Result<()> {
+    write_if_present("bridge/bridge-nf-call-ip6tables", "0")?;
     write_if_present("bridge/bridge-nf-call-iptables", "0")
 }
 

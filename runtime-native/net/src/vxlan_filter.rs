@@ -1,9 +1,10 @@
 //! Drops VXLAN packets of this node's overlay networks that do not come from a node of the network: anyone who can send packets
 //! to the node could send into the networks otherwise.
 
+use crate::address::Family;
 use crate::controller::Controller;
 use crate::error::Result;
-use crate::host_table::port_key;
+use crate::host_rules::port_key;
 use crate::model::Protocol;
 use crate::network::{Network, Spec};
 use crate::nft::{Batch, Data, Element, Expr, Hook, Map, Verdict, rules};
@@ -65,7 +66,7 @@ impl VxlanFilter {
                 is_vxlan,
                 vni,
                 known,
-                rules::source(1),
+                rules::source(Family::V4, 1),
                 is_stranger,
                 drop,
             ],

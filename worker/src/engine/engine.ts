@@ -63,6 +63,7 @@ export function workerEngine(
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: namedVolumes(volumes.volumes),
         tunnelKey: info.tunnelKey,
+        ipv6: info.ipv6,
       });
       return { description, instance: info.instanceId };
     },

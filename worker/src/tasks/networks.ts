@@ -1,6 +1,7 @@
 import { type Clock, type Logger, messageOf, type Timer } from "@creel/shared";
 import type { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { Network } from "@creel/shared/gen/engine/v1/network.ts";
+import { ipv6Of } from "@creel/shared/overlay-addresses";
 import type { Engine } from "../ports.ts";
 
 /** The bridge that connects tasks on overlay networks to the outside. */
@@ -44,6 +45,10 @@ export class Networks implements NetworkKinds {
           driver: "overlay",
           subnet: network.subnet,
           gateway: network.gateway,
+          ipv6: network.spec.ipv6,
+          noIpv4: network.spec.noIpv4,
+          subnet6: network.spec.subnet6,
+          gateway6: ipv6Of(network, network.gateway),
           internal: network.spec.internal,
           attachable: network.spec.attachable,
           ingress: network.spec.ingress,
@@ -89,7 +94,8 @@ export class Networks implements NetworkKinds {
 
   /** Removes all overlay networks except those in `ids`. */
   async retain(ids: ReadonlySet<string>): Promise<void> {
-    for (const id of this.#assigned) if (!ids.has(id)) this.#assigned.delete(id);
+    this.#assigned.clear();
+    for (const id of ids) this.#assigned.add(id);
     await this.remove([]);
   }
 }

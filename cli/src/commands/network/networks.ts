@@ -3,7 +3,7 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type AddressOptions, requestedAddresses } from "../../options/addresses.ts";
 import { keyValues } from "../../options/key-values.ts";
-import { collect } from "../../options/values.ts";
+import { booleanOptions, collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { apiPath } from "../../rest/path.ts";
 import { definePrune } from "../prune.ts";
@@ -20,10 +20,12 @@ interface CreateOptions {
   attachable?: boolean;
   internal?: boolean;
   ingress?: boolean;
+  ipv4?: boolean;
+  ipv6?: boolean;
 }
 
 export function create(command: Command, bind: Bind): void {
-  command
+  booleanOptions(command, "ipv4", "ipv6")
     .argument("<name>")
     .option("-d, --driver <driver>", "bridge, macvlan or overlay", "bridge")
     .option("--subnet <cidr>", "subnet", collect)
@@ -33,6 +35,8 @@ export function create(command: Command, bind: Bind): void {
     .option("--ipam-opt <key=value>", "option for the allocation of addresses", collect)
     .option("--label <key=value>", "label", collect)
     .option("-o, --opt <key=value>", "option of the driver", collect)
+    .option("--ipv6", "give containers IPv6 addresses")
+    .option("--ipv4", "give containers IPv4 addresses, unless --ipv4=false")
     .option("--attachable", "allow containers that do not belong to a service to connect")
     .option("--internal", "do not allow access to external networks")
     .option("--ingress", "create the network for published ports of services")
@@ -45,18 +49,24 @@ export function create(command: Command, bind: Bind): void {
 }
 
 async function createNetwork({ client, print }: Context, name: string, o: CreateOptions): Promise<void> {
-  const config = (o.subnet ?? []).map((subnet, i) => ({
-    Subnet: subnet,
-    ...(o.gateway?.[i] && { Gateway: o.gateway[i] }),
-    ...(o.ipRange?.[i] && { IPRange: o.ipRange[i] }),
-    ...(i === 0 && o.auxAddress && { AuxiliaryAddresses: keyValues(o.auxAddress) }),
-  }));
+  const config = (o.subnet ?? []).map((subnet) => {
+    const ofFamily = (address: string) => address.includes(":") === subnet.includes(":");
+    const auxiliary = Object.entries(keyValues(o.auxAddress)).filter(([, address]) => ofFamily(address));
+    return {
+      Subnet: subnet,
+      Gateway: o.gateway?.find(ofFamily),
+      IPRange: o.ipRange?.find(ofFamily),
+      ...(auxiliary.length > 0 && { AuxiliaryAddresses: Object.fromEntries(auxiliary) }),
+    };
+  });
   const { Id } = await client.post<{ Id: string }>("/networks/create", undefined, {
     Name: name,
     Driver: o.driver,
     Attachable: o.attachable ?? false,
     Internal: o.internal ?? false,
     Ingress: o.ingress ?? false,
+    EnableIPv4: o.ipv4,
+    EnableIPv6: o.ipv6,
     Labels: keyValues(o.label),
     Options: keyValues(o.opt),
     IPAM: { Driver: "default", Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },

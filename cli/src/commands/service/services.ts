@@ -36,7 +36,11 @@ export function create(command: Command, bind: Bind): void {
 async function createService(context: Context, image: string, args: string[], o: Options): Promise<void> {
   const baseSpec: ServiceSpec = {
     Name: o.name ?? "",
-    TaskTemplate: { ContainerSpec: { Image: withDefaultTag(image), ...(args.length > 0 && { Args: args }) } },
+    TaskTemplate: {
+      ContainerSpec: { Image: withDefaultTag(image), ...(args.length > 0 && { Args: args }) },
+      Resources: { Limits: {}, Reservations: {} },
+      Placement: {},
+    },
     Mode: newMode(o),
   };
   const given = o.mode === "replicated" || o.mode === undefined ? o : { ...o, replicas: undefined };

@@ -19,7 +19,7 @@ export function serviceSpec(
     Labels: { ...names.labels(deploy.labels), [IMAGE]: image },
     TaskTemplate: {
       ContainerSpec: containerSpec(service, model, names),
-      ...optional("Resources", resourcesOf(deploy)),
+      Resources: resourcesOf(deploy) ?? {},
       ...optional("RestartPolicy", restartOf(service)),
       Placement: placementOf(service),
       Networks: networksOf(key, service, model, names),

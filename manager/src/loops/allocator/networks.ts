@@ -2,10 +2,9 @@ import type { AllocateNetwork } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
-  type Cidr,
   formatCidr,
-  formatIp,
   freeSubnet,
+  gatewayOf,
   parseCidr,
   type StoreView,
   takenSubnets,
@@ -52,7 +51,7 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
     if (!range || vni === undefined) continue;
     vnis.add(vni);
     taken.push(range);
-    const gateway = network.spec?.gateway || firstAddress(network, range);
+    const gateway = gatewayOf(network.spec, range);
     allocated.push({ networkId: network.id, vni, subnet: formatCidr(range), gateway, encrypted: false });
   }
   return allocated;
@@ -61,12 +60,4 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
 function freeVni(taken: Set<number>): number | undefined {
   for (let vni = FIRST_VNI; vni <= LAST_VNI; vni++) if (!taken.has(vni)) return vni;
   return undefined;
-}
-
-/** The first address that may be allocated. */
-function firstAddress({ spec }: Network, subnet: Cidr): string {
-  const reserved = Object.values(spec?.auxAddresses ?? {});
-  const range = parseCidr(spec?.ipRange ?? "") ?? subnet;
-  for (let address = range.base + 1; ; address++)
-    if (!reserved.includes(formatIp(address))) return formatIp(address);
 }

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use creel_net::netns::Netns;
-use creel_net::{DnsConfig, PublishedPort, gateway_order};
+use creel_net::{DnsConfig, Mac, PublishedPort, gateway_order};
 
 use super::apply::{port, protocol};
 use super::{
-    Entry, GATEWAY_BRIDGE, HOST_BINDING, IDENTITIES, Networks, net_error, parse_address, parse_address6,
-    parse_link, protocol_name,
+    Entry, GATEWAY_BRIDGE, HOST_BINDING, Networks, ipv6_of, net_error, parse_address, parse_address6,
+    parse_link, parse_subnet, protocol_name,
 };
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
@@ -188,7 +188,7 @@ impl Networks {
         });
         let link_local = link_local.collect::<Result<_>>()?;
         let address = self.address_for(plan).await?;
-        let address6 = match self.address6_for(plan).await {
+        let address6 = match self.address6_for(plan, address).await {
             Ok(address6) => address6,
             Err(error) => {
                 plan.entry.release(address.into());
@@ -210,7 +210,10 @@ impl Networks {
             link_local,
             no_ipv4: false,
             mac: if plan.wanted.mac.is_empty() {
-                None
+                // The IPv4 address that only identifies an endpoint is not unique among the machines of a LAN.
+                address6
+                    .filter(|_| plan.entry.record.driver == "macvlan" && plan.entry.record.no_ipv4)
+                    .map(Mac::derived6)
             } else {
                 Some(plan.wanted.mac.parse().map_err(net_error)?)
             },
@@ -288,8 +291,22 @@ impl Networks {
         }
     }
 
-    async fn address6_for(&self, plan: &PlannedEndpoint) -> Result<Option<Ipv6Addr>> {
+    async fn address6_for(&self, plan: &PlannedEndpoint, address: Ipv4Addr) -> Result<Option<Ipv6Addr>> {
         let wanted = plan.wanted.address6.as_str();
+        let record = &plan.entry.record;
+        if record.driver == "overlay"
+            && let Some(ipv6) = ipv6_of(record)?
+        {
+            let own = ipv6.address_like(parse_subnet(&record.subnet)?, address);
+            if !wanted.is_empty() && parse_address6(wanted)? != own {
+                let text = format!(
+                    "on the overlay network {}, {address} comes with {own}: give only one of --ip and --ip6",
+                    record.name
+                );
+                return Err(EngineError::invalid(text));
+            }
+            return Ok(Some(own));
+        }
         let Some(pool) = &plan.entry.pool6 else {
             return match wanted {
                 "" => Ok(None),
@@ -389,6 +406,15 @@ impl Networks {
         Ok(attachment)
     }
 
+    /// The short ids of containers whose new connections are dropped, because they fill the conntrack table.
+    pub fn blocked_containers(&self) -> Vec<String> {
+        let sandboxes = self.host.blocked_sandboxes();
+        sandboxes
+            .iter()
+            .filter_map(|sandbox| Some(sandbox.split_once('-')?.0.to_owned()))
+            .collect()
+    }
+
     /// The published ports of a sandbox, which move when the default route does.
     pub async fn ports(&self, sandbox: &str) -> Result<Vec<BoundPort>> {
         let (host, sandbox) = (self.host.clone(), sandbox.to_owned());
@@ -461,11 +487,8 @@ pub fn addresses_of(endpoint: &Endpoint) -> impl Iterator<Item = (String, IpAddr
 /// The endpoint as users see it: without the IPv4 address that only identifies it on a network without IPv4.
 pub fn visible(endpoint: &Endpoint) -> Endpoint {
     let mut visible = endpoint.clone();
-    if endpoint
-        .address
-        .parse()
-        .is_ok_and(|address| IDENTITIES.contains(address))
-    {
+    if endpoint.prefix_length == 0 && !endpoint.address6.is_empty() {
+        visible.gateway.clear();
         visible.address.clear();
     }
     visible
@@ -546,7 +569,11 @@ fn describe(id: String, network: &Network, endpoint: &creel_net::Endpoint, alias
         network_id: network.id.clone(),
         network_name: network.name.clone(),
         address: endpoint.address.to_string(),
-        prefix_length: prefix_of(&network.subnet),
+        prefix_length: if network.no_ipv4 {
+            0
+        } else {
+            prefix_of(&network.subnet)
+        },
         gateway: network.gateway.clone(),
         mac: endpoint.mac().to_string(),
         aliases: aliases.to_vec(),

@@ -276,11 +276,7 @@ impl Networks {
 
     fn set_defaults(&self, network: &mut Network) -> Result<()> {
         match network.driver.as_str() {
-            "macvlan" if network.ipv6 || network.no_ipv4 => Err(EngineError::new(
-                ErrorCode::Unsupported,
-                "macvlan networks have only IPv4: leave out --ipv6 and --ipv4=false",
-            )),
-            "bridge" if network.no_ipv4 => self.set_ipv6_defaults(network),
+            "bridge" | "macvlan" if network.no_ipv4 => self.set_ipv6_defaults(network),
             "bridge" | "macvlan" => {
                 let mut taken: Vec<Subnet> = self
                     .all()
@@ -396,17 +392,7 @@ impl Networks {
                     GATEWAY_BRIDGE => GATEWAY_BRIDGE,
                     _ => "",
                 };
-                let (subnet, gateway) = match network.no_ipv4 {
-                    true => (IDENTITIES, IDENTITY_OF_GATEWAY),
-                    false => (parse_subnet(&network.subnet)?, parse_address(&network.gateway)?),
-                };
-                let ipv6 = match network.ipv6 {
-                    true => Some(Ipv6Gateway {
-                        gateway: parse_address6(&network.gateway6)?,
-                        prefix: Ipv6Pool::parse(&network.subnet6)?.prefix,
-                    }),
-                    false => None,
-                };
+                let (subnet, gateway) = local_subnet(network)?;
                 let spec = BridgeSpec {
                     network_id: network.id.clone(),
                     name: option("com.docker.network.bridge.name")
@@ -414,7 +400,7 @@ impl Networks {
                         .into(),
                     subnet,
                     gateway,
-                    ipv6,
+                    ipv6: ipv6_of(network)?,
                     no_ipv4: network.no_ipv4,
                     mtu: network.mtu,
                     internal: network.internal,
@@ -424,12 +410,14 @@ impl Networks {
                 blocking(move || host.create_bridge(spec).map_err(net_error)).await
             }
             "macvlan" => {
-                let gateway = parse_address(&network.gateway)?;
+                let (subnet, gateway) = local_subnet(network)?;
                 let spec = MacvlanSpec {
                     network_id: network.id.clone(),
                     parent: option("parent").unwrap_or_default().into(),
                     mode: macvlan_mode(option("macvlan_mode").unwrap_or("bridge"))?,
-                    subnet: parse_subnet(&network.subnet)?,
+                    subnet,
+                    ipv6: ipv6_of(network)?,
+                    no_ipv4: network.no_ipv4,
                     gateway: (!network.internal).then_some(gateway),
                     mtu: network.mtu,
                 };
@@ -448,6 +436,9 @@ impl Networks {
                     ingress: network.ingress,
                     node_address,
                     encrypted: network.encrypted,
+                    // A node without IPv6 gets no tasks of the network, but forwards IPv4 to published ports.
+                    ipv6: ipv6_of(network)?.filter(|_| creel_net::has_ipv6()),
+                    no_ipv4: network.no_ipv4,
                 };
                 blocking(move || host.create_overlay(spec).map_err(net_error)).await
             }
@@ -532,6 +523,24 @@ fn entry(record: Network) -> Entry {
         _ => None,
     };
     Entry { record, pool, pool6 }
+}
+
+/// The IPv4 subnet and gateway of a bridge or macvlan network.
+fn local_subnet(network: &Network) -> Result<(Subnet, Ipv4Addr)> {
+    match network.no_ipv4 {
+        true => Ok((IDENTITIES, IDENTITY_OF_GATEWAY)),
+        false => Ok((parse_subnet(&network.subnet)?, parse_address(&network.gateway)?)),
+    }
+}
+
+fn ipv6_of(network: &Network) -> Result<Option<Ipv6Gateway>> {
+    if !network.ipv6 {
+        return Ok(None);
+    }
+    Ok(Some(Ipv6Gateway {
+        gateway: parse_address6(&network.gateway6)?,
+        prefix: Ipv6Pool::parse(&network.subnet6)?.prefix,
+    }))
 }
 
 fn macvlan_mode(text: &str) -> Result<MacvlanMode> {

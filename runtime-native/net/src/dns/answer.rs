@@ -141,7 +141,6 @@ fn reply(message: Message) -> Outcome {
 mod tests {
     use super::*;
     use std::net::Ipv4Addr;
-    use std::sync::Arc;
 
     /// A name that refers to itself, and one that refers to a name that refers back.
     const LOOPS: [&[u8]; 2] = [
@@ -153,7 +152,7 @@ mod tests {
     fn random_queries_are_answered_or_ignored() {
         let (mut tables, view) = (Tables::default(), SandboxView::of(&["net"]));
         let names = super::super::names::NetworkNames::new("mesh", [("db", Ipv4Addr::new(10, 0, 0, 2))]);
-        tables.networks.insert("net".into(), Arc::new(names));
+        tables.networks.insert("net".into(), names);
         for looping in LOOPS {
             assert!(matches!(
                 answer(looping, &tables, &view, 0, true),

@@ -7,5 +7,5 @@ mod redirect;
 mod resolv_conf;
 mod server;
 
-pub(crate) use names::{NetworkNames, SandboxView, Upstream, VisibleNetwork};
+pub(crate) use names::{Names, SandboxView, Upstream, VisibleNetwork};
 pub(crate) use server::{Dns, DnsSockets};

@@ -6,19 +6,46 @@ use crate::network::Network;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
-use std::sync::Arc;
 
-/// The names of one network, in lower case.
+/// The names of one network.
 #[derive(Default)]
 pub(crate) struct NetworkNames {
-    /// The network's own name: `db` is `db.NETWORK` too.
-    domain: String,
+    /// The network's own name, in lower case: `db` is `db.NETWORK` too.
+    pub(crate) domain: String,
+    /// Those of this node's endpoints. They change with each start of a container, so they are apart from the many others.
+    pub(crate) endpoints: Names,
+    pub(crate) balancers: Names,
+}
+
+impl NetworkNames {
+    fn addresses(&self, name: &str) -> Option<Vec<IpAddr>> {
+        let own = self.endpoints.forward.get(name).map_or(&[][..], Vec::as_slice);
+        let others = self.balancers.forward.get(name).into_iter().flatten();
+        let all: Vec<_> = own
+            .iter()
+            .chain(others.filter(|a| !own.contains(a)))
+            .copied()
+            .collect();
+        (!all.is_empty()).then_some(all)
+    }
+
+    fn name(&self, address: IpAddr) -> Option<&String> {
+        self.endpoints
+            .reverse
+            .get(&address)
+            .or_else(|| self.balancers.reverse.get(&address))
+    }
+}
+
+/// Names in lower case, and their addresses.
+#[derive(Default)]
+pub(crate) struct Names {
     forward: HashMap<String, Vec<IpAddr>>,
     reverse: HashMap<IpAddr, String>,
 }
 
-impl NetworkNames {
-    fn add(&mut self, name: &str, address: impl Into<IpAddr>) {
+impl Names {
+    pub(crate) fn add(&mut self, name: &str, address: impl Into<IpAddr>) {
         let address = address.into();
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         if name.is_empty() {
@@ -31,20 +58,16 @@ impl NetworkNames {
         }
     }
 
-    /// The names of the network's load balancers and of this node's own endpoints. Names of several backends do not mean
-    /// those on silent nodes.
-    pub(crate) fn of(
-        network: &Network,
-        endpoints: &[(IpAddr, Vec<String>)],
-        silent: &BTreeSet<Ipv4Addr>,
-    ) -> Self {
-        let mut names = Self {
-            domain: network.name.to_ascii_lowercase(),
-            ..Self::default()
+    /// The names of the network's load balancers. Names of several backends do not mean those on silent nodes.
+    pub(crate) fn of_balancers(network: &Network, silent: &BTreeSet<Ipv4Addr>) -> Self {
+        let mut names = Self::default();
+        let mut add = |name: &str, address| {
+            network
+                .record
+                .spec
+                .addresses(address)
+                .for_each(|a| names.add(name, a))
         };
-        for (address, own) in endpoints {
-            own.iter().for_each(|name| names.add(name, *address));
-        }
         let balancers = || network.record.balancers.values();
         // A backend's host name may be the name of a service, which then means the whole service.
         let services: HashSet<String> = balancers()
@@ -54,17 +77,17 @@ impl NetworkNames {
             for backend in &balancer.backends {
                 let own = backend.names.iter();
                 own.filter(|name| !services.contains(&name.to_ascii_lowercase()))
-                    .for_each(|name| names.add(name, backend.address));
+                    .for_each(|name| add(name, backend.address));
             }
         }
         for balancer in network.balancers(silent) {
             for name in &balancer.names {
                 match balancer.vip {
-                    Some(vip) => names.add(name, vip),
-                    None => balancer.backends.iter().for_each(|b| names.add(name, b.address)),
+                    Some(vip) => add(name, vip),
+                    None => balancer.backends.iter().for_each(|b| add(name, b.address)),
                 }
                 let each = format!("tasks.{name}");
-                balancer.backends.iter().for_each(|b| names.add(&each, b.address));
+                balancer.backends.iter().for_each(|b| add(&each, b.address));
             }
         }
         names
@@ -121,7 +144,7 @@ impl Upstream {
 /// The names of all networks.
 #[derive(Default)]
 pub(crate) struct Tables {
-    pub(crate) networks: HashMap<String, Arc<NetworkNames>>,
+    pub(crate) networks: HashMap<String, NetworkNames>,
     pub(crate) views: HashMap<String, SandboxView>,
 }
 
@@ -130,25 +153,24 @@ impl Tables {
         &'a self,
         view: &'b SandboxView,
     ) -> impl Iterator<Item = (&'b VisibleNetwork, &'a NetworkNames)> {
-        let names = |network: &'b VisibleNetwork| Some((network, &**self.networks.get(&network.id)?));
+        let names = |network: &'b VisibleNetwork| Some((network, self.networks.get(&network.id)?));
         view.networks.iter().filter_map(names)
     }
 
     /// The addresses of `NAME` on the first network that has it, or of `NAME.NETWORK`. The sandbox's links come first.
-    pub(crate) fn addresses(&self, view: &SandboxView, name: &str) -> Option<&[IpAddr]> {
+    pub(crate) fn addresses(&self, view: &SandboxView, name: &str) -> Option<Vec<IpAddr>> {
         let on_network = |network: &NetworkNames| name.strip_suffix(&network.domain)?.strip_suffix('.');
         let visible = || self.visible_to(view);
         visible()
-            .find_map(|(seen, n)| n.forward.get(seen.links.get(name)?))
-            .or_else(|| visible().find_map(|(_, n)| n.forward.get(name)))
-            .or_else(|| visible().find_map(|(_, n)| n.forward.get(on_network(n)?)))
-            .map(Vec::as_slice)
+            .find_map(|(seen, n)| n.addresses(seen.links.get(name)?))
+            .or_else(|| visible().find_map(|(_, n)| n.addresses(name)))
+            .or_else(|| visible().find_map(|(_, n)| n.addresses(on_network(n)?)))
     }
 
     /// The name of an address: `NAME.NETWORK`.
     pub(crate) fn name(&self, view: &SandboxView, address: IpAddr) -> Option<String> {
         self.visible_to(view)
-            .find_map(|(_, n)| Some(format!("{}.{}", n.reverse.get(&address)?, n.domain)))
+            .find_map(|(_, n)| Some(format!("{}.{}", n.name(address)?, n.domain)))
             .map(|name| name.trim_end_matches('.').to_owned())
     }
 }
@@ -176,7 +198,7 @@ impl NetworkNames {
         };
         names
             .iter()
-            .for_each(|(name, address)| network.add(name, *address));
+            .for_each(|(name, address)| network.endpoints.add(name, *address));
         network
     }
 }

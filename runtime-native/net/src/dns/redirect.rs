@@ -1,6 +1,7 @@
 //! Redirects port 53 of 127.0.0.11 inside a sandbox to the DNS server's own ports, so that the container's programs
 //! can use port 53. Ports are rewritten without connection tracking.
 
+use crate::address::Family;
 use crate::error::Result;
 use crate::nft::{Batch, Expr, Hook, Nft, rules};
 use std::net::Ipv4Addr;
@@ -32,9 +33,15 @@ fn rewriting(ports: [(u8, u16); 2]) -> Batch {
     batch.chain("answer", Some(on_output("filter", -300)));
     for (protocol, port) in ports {
         let of = || rules::protocol_is(protocol).into_iter();
-        let ask = rewrite(protocol, rules::destination(0), DESTINATION_PORT, PORT, port);
+        let ask = rewrite(
+            protocol,
+            rules::destination(Family::V4, 0),
+            DESTINATION_PORT,
+            PORT,
+            port,
+        );
         batch.rule("ask", of().chain(ask));
-        let answer = rewrite(protocol, rules::source(0), SOURCE_PORT, port, PORT);
+        let answer = rewrite(protocol, rules::source(Family::V4, 0), SOURCE_PORT, port, PORT);
         batch.rule("answer", of().chain(answer));
     }
     batch
@@ -58,7 +65,7 @@ fn translating(ports: [(u8, u16); 2]) -> Batch {
                 port: Some(1),
             },
         ];
-        let asked = matching(rules::destination(0), DESTINATION_PORT, PORT);
+        let asked = matching(rules::destination(Family::V4, 0), DESTINATION_PORT, PORT);
         batch.rule(
             "ask",
             rules::protocol_is(protocol)

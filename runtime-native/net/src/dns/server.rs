@@ -101,8 +101,8 @@ impl Dns {
         change(&mut self.tables.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn set_network(&self, id: &str, names: NetworkNames) {
-        self.write(|t| t.networks.insert(id.to_string(), Arc::new(names)));
+    pub(crate) fn change_network(&self, id: &str, change: impl FnOnce(&mut NetworkNames)) {
+        self.write(|t| change(t.networks.entry(id.to_string()).or_default()));
     }
 
     pub(crate) fn remove_network(&self, id: &str) {

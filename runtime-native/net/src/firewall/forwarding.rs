@@ -1,5 +1,6 @@
 //! The host's forwarding settings. If Creel enabled them, foreign packets must not be forwarded.
 
+use crate::address::Family;
 use crate::error::{Context, Result};
 use crate::netns::Netns;
 use std::fs;
@@ -8,13 +9,6 @@ const OFF: &str = "0";
 /// The value that Creel writes to enable forwarding. The kernel accepts it like 1, which other programs write, so the value
 /// shows who enabled it, even after a crash of Creel.
 const ON_BY_CREEL: &str = "2";
-
-/// A version of IP, with its own setting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Family {
-    V4,
-    V6,
-}
 
 impl Family {
     fn setting(self) -> &'static str {
@@ -25,6 +19,9 @@ impl Family {
     }
 
     fn read(self) -> Result<String> {
+        if self == Self::V6 && !crate::sysctl::has_ipv6() {
+            return Ok(OFF.into());
+        }
         let text = fs::read_to_string(self.setting()).context(|| format!("read {}", self.setting()))?;
         Ok(text.trim().to_owned())
     }
@@ -76,13 +73,9 @@ fn keep_router_advertisements() -> Result<()> {
 }
 
 /// Disables forwarding if only Creel has enabled it.
-pub(crate) fn restore(netns: &Netns) -> Result<()> {
-    netns.run(|| {
-        for family in [Family::V4, Family::V6] {
-            if family.read().is_ok_and(|value| value == ON_BY_CREEL) {
-                family.write(OFF)?;
-            }
-        }
-        Ok(())
+pub(crate) fn restore(netns: &Netns, family: Family) -> Result<()> {
+    netns.run(|| match family.read()?.as_str() {
+        ON_BY_CREEL => family.write(OFF),
+        _ => Ok(()),
     })?
 }

@@ -2,6 +2,7 @@
 //! drop, which rules in other tables cannot override. Creel therefore accepts packets of its networks in the same
 //! table; the nftables table `creel` decides which of its networks may communicate.
 
+use crate::address::Family;
 use crate::error::{Context, Error, Kind, Result};
 use crate::netns::Netns;
 use crate::nft::Nft;
@@ -29,12 +30,12 @@ enum Variant {
 }
 
 impl Variant {
-    fn in_force(netns: &Netns, nft: &mut Nft) -> Result<Vec<Self>> {
+    fn in_force(netns: &Netns, nft: &mut Nft, family: Family) -> Result<Vec<Self>> {
         let mut found = Vec::new();
-        if nft.has_chain("filter", "FORWARD")? {
+        if nft.has_chain(family, "filter", "FORWARD")? {
             found.push(Self::Nft);
         }
-        if netns.run(has_legacy_filter_here)? {
+        if netns.run(|| has_legacy_filter_here(family))? {
             found.push(Self::Legacy);
         }
         Ok(found)
@@ -42,15 +43,16 @@ impl Variant {
 
     /// The program for these rules: the one named after the variant, or else plain `iptables` if it is of this
     /// variant.
-    fn program(self) -> Result<PathBuf> {
+    fn program(self, family: Family) -> Result<PathBuf> {
+        let plain = format!("{}tables", prefix(family));
         let (name, sign) = match self {
-            Self::Nft => ("iptables-nft", "nf_tables"),
-            Self::Legacy => ("iptables-legacy", "legacy"),
+            Self::Nft => (format!("{plain}-nft"), "nf_tables"),
+            Self::Legacy => (format!("{plain}-legacy"), "legacy"),
         };
-        if let Some(program) = find(name) {
+        if let Some(program) = find(&name) {
             return Ok(program);
         }
-        let plain = find("iptables").filter(|program| {
+        let plain = find(&plain).filter(|program| {
             let version = Command::new(program).arg("--version").output();
             version.is_ok_and(|v| String::from_utf8_lossy(&v.stdout).contains(sign))
         });
@@ -61,17 +63,29 @@ impl Variant {
     }
 }
 
+fn prefix(family: Family) -> &'static str {
+    match family {
+        Family::V4 => "ip",
+        Family::V6 => "ip6",
+    }
+}
+
 /// Whether the calling thread's namespace has a `filter` table of the legacy interface.
-pub(super) fn has_legacy_filter_here() -> bool {
-    let names = fs::read_to_string("/proc/thread-self/net/ip_tables_names");
+pub(super) fn has_legacy_filter_here(family: Family) -> bool {
+    let names = fs::read_to_string(format!("/proc/thread-self/net/{}_tables_names", prefix(family)));
     names.is_ok_and(|names| names.lines().any(|name| name == "filter"))
 }
 
 /// Accepts packets of these interfaces in the host's iptables firewall, if it has one; without interfaces, removes
 /// Creel's chains. Changes only what differs.
-pub(super) fn allow_forwarding(netns: &Netns, nft: &mut Nft, interfaces: &[String]) -> Result<()> {
-    for variant in Variant::in_force(netns, nft)? {
-        let program = variant.program()?;
+pub(super) fn allow_forwarding(
+    netns: &Netns,
+    nft: &mut Nft,
+    family: Family,
+    interfaces: &[String],
+) -> Result<()> {
+    for variant in Variant::in_force(netns, nft, family)? {
+        let program = variant.program(family)?;
         let rules = run(netns, &program, &["--wait", LOCK_SECONDS, "--list-rules"], "")?;
         if let Some(changes) = changes(&rules, interfaces) {
             let mut restore = program.into_os_string();

@@ -1,17 +1,19 @@
-//! Changes to the host's firewall and IPv4 forwarding that Creel's networks need.
+//! Changes to the host's firewall and forwarding that Creel's networks need.
 
 pub(crate) mod forwarding;
 mod iptables;
 pub(crate) mod watch;
 
+use crate::address::Family;
+use crate::host_table::FamilyRules;
 use crate::netns::Netns;
 use crate::nft::Nft;
 
 /// The state of these changes.
 #[derive(Default)]
 pub(crate) struct HostFirewall {
-    /// Whether Creel's table drops forwarded packets of other networks.
-    pub(crate) restrict_forwarding: bool,
+    /// The families for which Creel's tables drop forwarded packets of other networks.
+    pub(crate) restricted: Vec<Family>,
     /// Whether the changes were undone because the process ends.
     pub(crate) released: bool,
     /// Chains that a warning was logged for.
@@ -21,9 +23,16 @@ pub(crate) struct HostFirewall {
 impl HostFirewall {
     /// Accepts packets of these interfaces in the host's iptables firewall, and warns of other chains that may drop
     /// them.
-    pub(crate) fn allow_forwarding(&mut self, netns: &Netns, nft: &mut Nft, interfaces: &[String]) {
-        if let Err(error) = iptables::allow_forwarding(netns, nft, interfaces) {
-            tracing::warn!(%error, "the host's firewall may drop packets of containers");
+    pub(crate) fn allow_forwarding(&mut self, netns: &Netns, nft: &mut Nft, families: &[FamilyRules]) {
+        for family in Family::ALL {
+            let rules = families.iter().filter(|rules| rules.family == family);
+            let interfaces: Vec<_> = rules
+                .flat_map(|r| &r.interfaces)
+                .map(|i| i.name.clone())
+                .collect();
+            if let Err(error) = iptables::allow_forwarding(netns, nft, family, &interfaces) {
+                tracing::warn!(%error, "the host's firewall may drop packets of containers");
+            }
         }
         let dropping = nft.chains_that_drop_forwarded().unwrap_or_default();
         for chain in dropping.iter().filter(|chain| !self.dropping.contains(chain)) {
@@ -38,7 +47,9 @@ impl HostFirewall {
     /// Removes Creel's rules from the host's iptables firewall, and disables forwarding if only Creel enabled it.
     pub(crate) fn release_firewall(&mut self, netns: &Netns, nft: &mut Nft) -> crate::error::Result<()> {
         self.released = true;
-        forwarding::restore(netns)?;
-        iptables::allow_forwarding(netns, nft, &[])
+        Family::ALL.into_iter().try_for_each(|family| {
+            forwarding::restore(netns, family)?;
+            iptables::allow_forwarding(netns, nft, family, &[])
+        })
     }
 }

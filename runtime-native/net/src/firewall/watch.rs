@@ -1,6 +1,7 @@
-//! Watches the host's firewall and IPv4 forwarding for changes by other programs. The kernel sends notifications for
+//! Watches the host's firewall and forwarding for changes by other programs. The kernel sends notifications for
 //! nftables, which current iptables versions use too; the other settings are polled once a second.
 
+use crate::address::Family;
 use crate::error::{Context, Result};
 use crate::firewall::{forwarding, iptables};
 use crate::netlink::Socket;
@@ -118,14 +119,17 @@ struct PolledState {
 
 impl PolledState {
     /// Reads the settings of the calling thread's namespace.
-    fn read() -> Result<Self> {
+    fn read() -> Result<[Self; 2]> {
+        Ok([Self::of(Family::V4)?, Self::of(Family::V6)?])
+    }
+
+    fn of(family: Family) -> Result<Self> {
+        let legacy = iptables::has_legacy_filter_here(family).then(|| LegacyInfo::read(family));
         Ok(Self {
-            forwarding_by_others: forwarding::is_enabled_by_others_here(forwarding::Family::V4)?,
-            legacy_filter: if iptables::has_legacy_filter_here() {
-                Some(LegacyInfo::read().context(|| "read the rules of iptables-legacy".into())?)
-            } else {
-                None
-            },
+            forwarding_by_others: forwarding::is_enabled_by_others_here(family)?,
+            legacy_filter: legacy
+                .transpose()
+                .context(|| "read the rules of iptables-legacy".into())?,
         })
     }
 }
@@ -137,14 +141,18 @@ impl LegacyInfo {
     const LENGTH: usize = 84;
     const GET_INFO: libc::c_int = 64;
 
-    fn read() -> io::Result<[u8; Self::LENGTH]> {
+    fn read(family: Family) -> io::Result<[u8; Self::LENGTH]> {
+        let level = match family {
+            Family::V4 => libc::IPPROTO_IP,
+            Family::V6 => libc::IPPROTO_IPV6,
+        };
         let mut info = [0u8; Self::LENGTH];
         info[..6].copy_from_slice(b"filter");
         let mut length = Self::LENGTH as libc::socklen_t;
         // SAFETY: the socket is owned at once; the buffer and its length outlive the call.
         unsafe {
             let raw = libc::socket(
-                libc::AF_INET,
+                family.number().into(),
                 libc::SOCK_RAW | libc::SOCK_CLOEXEC,
                 libc::IPPROTO_RAW,
             );
@@ -153,13 +161,7 @@ impl LegacyInfo {
             }
             let socket = OwnedFd::from_raw_fd(raw);
             let buffer = info.as_mut_ptr().cast();
-            match libc::getsockopt(
-                socket.as_raw_fd(),
-                libc::IPPROTO_IP,
-                Self::GET_INFO,
-                buffer,
-                &mut length,
-            ) {
+            match libc::getsockopt(socket.as_raw_fd(), level, Self::GET_INFO, buffer, &mut length) {
                 0 => Ok(info),
                 _ => Err(io::Error::last_os_error()),
             }

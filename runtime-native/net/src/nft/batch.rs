@@ -1,14 +1,15 @@
 //! A batch of changes to one table, committed atomically.
 
 use super::expression::{Expr, Verdict};
+use crate::address::Family;
 use crate::error::{Error, Result};
 use crate::netlink::{Message, Socket};
 
 pub(super) const SUBSYSTEM: u16 = 10;
-pub(super) const FAMILY: u8 = libc::AF_INET as u8;
+
 /// The family of rules for bridged frames.
 pub(crate) const BRIDGE: u8 = 7;
-pub(crate) const IPV6: u8 = libc::AF_INET6 as u8;
+
 const BATCH_BEGIN: u16 = 0x10;
 const BATCH_END: u16 = 0x11;
 const NEWTABLE: u16 = 0;
@@ -63,6 +64,16 @@ pub(crate) struct Element {
     pub(crate) data: Data,
 }
 
+impl Element {
+    /// An element of a set, without a value.
+    pub(crate) fn member(key: Vec<u8>) -> Self {
+        Self {
+            key,
+            data: Data::None,
+        }
+    }
+}
+
 /// The nf_tables of one namespace.
 pub(crate) struct Nft(pub(super) Socket);
 
@@ -103,7 +114,7 @@ pub(crate) struct Batch {
 impl Batch {
     /// For an IPv4 table.
     pub(crate) fn new(table: &'static str) -> Self {
-        Self::of(FAMILY, table)
+        Self::of(Family::V4.number(), table)
     }
 
     pub(crate) fn of(family: u8, table: &'static str) -> Self {
@@ -115,6 +126,21 @@ impl Batch {
             message,
             sequence: 1,
             sets: 0,
+        }
+    }
+
+    /// Directs the following changes to the table of the same name for this version of IP.
+    pub(crate) fn select(&mut self, family: Family) -> &mut Self {
+        self.family = family.number();
+        self
+    }
+
+    /// The version of IP that is selected.
+    pub(crate) fn ip_family(&self) -> Family {
+        if self.family == Family::V6.number() {
+            Family::V6
+        } else {
+            Family::V4
         }
     }
 
@@ -154,10 +180,11 @@ impl Batch {
     }
 
     pub(crate) fn rule(&mut self, chain: &str, expressions: impl IntoIterator<Item = Expr>) {
+        let family = self.ip_family();
         let m = self.next(NEWRULE, libc::NLM_F_CREATE | libc::NLM_F_APPEND);
         m.string(2, chain).nested(4, |m| {
             for expression in expressions {
-                expression.write(m);
+                expression.write(m, family);
             }
         });
     }

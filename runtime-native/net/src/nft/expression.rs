@@ -1,7 +1,7 @@
 //! The expressions of rules, and their netlink encoding.
 
+use crate::address::{Family, Prefix};
 use crate::netlink::Message;
-use std::net::Ipv4Addr;
 
 /// `meta` keys.
 pub(crate) mod meta {
@@ -25,9 +25,6 @@ pub(crate) mod ct {
     pub(crate) const NEW: u32 = 8;
     pub(crate) const DNAT: u32 = 1 << 5;
 }
-
-const NFPROTO_IPV4: u32 = 2;
-const NFPROTO_IPV6: u32 = 10;
 
 /// The verdict on a packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,11 +108,6 @@ pub(crate) enum Expr {
         address: u32,
         port: Option<u32>,
     },
-    /// The same to an IPv6 address, in an IPv6 table.
-    Dnat6 {
-        address: u32,
-        port: u32,
-    },
     Masquerade,
     Ct {
         key: u32,
@@ -145,7 +137,7 @@ fn register(number: u32) -> u32 {
 }
 
 impl Expr {
-    pub(crate) fn write(&self, m: &mut Message) {
+    pub(crate) fn write(&self, m: &mut Message, family: Family) {
         let name = match self {
             Self::Meta { .. } | Self::SetMark { .. } => "meta",
             Self::Payload { .. } | Self::SetTransport { .. } => "payload",
@@ -154,7 +146,7 @@ impl Expr {
             Self::Lookup { .. } | Self::LookupVerdict { .. } => "lookup",
             Self::AddTo { .. } => "dynset",
             Self::Value { .. } | Self::Verdict(_) => "immediate",
-            Self::Dnat { .. } | Self::Dnat6 { .. } => "nat",
+            Self::Dnat { .. } => "nat",
             Self::Masquerade => "masq",
             Self::Ct { .. } | Self::SetCtMark { .. } | Self::SetOriginalZone { .. } => "ct",
             Self::AddressType { .. } => "fib",
@@ -162,11 +154,11 @@ impl Expr {
             Self::RejectTcp | Self::RejectPort => "reject",
         };
         m.nested(1, |m| {
-            m.string(1, name).nested(2, |m| self.write_data(m));
+            m.string(1, name).nested(2, |m| self.write_data(m, family));
         });
     }
 
-    fn write_data(&self, m: &mut Message) {
+    fn write_data(&self, m: &mut Message, family: Family) {
         let value = |m: &mut Message, kind: u16, bytes: &[u8]| {
             m.nested(kind, |m| {
                 m.attribute(1, bytes);
@@ -246,16 +238,11 @@ impl Expr {
                 m.be32(1, 0).nested(2, |m| verdict.write(m));
             }
             Self::Dnat { address, port } => {
-                m.be32(1, 1).be32(2, NFPROTO_IPV4);
+                m.be32(1, 1).be32(2, family.number().into());
                 m.be32(3, register(*address)).be32(4, register(*address));
                 if let Some(port) = port {
                     m.be32(5, register(*port)).be32(6, register(*port));
                 }
-            }
-            Self::Dnat6 { address, port } => {
-                m.be32(1, 1).be32(2, NFPROTO_IPV6);
-                m.be32(3, register(*address)).be32(4, register(*address));
-                m.be32(5, register(*port)).be32(6, register(*port));
             }
             Self::Masquerade => {}
             Self::Ct { key, into } => {
@@ -279,8 +266,11 @@ impl Expr {
                 m.be32(1, 1);
             }
             Self::RejectPort => {
-                const PORT_UNREACHABLE: u8 = 3;
-                m.be32(1, 0).u8(2, PORT_UNREACHABLE);
+                let port_unreachable = match family {
+                    Family::V4 => 3,
+                    Family::V6 => 4,
+                };
+                m.be32(1, 0).u8(2, port_unreachable);
             }
         }
     }
@@ -299,12 +289,34 @@ pub(crate) mod rules {
         }
     }
 
-    pub(crate) fn source(into: u32) -> Expr {
-        network(12, 4, into)
+    pub(crate) fn source(family: Family, into: u32) -> Expr {
+        network(if family == Family::V4 { 12 } else { 8 }, family.bytes(), into)
     }
 
-    pub(crate) fn destination(into: u32) -> Expr {
-        network(16, 4, into)
+    pub(crate) fn destination(family: Family, into: u32) -> Expr {
+        network(if family == Family::V4 { 16 } else { 24 }, family.bytes(), into)
+    }
+
+    /// The destination's address, the protocol and the port, from register 0 on.
+    pub(crate) fn destination_and_port(family: Family) -> [Expr; 3] {
+        let [protocol, port] = protocol_and_port(family.bytes() / 4);
+        [destination(family, 0), protocol, port]
+    }
+
+    /// Translates the destination to the address and port that a map has for the key from register 0 on.
+    pub(crate) fn translate_by(family: Family, set: &'static str) -> [Expr; 2] {
+        [
+            Expr::Lookup {
+                set,
+                key: 0,
+                into: Some(0),
+                invert: false,
+            },
+            Expr::Dnat {
+                address: 0,
+                port: Some(family.bytes() / 4),
+            },
+        ]
     }
 
     /// The protocol and, in the next register, the destination port.
@@ -400,17 +412,17 @@ pub(crate) mod rules {
     }
 
     /// Whether a loaded address lies inside (or not) a subnet.
-    pub(crate) fn masked(load: Expr, address: Ipv4Addr, mask: Ipv4Addr, inside: bool) -> [Expr; 3] {
+    pub(crate) fn masked(load: Expr, subnet: &Prefix, inside: bool) -> [Expr; 3] {
         [
             load,
             Expr::Mask {
                 register: 0,
-                mask: mask.octets().to_vec(),
+                mask: subnet.mask.clone(),
             },
             Expr::Compare {
                 register: 0,
                 equal: inside,
-                value: address.octets().to_vec(),
+                value: subnet.first.clone(),
             },
         ]
     }

@@ -4,7 +4,7 @@ mod batch;
 mod expression;
 mod query;
 
-pub(crate) use batch::{BRIDGE, Batch, Data, Element, Hook, IPV6, Map, Nft};
+pub(crate) use batch::{BRIDGE, Batch, Data, Element, Hook, Map, Nft};
 pub(crate) use expression::{Expr, Verdict, ct, meta, rules};
 
 /// The name of Creel's table on the node and in each sandbox.

@@ -1,6 +1,7 @@
 //! Queries about all nf_tables, including those of other programs.
 
-use super::batch::{FAMILY, Hook, Nft, SUBSYSTEM, generic};
+use super::batch::{Hook, Nft, SUBSYSTEM, generic};
+use crate::address::Family;
 use crate::error::{Error, Result};
 use crate::netlink::{Attributes, Message};
 
@@ -13,9 +14,9 @@ impl Nft {
         self.has(family, GETTABLE, &[table])
     }
 
-    /// Whether an IPv4 table has a chain with this name.
-    pub(crate) fn has_chain(&mut self, table: &str, chain: &str) -> Result<bool> {
-        self.has(FAMILY, GETCHAIN, &[table, chain])
+    /// Whether a table has a chain with this name.
+    pub(crate) fn has_chain(&mut self, family: Family, table: &str, chain: &str) -> Result<bool> {
+        self.has(family.number(), GETCHAIN, &[table, chain])
     }
 
     fn has(&mut self, family: u8, kind: u16, names: &[&str]) -> Result<bool> {

@@ -188,6 +188,8 @@ pub fn overlay(id: &str, vni: u32) -> OverlaySpec {
         ingress: false,
         node_address: None,
         encrypted: false,
+        ipv6: None,
+        no_ipv4: false,
     }
 }
 

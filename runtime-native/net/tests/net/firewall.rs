@@ -112,10 +112,18 @@ fn rules_come_back_after_all_were_flushed() {
     let client = world.machine(9);
     let node = world.node(1);
     let _web = web(&node);
-    shell(&node.netns, "nft flush ruleset");
-    soon("the node's table", || {
-        shell(&node.netns, "nft list tables").contains("table ip creel")
-    });
+    let repair = || {
+        shell(&node.netns, "nft flush ruleset");
+        let flushed = Instant::now();
+        soon("the node's table", || {
+            shell(&node.netns, "nft list tables").contains("table ip creel")
+        });
+        flushed.elapsed()
+    };
+    // Other tests share the processor.
+    let mut times = [(); 5].map(|()| repair());
+    times.sort();
+    assert!(times[2] < Duration::from_secs(1), "{times:?}");
     assert_eq!(ask(&client, node.address, 8080).unwrap(), "web 192.168.77.9");
 }
 

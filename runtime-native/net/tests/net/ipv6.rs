@@ -51,6 +51,7 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
     let node = world.node(1);
     add_outer_address(&client, OUTSIDE);
     add_outer_address(&node.netns, NODE);
+    shell(&node.netns, "ip6tables-nft -P FORWARD DROP");
     let host = node.host();
     for (net, alone) in [(1, false), (2, true)] {
         let mut spec = bridge(&format!("net-{net}"), net);
@@ -105,7 +106,8 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
         "only published ports are open"
     );
     host.purge().unwrap();
-    assert_eq!(shell(&node.netns, "nft list tables"), "");
+    assert_eq!(shell(&node.netns, "nft list tables"), "table ip6 filter");
+    assert!(!shell(&node.netns, "ip6tables-nft -S").contains("CREEL"));
     assert_eq!(
         shell(&node.netns, "cat /proc/sys/net/ipv6/conf/all/forwarding"),
         "0"
@@ -114,4 +116,20 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
 
 fn connect_to_ipv4(netns: &Netns, ip: Ipv4Addr, port: u16) -> bool {
     !is_closed(netns, ip, port)
+}
+
+#[test]
+fn forwarding_ends_with_the_last_network() {
+    let world = World::new();
+    let node = world.node(1);
+    let mut spec = bridge("six", 1);
+    spec.ipv6 = Some(Ipv6Gateway {
+        gateway: inside(1, 1),
+        prefix: 64,
+    });
+    let forwarding = || shell(&node.netns, "cat /proc/sys/net/ipv6/conf/all/forwarding");
+    node.host().create_bridge(spec).unwrap();
+    assert_ne!(forwarding(), "0");
+    node.host().remove_network("six").unwrap();
+    assert_eq!(forwarding(), "0");
 }

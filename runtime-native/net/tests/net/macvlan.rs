@@ -16,6 +16,8 @@ fn containers_are_machines_on_the_nodes_network() {
         subnet: "192.168.77.0/24".parse().unwrap(),
         gateway: Some(machine_address(9)),
         mtu: 0,
+        ipv6: None,
+        no_ipv4: false,
     };
     let host = node.host();
     assert!(host.create_macvlan(network("none", "missing")).is_err());

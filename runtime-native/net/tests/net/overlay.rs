@@ -467,3 +467,37 @@ fn any_node_answers_and_the_client_keeps_its_address() {
         assert_eq!(names, BTreeSet::from(["lo", "uplink"]), "nothing is left");
     }
 }
+
+#[test]
+fn nodes_may_be_on_different_subnets() {
+    use crate::firewall::shell;
+    let world = World::new();
+    let router = world.machine(9);
+    shell(
+        &router,
+        "cd /proc/sys/net/ipv4; echo 1 > ip_forward; echo 0 | tee conf/*/send_redirects",
+    );
+    let (outer, inner) = (|n| Ipv4Addr::new(10, 30, n, 2), |n| Ipv4Addr::new(10, 20, 0, n));
+    let [(_first, client), (_second, server)] = [(1, 2), (2, 1)].map(|(n, other)| {
+        let node = world.node(n);
+        shell(&router, &format!("ip addr add 10.30.{n}.1/24 dev uplink"));
+        shell(
+            &node.netns,
+            &format!("ip addr add 10.30.{n}.2/24 dev uplink; ip route add 10.30.0.0/16 via 10.30.{n}.1"),
+        );
+        node.host().set_data_path(outer(n), 0).unwrap();
+        node.host().create_overlay(overlay("far", 4097)).unwrap();
+        let update = Update {
+            set_peers: vec![peer(inner(other), outer(other), false)],
+            ..Update::default()
+        };
+        node.host().apply("far", update).unwrap();
+        let netns = node.sandbox("task");
+        node.host()
+            .connect(endpoint("task", "far", "", inner(n)))
+            .unwrap();
+        (node, netns)
+    });
+    serve_echo(&server, 7);
+    echo_bulk(&client, inner(2), 7, 1 << 20).unwrap();
+}

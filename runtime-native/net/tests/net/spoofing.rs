@@ -2,8 +2,9 @@
 
 use crate::common::*;
 use crate::firewall::{shell, soon};
+use creel_net::Ipv6Gateway;
 use creel_net::link::Links;
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
 #[test]
@@ -76,4 +77,55 @@ fn a_container_cannot_take_the_frames_of_others() {
     let socket = thief.run(|| UdpSocket::bind("0.0.0.0:0")).unwrap().unwrap();
     socket.send_to(b"?", (address(1), 9)).unwrap();
     assert_eq!(ask(&friend, address(2), 80).unwrap(), "victim 172.30.1.3");
+}
+
+#[test]
+fn neither_on_overlays_nor_with_ipv6() {
+    for on_overlay in [false, true] {
+        let world = World::new();
+        let node = world.node(1);
+        let ipv6 = Ipv6Gateway {
+            gateway: "fd30::1".parse().unwrap(),
+            prefix: 64,
+        };
+        let (mut local, mut spanning) = (bridge("net", 1), overlay("net", 4097));
+        let subnet = local.subnet;
+        (local.ipv6, spanning.ipv6, spanning.subnet) = (Some(ipv6), Some(ipv6), subnet);
+        match on_overlay {
+            true => node.host().create_overlay(spanning).unwrap(),
+            false => node.host().create_bridge(local).unwrap(),
+        }
+        let v4 = |n| subnet.nth(n).unwrap();
+        let both = |n| [IpAddr::V4(v4(n)), ipv6.address_like(subnet, v4(n)).into()];
+        let [victim, friend, thief] = [("victim", 2), ("friend", 3), ("thief", 4)].map(|(id, n)| {
+            let netns = node.sandbox(id);
+            let mut e = endpoint(id, "net", "eth0", v4(n));
+            e.address6 = Some(ipv6.address_like(subnet, v4(n)));
+            node.host().connect(e).unwrap();
+            netns
+        });
+        let inbox = victim.run(|| UdpSocket::bind("[::]:53")).unwrap().unwrap();
+        inbox.set_read_timeout(Some(SILENCE)).unwrap();
+        let receives = |sender: &creel_net::netns::Netns, from| {
+            [0, 1].map(|family| {
+                let socket = sender
+                    .run(|| UdpSocket::bind((both(from)[family], 0)))
+                    .unwrap()
+                    .unwrap();
+                socket.send_to(b"?", (both(2)[family], 53)).unwrap();
+                inbox.recv(&mut [0; 8]).is_ok()
+            })
+        };
+        assert_eq!(receives(&thief, 4), [true; 2]);
+        assert_eq!(receives(&friend, 3), [true; 2]);
+        shell(
+            &thief,
+            "ip addr add 172.30.1.3/24 dev eth0; ip addr add fd30::3/64 dev eth0 nodad",
+        );
+        assert_eq!(receives(&thief, 3), [false; 2], "overlay: {on_overlay}");
+        shell(&thief, "ip link set eth0 address 02:42:ac:1e:01:02");
+        let socket = thief.run(|| UdpSocket::bind((v4(4), 0))).unwrap().unwrap();
+        socket.send_to(b"?", (v4(9), 9)).unwrap();
+        assert_eq!(receives(&friend, 3), [true; 2], "overlay: {on_overlay}");
+    }
 }

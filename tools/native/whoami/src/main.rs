@@ -4,7 +4,7 @@
 //! hostname.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{env, fs, process, thread};
@@ -20,7 +20,7 @@ fn main() {
         .and_then(|text| text.parse().ok())
         .unwrap_or(8080);
     exit_on_signals();
-    let listener = TcpListener::bind(("0.0.0.0", port)).unwrap_or_else(|error| {
+    let listener = TcpListener::bind(&any_address(port)[..]).unwrap_or_else(|error| {
         eprintln!("whoami: cannot listen on port {port}: {error}");
         process::exit(1);
     });
@@ -36,9 +36,21 @@ fn main() {
     }
 }
 
+/// All addresses of both versions of IP, or else of IPv4.
+fn any_address(port: u16) -> [SocketAddr; 2] {
+    [
+        (Ipv6Addr::UNSPECIFIED, port).into(),
+        (Ipv4Addr::UNSPECIFIED, port).into(),
+    ]
+}
+
+fn canonical(address: SocketAddr) -> SocketAddr {
+    (address.ip().to_canonical(), address.port()).into()
+}
+
 fn answer_datagrams(port: u16) {
     let mut buffer = [0; 512];
-    match UdpSocket::bind(("0.0.0.0", port)) {
+    match UdpSocket::bind(&any_address(port)[..]) {
         Err(error) => eprintln!("whoami: cannot receive datagrams on port {port}: {error}"),
         Ok(socket) => loop {
             if let Ok((_, client)) = socket.recv_from(&mut buffer) {
@@ -166,8 +178,8 @@ fn introduction(stream: &TcpStream) -> std::io::Result<Vec<u8>> {
     Ok(format!(
         "hostname: {}\ntask: {task}\nnode: {node}\nclient: {}\naddress: {}\n",
         hostname(),
-        stream.peer_addr()?,
-        stream.local_addr()?
+        canonical(stream.peer_addr()?),
+        canonical(stream.local_addr()?)
     )
     .into_bytes())
 }

@@ -91,7 +91,7 @@ export interface AttachmentRequest {
   id: string;
   /** id or name */
   network: string;
-  /** IPv4; empty: any */
+  /** IPv4 or IPv6; empty: any */
   address: string;
   names: string[];
   container: string;

@@ -619,6 +619,8 @@ export interface NodeDescription {
   volumes: string[];
   /** its public WireGuard key, for encrypted networks; empty: it cannot encrypt */
   tunnelKey: Buffer;
+  /** its overlay networks can have IPv6 */
+  ipv6: boolean;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -718,7 +720,14 @@ export interface ServiceSpec {
     | undefined;
   update: UpdateConfig | undefined;
   rollback: UpdateConfig | undefined;
-  endpoint: EndpointSpec | undefined;
+  endpoint:
+    | EndpointSpec
+    | undefined;
+  /**
+   * api: the sections of Docker's TaskTemplate that the client has left out, and so does inspect. Not part of `task`, where an empty
+   * section equals none.
+   */
+  absentSections: string[];
 }
 
 export interface ServiceSpec_LabelsEntry {
@@ -1047,6 +1056,13 @@ export interface NetworkSpec {
   ipRange: string;
   /** name -> an address that is not allocated */
   auxAddresses: { [key: string]: string };
+  ipv6: boolean;
+  /** CIDR; chosen by control if the user has requested none */
+  subnet6: string;
+  /** requested by the user */
+  gateway6: string;
+  /** IPv4 addresses are allocated, but only identify the IPv6 addresses */
+  noIpv4: boolean;
 }
 
 export interface NetworkSpec_LabelsEntry {
@@ -3454,6 +3470,7 @@ function createBaseNodeDescription(): NodeDescription {
     listeners: [],
     volumes: [],
     tunnelKey: Buffer.alloc(0),
+    ipv6: false,
   };
 }
 
@@ -3494,6 +3511,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.tunnelKey.length !== 0) {
       writer.uint32(98).bytes(message.tunnelKey);
+    }
+    if (message.ipv6 !== false) {
+      writer.uint32(104).bool(message.ipv6);
     }
     return writer;
   },
@@ -3610,6 +3630,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.tunnelKey = Buffer.from(reader.bytes());
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.ipv6 = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3672,6 +3700,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : isSet(object.tunnel_key)
         ? Buffer.from(bytesFromBase64(object.tunnel_key))
         : Buffer.alloc(0),
+      ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
     };
   },
 
@@ -3719,6 +3748,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.tunnelKey.length !== 0) {
       obj.tunnelKey = base64FromBytes(message.tunnelKey);
     }
+    if (message.ipv6 !== false) {
+      obj.ipv6 = message.ipv6;
+    }
     return obj;
   },
 
@@ -3751,6 +3783,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.listeners = object.listeners?.map((e) => HostListener.fromPartial(e)) || [];
     message.volumes = object.volumes?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
+    message.ipv6 = object.ipv6 ?? false;
     return message;
   },
 };
@@ -4908,6 +4941,7 @@ function createBaseServiceSpec(): ServiceSpec {
     update: undefined,
     rollback: undefined,
     endpoint: undefined,
+    absentSections: [],
   };
 }
 
@@ -4944,6 +4978,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.endpoint !== undefined) {
       EndpointSpec.encode(message.endpoint, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.absentSections) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -5044,6 +5081,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.endpoint = EndpointSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.absentSections.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5090,6 +5135,11 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
       update: isSet(object.update) ? UpdateConfig.fromJSON(object.update) : undefined,
       rollback: isSet(object.rollback) ? UpdateConfig.fromJSON(object.rollback) : undefined,
       endpoint: isSet(object.endpoint) ? EndpointSpec.fromJSON(object.endpoint) : undefined,
+      absentSections: globalThis.Array.isArray(object?.absentSections)
+        ? object.absentSections.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.absent_sections)
+        ? object.absent_sections.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -5127,6 +5177,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.endpoint !== undefined) {
       obj.endpoint = EndpointSpec.toJSON(message.endpoint);
+    }
+    if (message.absentSections?.length) {
+      obj.absentSections = message.absentSections;
     }
     return obj;
   },
@@ -5182,6 +5235,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     message.endpoint = (object.endpoint !== undefined && object.endpoint !== null)
       ? EndpointSpec.fromPartial(object.endpoint)
       : undefined;
+    message.absentSections = object.absentSections?.map((e) => e) || [];
     return message;
   },
 };
@@ -9588,6 +9642,10 @@ function createBaseNetworkSpec(): NetworkSpec {
     gateway: "",
     ipRange: "",
     auxAddresses: {},
+    ipv6: false,
+    subnet6: "",
+    gateway6: "",
+    noIpv4: false,
   };
 }
 
@@ -9626,6 +9684,18 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
     globalThis.Object.entries(message.auxAddresses).forEach(([key, value]: [string, string]) => {
       NetworkSpec_AuxAddressesEntry.encode({ key: key as any, value }, writer.uint32(90).fork()).join();
     });
+    if (message.ipv6 !== false) {
+      writer.uint32(96).bool(message.ipv6);
+    }
+    if (message.subnet6 !== "") {
+      writer.uint32(106).string(message.subnet6);
+    }
+    if (message.gateway6 !== "") {
+      writer.uint32(114).string(message.gateway6);
+    }
+    if (message.noIpv4 !== false) {
+      writer.uint32(120).bool(message.noIpv4);
+    }
     return writer;
   },
 
@@ -9739,6 +9809,38 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
             }
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.ipv6 = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.subnet6 = reader.string();
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.gateway6 = reader.string();
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.noIpv4 = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9820,6 +9922,14 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
           {},
         )
         : {},
+      ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
+      subnet6: isSet(object.subnet6) ? globalThis.String(object.subnet6) : "",
+      gateway6: isSet(object.gateway6) ? globalThis.String(object.gateway6) : "",
+      noIpv4: isSet(object.noIpv4)
+        ? globalThis.Boolean(object.noIpv4)
+        : isSet(object.no_ipv4)
+        ? globalThis.Boolean(object.no_ipv4)
+        : false,
     };
   },
 
@@ -9876,6 +9986,18 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
         });
       }
     }
+    if (message.ipv6 !== false) {
+      obj.ipv6 = message.ipv6;
+    }
+    if (message.subnet6 !== "") {
+      obj.subnet6 = message.subnet6;
+    }
+    if (message.gateway6 !== "") {
+      obj.gateway6 = message.gateway6;
+    }
+    if (message.noIpv4 !== false) {
+      obj.noIpv4 = message.noIpv4;
+    }
     return obj;
   },
 
@@ -9919,6 +10041,10 @@ export const NetworkSpec: MessageFns<NetworkSpec> = {
       },
       {},
     );
+    message.ipv6 = object.ipv6 ?? false;
+    message.subnet6 = object.subnet6 ?? "";
+    message.gateway6 = object.gateway6 ?? "";
+    message.noIpv4 = object.noIpv4 ?? false;
     return message;
   },
 };

@@ -114,6 +114,8 @@ export interface InfoReply {
   logDrivers: string[];
   /** this node's public WireGuard key, for encrypted overlay networks; empty: it cannot encrypt */
   tunnelKey: Buffer;
+  /** the kernel has IPv6 */
+  ipv6: boolean;
 }
 
 export interface InfoReply_StorageStatusEntry {
@@ -620,6 +622,7 @@ function createBaseInfoReply(): InfoReply {
     logDriver: "",
     logDrivers: [],
     tunnelKey: Buffer.alloc(0),
+    ipv6: false,
   };
 }
 
@@ -684,6 +687,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     }
     if (message.tunnelKey.length !== 0) {
       writer.uint32(162).bytes(message.tunnelKey);
+    }
+    if (message.ipv6 !== false) {
+      writer.uint32(168).bool(message.ipv6);
     }
     return writer;
   },
@@ -864,6 +870,14 @@ export const InfoReply: MessageFns<InfoReply> = {
             message.tunnelKey = Buffer.from(reader.bytes());
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.ipv6 = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -984,6 +998,7 @@ export const InfoReply: MessageFns<InfoReply> = {
         : isSet(object.tunnel_key)
         ? Buffer.from(bytesFromBase64(object.tunnel_key))
         : Buffer.alloc(0),
+      ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
     };
   },
 
@@ -1055,6 +1070,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     if (message.tunnelKey.length !== 0) {
       obj.tunnelKey = base64FromBytes(message.tunnelKey);
     }
+    if (message.ipv6 !== false) {
+      obj.ipv6 = message.ipv6;
+    }
     return obj;
   },
 
@@ -1091,6 +1109,7 @@ export const InfoReply: MessageFns<InfoReply> = {
     message.logDriver = object.logDriver ?? "";
     message.logDrivers = object.logDrivers?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
+    message.ipv6 = object.ipv6 ?? false;
     return message;
   },
 };

@@ -55,12 +55,11 @@ export interface Network {
   ipamOptions: { [key: string]: string };
   /** overlay: packets between nodes are encrypted; never becomes false again */
   encrypted: boolean;
-  /** bridge */
   ipv6: boolean;
   /** IPv6 CIDR; empty: the engine takes a free one */
   subnet6: string;
   gateway6: string;
-  /** bridge: IPv6 alone */
+  /** IPv6 alone */
   noIpv4: boolean;
 }
 
@@ -184,7 +183,7 @@ export interface HostListener {
   program: string;
 }
 
-/** A change of one network's picture; `full` replaces all of it, else `set` adds or replaces and `remove` removes. */
+/** A change of one network's endpoint table; `full` replaces all of it, else `set` adds or replaces and `remove` removes. */
 export interface ApplyRequest {
   networkId: string;
   full: boolean;

@@ -1,0 +1,157 @@
+import assert from "node:assert/strict";
+import { creel, docker } from "../src/cli.ts";
+import { killProgram } from "../src/faults.ts";
+import { useLab } from "../src/fixture.ts";
+import { loadTestImages } from "../src/images.ts";
+import { until } from "../src/wait.ts";
+
+const ASK_UDP = `const [address, port] = process.argv.slice(1);
+const socket = require("dgram").createSocket(address.includes(":") ? "udp6" : "udp4");
+socket.on("message", (answer) => { console.log(String(answer)); process.exit(); });
+socket.bind(5000, () => socket.connect(port, address, () => socket.send("?")));
+setTimeout(() => process.exit(1), 3000);`;
+
+describe("IPv6 in a cluster", function () {
+  this.timeout(180_000);
+  const fixture = useLab({ nodes: 3, managers: 1 });
+  const on = (node: string) => docker(fixture.lab, node);
+  const run = (line: string, node = "node1") => on(node).ok(...line.split(" "));
+  const shell = (node: string, line: string) => {
+    const { code, stdout, stderr } = fixture.lab.exec(node, ["sh", "-ec", line]);
+    assert.equal(code, 0, `${line}: ${stderr}`);
+    return stdout;
+  };
+  const curl = (node: string, host: string) =>
+    until(`${host} from ${node}`, async () => shell(node, `curl -gsSm3 http://${host}/`), 20_000);
+  const wget = (host: string) =>
+    until(host, () => run(`exec client busybox timeout 3 wget -qO- http://${host}/`), 20_000);
+  const udp = (address: string, port: number) =>
+    until(
+      `UDP to ${address}`,
+      async () => shell("node3", `${process.execPath} -e '${ASK_UDP}' ${address} ${port}`),
+      20_000,
+    );
+  const SERVICE = "service create -d --constraint node.hostname==node2 --name";
+
+  before(async () => {
+    await loadTestImages(fixture.lab);
+    for (const n of [1, 2, 3])
+      shell(
+        `node${n}`,
+        `echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip address add fd77::${n}/64 dev eth0 nodad`,
+      );
+    const removed = await on("node1").run(["network", "rm", "ingress"], { input: "y\n" });
+    assert.equal(removed.code, 0, removed.stderr);
+    await run("network create -d overlay --ingress --ipv6 ingress");
+  });
+  afterEach(async () => {
+    await run("rm -f client");
+    const services = await run("service ls -q");
+    if (services !== "") await on("node1").ok("service", "rm", ...services.split("\n"));
+  });
+
+  it("overlay networks have it beside IPv4, with virtual and static addresses", async () => {
+    await run("network create -d overlay --attachable --ipv6 --subnet 10.66.0.0/24 --subnet fd66::/64 both");
+    await run(`${SERVICE} web --replicas 2 --network both whoami`);
+    await run("run -d --name client --network both --ip6 fd66::70 busybox sleep 1000");
+    const [{ Endpoint }] = JSON.parse(await run("service inspect web"));
+    assert.deepEqual(
+      Endpoint.VirtualIPs.map(({ Addr }: { Addr: string }) => Addr),
+      ["10.66.0.2/24", "fd66::2/64"],
+    );
+    assert.match(await wget("10.66.0.2:8080"), /^client: 10\.66\.0\.112:/m);
+    const tasks = new Set<string>();
+    await until("both tasks answer", async () => {
+      const answer = await wget("[fd66::2]:8080");
+      assert.match(answer, /^client: \[fd66::70\]:/m);
+      return tasks.add(/^address: (.*)/m.exec(answer)![1]!).size === 2;
+    });
+    assert.match(await run("exec client nslookup -type=AAAA web."), /^Address: fd66::2$/m);
+    assert.match(
+      await creel(fixture.lab).ok("why", "endpoint", "fd66::2"),
+      /10\.66\.0\.2, fd66::2 → 2 tasks/,
+    );
+    await killProgram(fixture.lab, "node1", "engine");
+    await wget("[fd66::2]:8080");
+    await run("service scale -d web=0");
+    await until("a refusal", async () => {
+      const { stderr } = await on("node1").run(
+        "exec client busybox timeout 3 wget -qO- http://[fd66::2]:8080/".split(" "),
+      );
+      return /Connection refused/.test(stderr);
+    });
+  });
+
+  it("overlay networks have it alone, also encrypted", async () => {
+    await creel(fixture.lab).ok(
+      ..."network create -d overlay --attachable --ipv6 --ipv4=false -o encrypted alone".split(" "),
+    );
+    await run(`${SERVICE} web --network alone whoami`);
+    await run("run -d --name client busybox sleep 1000");
+    await run("network connect alone client");
+    const { IPAddress, GlobalIPv6Address } = JSON.parse(await run("inspect client"))[0].NetworkSettings
+      .Networks.alone;
+    assert.equal(IPAddress, "");
+    assert.ok((await wget("web:8080")).includes(`client: [${GlobalIPv6Address}]:`));
+    assert.equal(
+      (await run("exec client busybox timeout 20 wget -qO- http://web:8080/bytes/300000")).length,
+      300_000,
+    );
+    const [{ EnableIPv4, IPAM }] = JSON.parse(await run("network inspect alone"));
+    assert.deepEqual([EnableIPv4, IPAM.Config.length], [false, 1]);
+  });
+
+  it("any node answers on a published port, and the task sees the client's address", async () => {
+    await run(`${SERVICE} web -p 8080:8080 -p 8080:8080/udp whoami`);
+    for (const n of [1, 2, 3]) {
+      assert.match(await curl("node3", `[fd77::${n}]:8080`), /^client: \[fd77::3\]:/m);
+      await udp(`fd77::${n}`, 8080);
+      for (const loopback of ["[::1]", "127.0.0.1"]) await curl(`node${n}`, `${loopback}:8080`);
+    }
+    assert.equal(shell("node3", "curl -gsSm20 http://[fd77::1]:8080/bytes/300000").length, 300_000);
+    await run("network create --ipv6 local");
+    await run("run -d --name client --network local busybox sleep 1000");
+    for (const n of [1, 2]) await wget(`[fd77::${n}]:8080`);
+    // The client keeps its port, so its tracked connection must follow the new task.
+    const before = await udp("fd77::1", 8080);
+    await run("service update -d --force web");
+    await until("the new task answers", async () => (await udp("fd77::1", 8080)) !== before, 25_000);
+  });
+
+  it("a task without a default route answers UDP, and refuses connections to closed ports", async () => {
+    await run("network create -d overlay --internal inner");
+    await run(`${SERVICE} web --network inner -p 8082:8080/udp -p 8083:9 whoami`);
+    for (const address of ["fd77::1", fixture.lab.node("node1").address]) {
+      await udp(address, 8082);
+      const host = address.includes(":") ? `[${address}]` : address;
+      const REFUSED = 7;
+      assert.equal(fixture.lab.exec("node3", ["curl", "-gsm10", `http://${host}:8083/`]).code, REFUSED);
+    }
+  });
+
+  it("macvlan networks have it", async () => {
+    await run("network create -d macvlan -o parent=eth0 --ipv4=false --subnet fd77::/64 lan");
+    await run("run -d --name client --network lan --ip6 fd77::70 whoami");
+    assert.match(await curl("node3", "[fd77::70]:8080"), /^client: \[fd77::3\]:/m);
+  });
+
+  it("impossible subnets and addresses are refused", async () => {
+    const create = "network create -d overlay --attachable";
+    await run(`${create} --subnet 10.67.0.0/24 --subnet fd67::/64 --gateway fd67::1 taken`);
+    for (const [line, error] of [
+      [`${create} --subnet fd67::/48 x`, /overlaps .* network taken/],
+      [`${create} --subnet fd68::5/64 x`, /it should be fd68::\/64/],
+      [`${create} --subnet fd68::/124 x`, /use \/120 or larger/],
+      [`${create} --subnet fe80::/64 x`, /use an IPv6 range/],
+      [`${create} --subnet fd68::/64 --gateway fd68::9 x`, /use fd68::1/],
+      [`${create} --ipv6 -o com.docker.network.driver.mtu=1200 x`, /from 1280/],
+      [`${create} --ipv4=false x`, /IPv4 or IPv6 must be enabled/],
+      ["run --rm --network taken --ip6 fd67::1000 busybox true", /first 256 addresses of fd67::\/64/],
+      [
+        "run --rm --network taken --ip 10.67.0.8 --ip6 fd67::9 busybox true",
+        /10\.67\.0\.8 comes with fd67::8/,
+      ],
+    ] as const)
+      assert.match((await on("node1").fails(...line.split(" "))).stderr, error);
+  });
+});

@@ -1,0 +1,171 @@
+//! Keeps the node's packet rules, the host's firewall and forwarding in line with the networks and sandboxes.
+
+use crate::address::Family;
+use crate::controller::{Controller, veth_name};
+use crate::error::Result;
+use crate::firewall::forwarding;
+use crate::host_table::FamilyRules;
+use crate::model::Endpoint;
+use crate::network::{Devices, Network, Spec};
+use crate::nft::{BRIDGE, TABLE};
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
+
+impl Controller {
+    pub(crate) fn rebuild_host_table(&mut self) -> Result<()> {
+        let families = self.family_rules()?;
+        // Forwarding is enabled only while there are rules, so that no foreign packets are forwarded in between.
+        if families.iter().all(|rules| rules.family != Family::V6) {
+            forwarding::restore(&self.netns, Family::V6)?;
+        }
+        let (filter, backends, vxlan) = (
+            self.reserve_ingress_ports()?,
+            self.ingress_backends(),
+            self.vxlan_filter(),
+        );
+        let endpoints = self.sandboxes.values().flat_map(|s| &s.record.endpoints);
+        self.table
+            .rebuild(&families, endpoints, &backends, filter, vxlan)?;
+        self.guard_bridges()?;
+        (self.firewall.restricted, self.firewall.released) = (restricted(&families), false);
+        self.firewall
+            .allow_forwarding(&self.netns, self.table.nft(), &families);
+        families
+            .iter()
+            .try_for_each(|rules| forwarding::enable(&self.netns, rules.family))
+    }
+
+    /// The rules for IPv4, and for IPv6 if an interface has it.
+    fn family_rules(&self) -> Result<Vec<FamilyRules>> {
+        let mut all = Vec::new();
+        for family in Family::ALL {
+            let interfaces: Vec<_> = self
+                .networks
+                .values()
+                .filter_map(|n| n.host_interface(family))
+                .collect();
+            if family == Family::V6 && interfaces.is_empty() {
+                continue;
+            }
+            let blocked = self.blocked.iter().flat_map(|id| self.bridge_endpoints(id));
+            all.push(FamilyRules {
+                family,
+                interfaces,
+                restrict_forwarding: !forwarding::is_enabled_by_others(&self.netns, family)?,
+                blocked: blocked.filter_map(|e| e.address_of(family)).collect(),
+            });
+        }
+        Ok(all)
+    }
+
+    fn bridge_endpoints(&self, sandbox: &str) -> impl Iterator<Item = &Endpoint> {
+        let endpoints = self
+            .sandboxes
+            .get(sandbox)
+            .into_iter()
+            .flat_map(|s| &s.record.endpoints);
+        endpoints.filter(|e| {
+            self.networks
+                .get(&e.network_id)
+                .is_some_and(|n| matches!(n.record.spec, Spec::Bridge(_)))
+        })
+    }
+
+    /// Blocks the sandboxes that have opened more than `limit` of these connections, by source address, and no others.
+    pub(crate) fn limit_connections(&mut self, opened: &HashMap<IpAddr, u32>, limit: u32) -> Result<()> {
+        let count = |id: &str| -> u32 {
+            self.bridge_endpoints(id)
+                .flat_map(Endpoint::addresses)
+                .filter_map(|a| opened.get(&a))
+                .sum()
+        };
+        self.set_blocked(
+            self.sandboxes
+                .keys()
+                .filter(|id| count(id) > limit)
+                .cloned()
+                .collect(),
+        )
+    }
+
+    pub(crate) fn set_blocked(&mut self, blocked: BTreeSet<String>) -> Result<()> {
+        if blocked == self.blocked {
+            return Ok(());
+        }
+        for sandbox in blocked.difference(&self.blocked) {
+            tracing::warn!(
+                sandbox,
+                "a container fills the conntrack table; its new connections are dropped"
+            );
+        }
+        self.blocked = blocked;
+        self.rebuild_host_table()
+    }
+
+    /// Updates the rules against containers on a network that use addresses of others.
+    pub(crate) fn guard_network(&mut self, id: &str) -> Result<()> {
+        let Some(Devices::Overlay(overlay)) = self.networks.get_mut(id).map(|n| &mut n.devices) else {
+            return self.guard_bridges();
+        };
+        let ports = self.sandboxes.values().filter_map(|s| s.endpoint(id)).map(|e| {
+            let [_, _, hardware @ ..] = e.mac().0;
+            (veth_name(e), e.addresses().chain([hardware.into()]).collect())
+        });
+        overlay
+            .spoof_guard
+            .update(&mut overlay.nft, Vec::new(), ports.collect())
+    }
+
+    fn guard_bridges(&mut self) -> Result<()> {
+        let mut gateways = Vec::new();
+        for spec in self.networks.values().map(|n| &n.record.spec) {
+            if let Spec::Bridge(bridge) = spec {
+                gateways.extend(spec.address(Family::V4, bridge.gateway));
+                gateways.extend(bridge.ipv6.map(|ipv6| IpAddr::V6(ipv6.gateway)));
+            }
+        }
+        let mut ports = Vec::new();
+        for id in self.sandboxes.keys() {
+            // Replies may leave by another interface of the container than requests arrived by.
+            let own: Vec<_> = self.bridge_endpoints(id).flat_map(Endpoint::addresses).collect();
+            ports.extend(self.bridge_endpoints(id).map(|e| (veth_name(e), own.clone())));
+        }
+        self.spoof_guard.update(self.table.nft(), gateways, ports)
+    }
+
+    /// Restores Creel's rules after another program has changed the host's firewall or forwarding.
+    pub(crate) fn firewall_changed(&mut self) -> Result<()> {
+        if self.firewall.released {
+            return Ok(());
+        }
+        if self.spoof_guard.is_active() && !self.table.nft().has_table(BRIDGE, TABLE)? {
+            self.spoof_guard.forget();
+            self.guard_bridges()?;
+        }
+        let families = self.family_rules()?;
+        if self.firewall.restricted != restricted(&families) || !self.table.exists()? {
+            return self.rebuild_host_table();
+        }
+        self.firewall
+            .allow_forwarding(&self.netns, self.table.nft(), &families);
+        Ok(())
+    }
+
+    /// Restores the host's firewall and forwarding, unless a sandbox or an overlay network still needs them.
+    pub(crate) fn release_firewall(&mut self) -> Result<()> {
+        if !self.sandboxes.is_empty() || self.networks.values().any(Network::is_overlay) {
+            return Ok(());
+        }
+        self.firewall.release_firewall(&self.netns, self.table.nft())?;
+        self.spoof_guard.clear(self.table.nft())?;
+        self.table.clear()
+    }
+}
+
+fn restricted(families: &[FamilyRules]) -> Vec<Family> {
+    families
+        .iter()
+        .filter(|rules| rules.restrict_forwarding)
+        .map(|rules| rules.family)
+        .collect()
+}

@@ -1,0 +1,61 @@
+// The managers allocate only IPv4 addresses. On a network with IPv6, each comes with the IPv6 address at the same position of its
+// subnet; the engine derives it in the same way.
+import ipaddr from "ipaddr.js";
+import type { Network } from "./gen/creel/cluster/v1/objects.ts";
+
+type Subnets = Pick<Network, "subnet" | "spec">;
+
+/** The IPv6 address that comes with an IPv4 address; empty if there is none. */
+export function ipv6Of({ subnet, spec }: Subnets, address: string): string {
+  return translate(address, subnet, spec?.subnet6 ?? "");
+}
+
+/** The IPv4 address that an IPv6 address comes with; empty if there is none. */
+export function ipv4Of({ subnet, spec }: Subnets, address: string): string {
+  return translate(address, spec?.subnet6 ?? "", subnet);
+}
+
+/** The addresses that users see for an allocated one: at least one, IPv4 first. */
+export function addressesOf(network: Subnets | undefined, address: string): [string, ...string[]] {
+  const ipv6 = network ? ipv6Of(network, address) : "";
+  if (ipv6 === "") return [address];
+  return network?.spec?.noIpv4 ? [ipv6] : [address, ipv6];
+}
+
+/** A subnet of either version of IP, as numbers. */
+export interface AddressRange {
+  /** Its address as it was written, which may have host bits. */
+  first: bigint;
+  count: bigint;
+  /** The length of an address. */
+  bytes: number;
+}
+
+/** Undefined if the text is no subnet. */
+export function parseRange(subnet: string): AddressRange | undefined {
+  if (subnet === "" || subnet.includes("%") || !ipaddr.isValidCIDR(subnet)) return undefined;
+  const [address, prefix] = ipaddr.parseCIDR(subnet);
+  const bytes = address.toByteArray().length;
+  return { first: toNumber(address), count: 1n << BigInt(8 * bytes - prefix), bytes };
+}
+
+/** An address in its shortest notation. */
+export function formatAddress(address: bigint, bytes: number): string {
+  return ipaddr
+    .fromByteArray([...Buffer.from(address.toString(16).padStart(2 * bytes, "0"), "hex")])
+    .toString();
+}
+
+function toNumber(address: ipaddr.IPv4 | ipaddr.IPv6): bigint {
+  return address.toByteArray().reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
+}
+
+function translate(address: string, fromSubnet: string, toSubnet: string): string {
+  const to = parseRange(toSubnet);
+  const from = to && parseRange(fromSubnet);
+  if (!to || !from || !ipaddr.isValid(address)) return "";
+  const position = toNumber(ipaddr.parse(address)) - from.first;
+  return position >= 0n && position < from.count && position < to.count
+    ? formatAddress(to.first + position, to.bytes)
+    : "";
+}
