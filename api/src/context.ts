@@ -22,6 +22,8 @@ export interface NodeFacts {
 export interface ApiContext {
   engine: EngineBackend;
   builder: Builder;
+  /** Whether clients may grant builds `security.insecure`. */
+  allowInsecureBuilds?: boolean;
   cluster: ClusterBackend;
   events: EventHub;
   facts: NodeFacts;

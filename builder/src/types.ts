@@ -52,6 +52,8 @@ export interface BuildRequest {
 export interface RunOptions {
   /** default, host, none; from the classic API also any network's name. */
   network: string;
+  /** Whether the build has the entitlement for `RUN --security=insecure`. */
+  allowInsecure?: boolean;
   /** `name:ip`. */
   extraHosts: string[];
   hostname: string;

@@ -41,6 +41,7 @@ export interface DaemonConfig {
   tlscert: string;
   tlskey: string;
   insecureTcp: boolean;
+  allowInsecureBuilds: boolean;
   /** host:port that serves only /metrics; empty: disabled. */
   metricsAddr: string;
   /** Mirrors, insecure registries, proxies and limits of pull and push. */
@@ -123,6 +124,7 @@ function command(version: string): Command {
       "HOST[:PORT] or CIDR of registries without a valid certificate (can be repeated)",
       collect,
     )
+    .option("--allow-insecure-builds", "let clients allow RUN --security=insecure, which has all privileges")
     .option(
       "--insecure-tcp",
       "allow tcp:// without client certificates: everybody who can connect gets root access",
@@ -274,6 +276,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     tlscert: text("tlscert", "/etc/creel/tls/cert.pem"),
     tlskey: text("tlskey", "/etc/creel/tls/key.pem"),
     insecureTcp: Boolean(given.insecureTcp),
+    allowInsecureBuilds: Boolean(given.allowInsecureBuilds),
     metricsAddr: metricsAddress(text("metricsAddr", "")),
     registry: registryOptions(given),
     containerDefaults: containerDefaults(given),

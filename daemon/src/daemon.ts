@@ -109,6 +109,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     let bus: Bus | undefined;
     const api = await createApi({
       engine,
+      allowInsecureBuilds: config.allowInsecureBuilds,
       builder: createBuilder({ engine, clock, logger, registry }),
       cluster,
       events,

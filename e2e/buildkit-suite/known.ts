@@ -1,6 +1,6 @@
 const PLATFORMS = "an image has one platform";
 const LLB = "builds described in BuildKit's LLB instead of a Dockerfile are refused";
-const INSECURE = "steps cannot get all privileges: RUN --security=insecure is refused";
+const INSECURE = "all tests share one daemon, without --allow-insecure-builds";
 const INTERNET = "the test installs packages from the internet";
 const HISTORY = "there is no history of builds to ask for";
 

@@ -19,8 +19,7 @@ import { buildkitVersion, describeWorker } from "./worker.ts";
 
 /** How long a finished build can still be asked for its progress: the client's calls come in any order. */
 const KEEP_MS = 10_000;
-/** The only privilege that clients can grant to a build, as with dockerd. */
-const GRANTED = "network.host";
+const INSECURE = "security.insecure";
 
 const CACHE = "the node keeps its own build cache";
 
@@ -74,7 +73,8 @@ async function solve(
   const remove = jobs.set(ref, job);
   try {
     const outputs = readOutputs(request);
-    checkEntitlements(request.entitlements);
+    checkEntitlements(context, request.entitlements);
+    job.allowInsecure = request.entitlements.includes(INSECURE);
     checkSourcePolicy(request);
     if (request.cache?.exports.length) await job.note(`--cache-to is ignored: ${CACHE}`);
     if (frontend === "" && definition === undefined) {
@@ -98,11 +98,12 @@ async function solve(
   }
 }
 
-function checkEntitlements(entitlements: string[]): void {
-  const refused = entitlements.find((name) => name !== GRANTED);
+function checkEntitlements({ allowInsecureBuilds }: ApiContext, entitlements: string[]): void {
+  const granted = ["network.host", ...(allowInsecureBuilds ? [INSECURE] : [])];
+  const refused = entitlements.find((name) => !granted.includes(name));
   if (refused === undefined) return;
   throw new CreelError("invalid_parameter", {
-    message: `granting entitlement ${refused} is not allowed: builds can get ${GRANTED} alone`,
+    message: `granting entitlement ${refused} is not allowed: builds can get network.host, and ${INSECURE} if creeld has --allow-insecure-builds`,
   });
 }
 

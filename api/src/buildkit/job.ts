@@ -33,6 +33,8 @@ export class Job {
   readonly progress = new Progress();
   readonly files: ClientFiles;
   readonly signal: AbortSignal;
+  /** Whether the client and the node have granted `security.insecure`. */
+  allowInsecure = false;
   /** What the client returns by LLBBridge.Return; undefined for an empty result. */
   readonly returned: Promise<Reference | undefined>;
   readonly return: (reference: Reference | undefined) => void;

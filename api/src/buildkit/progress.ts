@@ -22,7 +22,7 @@ export class Progress {
   readonly #clipped = new Set<string>();
   #wake = Promise.withResolvers<void>();
 
-  /** Adds a message. Output is dropped, and the client is told, while it does not read. */
+  /** Adds a message. Output is dropped, and the client is notified, while it does not read. */
   add(status: StatusResponse): void {
     if (this.#ended) return;
     for (const vertex of status.vertexes) this.#vertexes.set(vertex.digest, vertex);

@@ -53,6 +53,7 @@ export class Solver {
   async #solveDockerfile(job: Job, options: Options, inputs: Inputs): Promise<Solved> {
     const request = toBuildRequest(options, inputs, {
       session: job.session,
+      allowInsecure: job.allowInsecure,
       credentials: (host) => this.#sessions.credentials(job.session, host),
     });
     if (options.get("cache-from") || (options.get("cache-imports") ?? "[]") !== "[]") {

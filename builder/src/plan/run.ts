@@ -8,12 +8,6 @@ import { type RunStep, SCRIPT_DIRECTORY } from "./types.ts";
 /** Plans `RUN`, with its entry in the history. */
 export function planRun(state: StageState, instruction: RunInstruction, trigger: boolean): RunStep {
   const { lines, network, security, devices } = instruction;
-  if (security === "insecure") {
-    throw state.scope.error(
-      "RUN --security=insecure is not allowed: builds get no privileges on this engine",
-      lines,
-    );
-  }
   if (devices.length > 0) {
     throw state.scope.error(
       "RUN --device is not supported: this engine has no CDI devices for builds",
@@ -36,6 +30,7 @@ export function planRun(state: StageState, instruction: RunInstruction, trigger:
     workingDirectory: absolute("/", state.image.config.WorkingDir),
     user: state.image.config.User,
     network: network === "none" || network === "host" ? network : "",
+    ...(security === "insecure" && { insecure: true }),
     mounts,
     script,
   };

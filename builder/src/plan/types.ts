@@ -82,6 +82,8 @@ export interface RunStep extends StepBase {
   user: string;
   /** Empty: as the request says. */
   network: "" | "none" | "host";
+  /** `--security=insecure` */
+  insecure?: true;
   mounts: StepMountPlan[];
   /** A here-document that is a script of its own, with a `#!` line; mounted in {@link SCRIPT_DIRECTORY}. */
   script: { name: string; content: string } | undefined;

@@ -1,3 +1,4 @@
+import { CreelError } from "@creel/shared";
 import type { StepMount } from "@creel/shared/gen/engine/v1/build.ts";
 import { ContainerSpec, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { proxyEnvironment } from "../plan/arguments.ts";
@@ -13,6 +14,11 @@ const HOSTNAME = "buildkitsandbox";
 /** The container of a `RUN`. */
 export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec {
   const { run, buildArgs } = request;
+  if (step.insecure && !run.allowInsecure)
+    throw new CreelError("invalid_parameter", {
+      message:
+        "security.insecure is not allowed: build with --allow security.insecure, on a node with --allow-insecure-builds",
+    });
   const mode = networkOf(run, step);
   const isMode = ["", "none", "host"].includes(mode) || mode.startsWith("container:");
   return ContainerSpec.fromPartial({
@@ -24,6 +30,7 @@ export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec
     networks: isMode ? [] : [{ network: mode }],
     extraHosts: run.extraHosts,
     shmSize: run.shmSize,
+    security: step.insecure && { privileged: true },
     cgroupParent: run.cgroupParent,
     resources: Resources.fromPartial(run.resources),
   });
@@ -42,6 +49,7 @@ export async function runKey(
     environment: step.environment,
     workingDirectory: step.workingDirectory,
     user: step.user,
+    ...(step.insecure && { insecure: true }),
     network: networkOf(request.run, step),
     hostname: hostnameOf(request),
     script: step.script,

@@ -66,6 +66,7 @@ export class StepRunner {
 
   async #runCommand(step: RunStep, below: Below, report: StepReport): Promise<StepOutcome> {
     const { build, engine, request, signal } = this.#context;
+    const spec = runSpec(this.#context, step);
     const key = this.#key(below, await runKey(this.#context, step, this.#filesOf));
     return this.#cached(key, step, report, async () => {
       const mounts = await runMounts(step, await this.#writeScript(step), this.#filesOf);
@@ -74,7 +75,7 @@ export class StepRunner {
           build,
           record: recordOf(key, step),
           image: below.image,
-          spec: runSpec(this.#context, step),
+          spec,
           mounts,
           session: request.session,
           user: step.user,

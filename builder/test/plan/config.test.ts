@@ -173,7 +173,6 @@ describe("the image's configuration", () => {
     ["COPY https://example.com/x y", /source can't be a URL for COPY/],
     ["COPY git@example.com:x/y.git z", /source can't be a git ref for COPY/],
     ["ADD --checksum=sha256:aa a b", /checksum requires HTTP/],
-    ["RUN --security=insecure x", /not allowed/],
     ["RUN --mount=type=tmpfs,target=/ x", /invalid mount target/],
   ] as const) {
     it(`refuses ${line}`, () => {

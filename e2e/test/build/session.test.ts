@@ -23,7 +23,7 @@ import { SESSION } from "./rows/session.ts";
 
 describe("builds with a session of the client", function () {
   this.timeout(120_000);
-  const fixture = useLab({ nodes: 1, managers: 1, join: false });
+  const fixture = useLab({ nodes: 1, managers: 1, join: false, flags: ["--allow-insecure-builds"] });
   let builds: TestBuilds;
   let config: string;
 
@@ -39,6 +39,13 @@ describe("builds with a session of the client", function () {
   });
 
   testRows(SESSION, () => builds);
+
+  it("--allow security.insecure gives all privileges to the steps that ask for them", async () => {
+    const mount = "busybox mount -t tmpfs none /tmp";
+    const lines = [`RUN --security=insecure ${mount}`, `RUN ! ${mount}`];
+    await builds.ok(lines, ["--allow", "security.insecure"]);
+    await assert.rejects(builds.ok(lines), /security.insecure is not allowed/);
+  });
 
   it("only files that .dockerignore leaves reach a step", async () => {
     builds.write(".dockerignore", "*\n!dir\ndir/sub\n");

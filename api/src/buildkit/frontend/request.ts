@@ -21,7 +21,10 @@ const CAPABILITIES = new Set(
 export function toBuildRequest(
   options: Options,
   inputs: Inputs,
-  client: Pick<BuildRequest, "session" | "credentials">,
+  {
+    allowInsecure = false,
+    ...client
+  }: Pick<BuildRequest, "session" | "credentials"> & Pick<RunOptions, "allowInsecure">,
 ): BuildRequest {
   checkCapabilities(options);
   checkAttestations(options);
@@ -38,7 +41,7 @@ export function toBuildRequest(
     noCache: noCacheOf(options),
     pull: options.get("image-resolve-mode") === "pull",
     cacheFrom: undefined,
-    run: runOptions(options),
+    run: { ...runOptions(options), allowInsecure },
   };
 }
 
