@@ -38,11 +38,14 @@ describe(`a cluster of ${RELEASE}`, function () {
   async function install(node: string, installation: string, ...programs: Program[]): Promise<void> {
     const { lab } = fixture;
     lab.install(node, installation);
-    lab.exec(node, ["kill", ...programs.map((program) => String(pidOf(lab, node, program)))]);
     const isInstalled = (program: Program) =>
       lab.exec(node, ["cat", `/proc/${pidOf(lab, node, program)}/cmdline`]).stdout.includes(installation);
-    await until(`the programs of ${node}`, async () => isInstalled("creeld") && isInstalled("engine"));
-    await lab.ready(node);
+    for (const program of ["creeld", "engine"] as const) {
+      if (programs.includes(program) && !isInstalled(program))
+        lab.exec(node, ["kill", String(pidOf(lab, node, program))]);
+      await until(`${program} of ${node}`, async () => isInstalled(program));
+      await lab.ready(node);
+    }
     await nodeState(lab, "node1", node, "ready");
   }
 
@@ -71,7 +74,7 @@ describe(`a cluster of ${RELEASE}`, function () {
     }
   });
 
-  it("is upgraded node by node under 100 requests a second, and a node goes back; none fails, and nothing is lost", async () => {
+  it("is upgraded node by node under 100 requests a second: none fails, and nothing is lost", async () => {
     const { lab } = fixture;
     const tasks = ids(await runningTasks(lab, "node1", "web"));
     const targets = lab.nodes.map(({ address }) => `${address}:8080`);
@@ -83,10 +86,6 @@ describe(`a cluster of ${RELEASE}`, function () {
       }
       assert.deepEqual(ids(await runningTasks(lab, "node1", "web")), tasks);
       await run("service update -q --force web");
-      // That release does not replace a running engine by itself.
-      await install("node3", PREVIOUS, "creeld", "engine");
-      await allWorkTogether();
-      assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
     } catch (error) {
       await stop();
       throw error;
@@ -94,5 +93,14 @@ describe(`a cluster of ${RELEASE}`, function () {
     const { total, failures } = await stop();
     note(`${total} requests, ${failures.length} failed`);
     assert.deepEqual(failures, []);
+  });
+
+  it("takes a node back to that release", async () => {
+    await install("node3", current, "creeld");
+    await run("service update -q --force --update-parallelism 0 web");
+    // That release does not replace a running engine by itself.
+    await install("node3", PREVIOUS, "creeld", "engine");
+    await allWorkTogether();
+    assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
   });
 });

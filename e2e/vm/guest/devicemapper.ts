@@ -41,10 +41,9 @@ export const deviceMapperChecks: Check[] = [
         await docker("rm", "-f", "thin");
         await docker("rmi", "committed");
         await until("no thin device is left", async () => {
-          const active = await ok("dmsetup", "ls", "--target", "thin");
-          return (
-            active === "No devices found" && readdirSync("/var/lib/creel/devicemapper/staging").length === 0
-          );
+          assert.doesNotMatch(await ok("dmsetup", "table"), / thin /);
+          assert.deepEqual(readdirSync("/var/lib/creel/devicemapper/staging"), []);
+          return true;
         });
       } finally {
         await docker("rm", "-f", "thin");
