@@ -90,8 +90,7 @@ impl Certificates {
                         path.display()
                     ))
                 };
-                let text = creel_text::read(path).map_err(|error| bad(&error))?;
-                let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| bad(&error))?;
+                let key = PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| bad(&error))?;
                 builder
                     .with_client_auth_cert(chain.clone(), key)
                     .map_err(|error| bad(&error))?
@@ -121,11 +120,15 @@ fn unreadable(path: &Path, error: &dyn std::fmt::Display) -> RegistryError {
     RegistryError::invalid(format!("cannot read {}: {error}", path.display()))
 }
 
-/// As in dockerd, a file without a certificate is no error: other files may have the one that is needed.
-fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+fn read_pem(path: &Path) -> Result<Vec<u8>> {
     let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
     // Comments around the certificates may have any encoding.
-    let pem = creel_text::decode(&bytes).map_or(bytes, String::into_bytes);
+    Ok(creel_text::decode(&bytes).map_or(bytes, String::into_bytes))
+}
+
+/// As in dockerd, a file without a certificate is no error: other files may have the one that is needed.
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
+    let pem = read_pem(path)?;
     let certificates: std::result::Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     if certificates.as_ref().is_ok_and(Vec::is_empty) {
         tracing::warn!(path = %path.display(), "the file has no certificate in PEM format and is ignored");
