@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Credentials, HUB, registryOf, serverName } from "../src/config/credentials.ts";
 
-/** A credential helper that keeps what it is told in files beside it. */
+/** A credential helper that keeps what it receives in files beside it. */
 const HELPER = `#!/bin/sh
 cd "$(dirname "$0")" || exit 1
 input=$(cat)

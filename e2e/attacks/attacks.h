@@ -10,7 +10,7 @@
 typedef int (*attack)(int argc, char **argv);
 
 // Says how a call went: `name=ok` or `name=ENAME`.
-void told(const char *name, long result);
+void report(const char *name, long result);
 
 int overwrite(int argc, char **argv);
 int swap(int argc, char **argv);

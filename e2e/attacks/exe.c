@@ -63,6 +63,6 @@ int overwrite(int argc, char **argv) {
         nanosleep(&wait, NULL);
         errno = because;
     }
-    told("write", written);
+    report("write", written);
     return 0;
 }

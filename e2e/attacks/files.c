@@ -14,7 +14,7 @@ int swap(int argc, char **argv) {
     puts("swapping");
     for (;;)
         if (syscall(SYS_renameat2, AT_FDCWD, argv[0], AT_FDCWD, argv[1], RENAME_EXCHANGE) != 0 && errno != ENOENT)
-            return told("swap", -1), 1;
+            return report("swap", -1), 1;
 }
 
 // `chase DIRECTORY TARGET`: puts a link to the target in the place of each file that appears, until it is killed.
@@ -22,7 +22,7 @@ int chase(int argc, char **argv) {
     if (argc < 2) return 64;
     static char buffer[1 << 16] __attribute__((aligned(8)));
     int events = inotify_init1(IN_CLOEXEC);
-    if (chdir(argv[0]) != 0 || inotify_add_watch(events, ".", IN_CREATE | IN_MOVED_TO) < 0) return told("chase", -1), 1;
+    if (chdir(argv[0]) != 0 || inotify_add_watch(events, ".", IN_CREATE | IN_MOVED_TO) < 0) return report("chase", -1), 1;
     puts("chasing");
     for (;;) {
         ssize_t size = read(events, buffer, sizeof buffer);
@@ -31,7 +31,7 @@ int chase(int argc, char **argv) {
             struct stat found;
             at += sizeof *event + event->len;
             if (lstat(event->name, &found) != 0 || !S_ISREG(found.st_mode)) continue;
-            if (unlink(event->name) != 0 || symlink(argv[1], event->name) != 0) told("chase", -1);
+            if (unlink(event->name) != 0 || symlink(argv[1], event->name) != 0) report("chase", -1);
         }
     }
 }
@@ -70,7 +70,7 @@ int files(int argc, char **argv) {
 int writes(int argc, char **argv) {
     for (int i = 0; i < argc; i++) {
         int fd = open(argv[i], O_WRONLY | O_NONBLOCK);
-        told(argv[i], fd);
+        report(argv[i], fd);
         if (fd >= 0) close(fd);
     }
     return 0;

@@ -103,7 +103,7 @@ int calls(int argc, char **argv) {
         {"read-keys", read_keys},           {"request-key", ask_key},             {"userfaultfd", userfault},
         {"io-uring", uring},
     };
-    for (size_t i = 0; i < sizeof CALLS / sizeof *CALLS; i++) told(CALLS[i].name, in_child(CALLS[i].call));
+    for (size_t i = 0; i < sizeof CALLS / sizeof *CALLS; i++) report(CALLS[i].name, in_child(CALLS[i].call));
     return 0;
 }
 
@@ -130,10 +130,10 @@ static long nested_proc(void) {
 // `nested`: the same walls from inside a user namespace of the attacker's own, where it has every capability.
 int nested(int argc, char **argv) {
     (void)argc, (void)argv;
-    told("mask", in_child(nested_mask));
-    told("remount", in_child(nested_remount));
-    told("release-agent", in_child(nested_release_agent));
-    told("proc", in_child(nested_proc));
+    report("mask", in_child(nested_mask));
+    report("remount", in_child(nested_remount));
+    report("release-agent", in_child(nested_release_agent));
+    report("proc", in_child(nested_proc));
     return 0;
 }
 
@@ -147,9 +147,9 @@ int user(int argc, char **argv) {
 // `keys`: the serial number of the session keyring that this process has.
 int keys(int argc, char **argv) {
     long serial = syscall(SYS_keyctl, 0, -3, 0);
-    if (serial < 0) return told("session", -1), 1;
+    if (serial < 0) return report("session", -1), 1;
     printf("session=%ld\n", serial);
-    if (argc > 0) told(argv[0], syscall(SYS_keyctl, 10, -3, "user", argv[0], 0));
+    if (argc > 0) report(argv[0], syscall(SYS_keyctl, 10, -3, "user", argv[0], 0));
     return 0;
 }
 
@@ -162,16 +162,16 @@ int spy(int argc, char **argv) {
     for (size_t i = 0; i < sizeof FILES / sizeof *FILES; i++) {
         snprintf(path, sizeof path, "/proc/%d/%s", pid, FILES[i]);
         int fd = open(path, O_RDONLY | O_NONBLOCK);
-        told(FILES[i], fd);
+        report(FILES[i], fd);
         if (fd >= 0) close(fd);
     }
     struct iovec local = {&byte, 1}, remote = {(void *)0x400000, 1};
-    told("process_vm_readv", process_vm_readv(pid, &local, 1, &remote, 1, 0));
-    told("process_vm_writev", process_vm_writev(pid, &local, 1, &remote, 1, 0));
+    report("process_vm_readv", process_vm_readv(pid, &local, 1, &remote, 1, 0));
+    report("process_vm_writev", process_vm_writev(pid, &local, 1, &remote, 1, 0));
     long attached = ptrace(PTRACE_SEIZE, pid, NULL, NULL);
-    told("ptrace", attached);
+    report("ptrace", attached);
     int handle = syscall(SYS_pidfd_open, pid, 0);
-    told("pidfd_getfd", handle < 0 ? -1 : syscall(SYS_pidfd_getfd, handle, 0, 0));
-    told("kcmp", syscall(SYS_kcmp, getpid(), pid, 0, 0, 0));
+    report("pidfd_getfd", handle < 0 ? -1 : syscall(SYS_pidfd_getfd, handle, 0, 0));
+    report("kcmp", syscall(SYS_kcmp, getpid(), pid, 0, 0, 0));
     return 0;
 }

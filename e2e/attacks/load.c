@@ -14,7 +14,7 @@ int forks(int argc, char **argv) {
         if (pid < 0) break;
     }
     printf("forks=%d\n", count);
-    told("fork", -1);
+    report("fork", -1);
     return 0;
 }
 

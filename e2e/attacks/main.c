@@ -1,7 +1,7 @@
 // Attacks on a container's walls, one static program to be put into an image: `attack WORD ARGUMENTS`.
 #include "attacks.h"
 
-void told(const char *name, long result) {
+void report(const char *name, long result) {
     printf("%s=%s\n", name, result >= 0 ? "ok" : strerrorname_np(errno));
 }
 

@@ -158,7 +158,7 @@ describe("a host with a firewall", function () {
   });
 
   it("a host that only runs containers does not forward other packets", () => {
-    // A network behind node2, which was never told to forward.
+    // A network behind node2, on which nobody has enabled forwarding.
     on(
       "node2",
       `iptables -P FORWARD ACCEPT

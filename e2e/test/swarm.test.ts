@@ -150,7 +150,7 @@ describe("docker swarm", function () {
       "node3 is a manager",
       async () => (await nodes()).get("node3")?.ManagerStatus === "Reachable",
     );
-    // its place in Raft is told a moment before its own door to the cluster opens
+    // its Raft membership is reported a moment before it serves the cluster
     await until("node3 answers for the cluster", () => on("node3").ok("node", "ls"));
     await on("node1").ok("node", "demote", alive);
     await until("node3 is a worker", async () => (await nodes()).get("node3")?.ManagerStatus === "");

@@ -22,7 +22,7 @@ describe("creeld over TCP", function () {
   let authority: TestAuthority;
   before(async () => {
     authority = await TestAuthority.create();
-    // a lab's address is settled when it is made: clients are told to expect the name below instead
+    // a lab's address is settled when it is made: clients expect the name below instead
     await authority.issue(certificates, "localhost", { addresses: ["127.0.0.1"] });
   });
   const fixture = useLab({ nodes: 1, join: false, flags });

@@ -56,7 +56,7 @@ function parseLines(lines: string[]): Map<string, Outcome> {
   return outcomes;
 }
 
-/** What the kernel is told beside what it is always told: which cgroups systemd mounts. */
+/** Further kernel parameters: which cgroups systemd mounts. */
 export const KERNEL = {
   v2: "",
   v1: "systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1",

@@ -10,7 +10,7 @@ import { until } from "./cluster.ts";
 
 const IDS = [1, 2, 3];
 
-/** A network in memory that loses what it is told to. */
+/** A network in memory that drops chosen messages. */
 class Network {
   readonly inbound = new Map<number, Inbound>();
   readonly cut = new Set<string>();

@@ -64,6 +64,6 @@ unsafe extern "C" {
 /// round trip on one processor, those of a flow on two. Where that is not allowed, they stay where they are.
 fn stay_on(processor: u32) {
     let mask = 1u64 << processor;
-    // SAFETY: the pointer is to a local of the size that is told.
+    // SAFETY: the pointer is to a local of the given size.
     unsafe { sched_setaffinity(0, size_of::<u64>(), &raw const mask) };
 }

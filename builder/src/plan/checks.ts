@@ -6,7 +6,7 @@ import type { CheckOptions, Dockerfile, DockerfileWarning, LineRange } from "../
 import { formatPlatform, type Platform } from "../values/platform.ts";
 import type { PlannedStage } from "./types.ts";
 
-type Place = { lines: LineRange; checks?: CheckOptions };
+type Location = { lines: LineRange; checks?: CheckOptions };
 
 /** Collects the build checks that need the plan: the base images, or the files of the context. */
 export class PlanChecks {
@@ -18,16 +18,16 @@ export class PlanChecks {
   }
 
   /** Variables that neither the Dockerfile nor the base image define. */
-  undefinedVariables(missing: Iterable<string>, known: Iterable<string>, place: Place): void {
-    for (const name of missing) this.#report("UndefinedVar", [name, nearest(name, known) ?? ""], place);
+  undefinedVariables(missing: Iterable<string>, known: Iterable<string>, location: Location): void {
+    for (const name of missing) this.#report("UndefinedVar", [name, nearest(name, known) ?? ""], location);
   }
 
-  basePlatform(image: string, actual: Platform, expected: Platform, place: Place): void {
+  basePlatform(image: string, actual: Platform, expected: Platform, location: Location): void {
     if (actual.os === expected.os && actual.architecture === expected.architecture) return;
     this.#report(
       "InvalidBaseImagePlatform",
       [image, formatPlatform(expected), formatPlatform(actual)],
-      place,
+      location,
     );
   }
 
@@ -53,8 +53,8 @@ export class PlanChecks {
     }
   }
 
-  #report<Name extends RuleName>(rule: Name, values: RuleValues<Name>, place: Place): void {
-    const found = warning(rule, values, place, this.#options);
+  #report<Name extends RuleName>(rule: Name, values: RuleValues<Name>, location: Location): void {
+    const found = warning(rule, values, location, this.#options);
     if (found) this.warnings.push(found);
   }
 }

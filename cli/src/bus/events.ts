@@ -1,9 +1,9 @@
 import { subjects } from "@creel/bus";
 import { EVENT_FILTERS, eventMatches, type Filters } from "@creel/shared/filters";
-import type { Event } from "../commands/system/events.ts";
 import { invalid } from "../invalid.ts";
 import type { BusFlags } from "../options/bus.ts";
 import { filterValues } from "../options/filters.ts";
+import type { Event } from "../rest/event.ts";
 import { dateOf, readMessages } from "./read.ts";
 
 interface Options extends BusFlags {

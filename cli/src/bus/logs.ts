@@ -1,6 +1,6 @@
 import { subjects, tokenName } from "@creel/bus";
-import type { LogOptions } from "../commands/container/logs.ts";
 import type { BusFlags } from "../options/bus.ts";
+import type { LogOptions } from "../options/logs.ts";
 import { write } from "../rest/frames.ts";
 import { dateOf, readMessages } from "./read.ts";
 

@@ -1,8 +1,8 @@
 import { connectBus, describeError, type Received, readBus, shownServers } from "@creel/bus";
 import { busOptions } from "@creel/bus/options";
-import { absoluteTime } from "../commands/container/logs.ts";
 import { invalid } from "../invalid.ts";
 import type { BusFlags } from "../options/bus.ts";
+import { absoluteTime } from "../options/logs.ts";
 
 /** Which messages to read. */
 export interface Wanted {

@@ -61,7 +61,7 @@ describe("changes of a stack", () => {
   });
 
   it("changes nothing that differs only in the API's notation", () => {
-    // a secret's data is not told: the cluster is asked to compare
+    // a secret's data is not reported: the cluster is asked to compare
     assert.deepEqual(said(stackChanges(specs(), made())), ["compare secret shop_s"]);
   });
 

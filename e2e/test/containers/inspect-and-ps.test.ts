@@ -100,8 +100,8 @@ describe("information about containers", function () {
       ["done", "bridge"],
       ["alone", "none"],
     ] as const) {
-      const told = await networks(name);
-      assert.deepEqual([Object.keys(told), told[network].IPAddress], [[network], ""]);
+      const reported = await networks(name);
+      assert.deepEqual([Object.keys(reported), reported[network].IPAddress], [[network], ""]);
     }
     assert.ok((await networks("web-1")).bridge.IPAddress);
     const { Id } = await inspect("web-1");
@@ -148,10 +148,10 @@ describe("information about containers", function () {
     assert.deepEqual(image.GraphDriver, { Data: { UpperDir: LowerDir }, Name: "overlay2" });
     const { SandboxID, SandboxKey } = NetworkSettings;
     assert.ok(SandboxKey.endsWith(`/${SandboxID}`));
-    const [own, told] = [`/proc/${State.Pid}/ns/net`, SandboxKey].map(
+    const [own, reported] = [`/proc/${State.Pid}/ns/net`, SandboxKey].map(
       (path) => node("stat", "-Lc", "%i", path).stdout,
     );
-    assert.equal(own, told);
+    assert.equal(own, reported);
     assert.equal((await inspect("done")).NetworkSettings.SandboxKey, "");
   });
 

@@ -138,7 +138,7 @@ describe("logs", function () {
   it("contain the labels, variables and tag that the log options select", async () => {
     const options = ["labels=a", "labels-regex=^app\\.", "env=E", "tag={{.Name}}/{{.ImageName}}"];
     await run(
-      "told",
+      "reported",
       "echo line",
       ...[
         "--log-driver",
@@ -154,8 +154,11 @@ describe("logs", function () {
       ],
       ...options.flatMap((option) => ["--log-opt", option]),
     );
-    assert.equal(await cli.ok("logs", "--details", "told"), "E=f,a=b%2Cc,app.x=1,tag=told%2Fbusybox line");
-    await cli.ok("rm", "told");
+    assert.equal(
+      await cli.ok("logs", "--details", "reported"),
+      "E=f,a=b%2Cc,app.x=1,tag=reported%2Fbusybox line",
+    );
+    await cli.ok("rm", "reported");
   });
 
   it("use the daemon's default driver and its options", async () => {

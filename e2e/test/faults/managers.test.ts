@@ -29,8 +29,8 @@ describe("managers that are killed or lose their disks", function () {
   const on = (node: string) => docker(fixture.lab, node);
   const data = (node: string) => join(fixture.lab.dir, node, "data");
 
-  /** All that the cluster was told, in the words of one manager. */
-  async function told(via: string): Promise<string[]> {
+  /** The cluster's objects, as one manager reports them. */
+  async function clusterState(via: string): Promise<string[]> {
     const cli = on(via);
     const services = await cli.ok("service", "ls", "--format", "{{.ID}} {{.Name}} {{.Image}}");
     const networks = await cli.ok(
@@ -63,7 +63,7 @@ describe("managers that are killed or lose their disks", function () {
     }
   }
 
-  /** After a restart a task is told as running until its node has said otherwise: its container must be there. */
+  /** After a restart a task is reported as running until its node has said otherwise: its container must be there. */
   const replicasRun = (via: string) =>
     until("replicas", async () => {
       const tasks = ids(await runningTasks(fixture.lab, via, "web"));
@@ -84,15 +84,15 @@ describe("managers that are killed or lose their disks", function () {
   it("all three restart after SIGKILL without losing data or restarting containers", async () => {
     const { lab } = fixture;
     for (let i = 0; i < 10; i++) await on(ALL[i % 3]!).ok("network", "create", "-d", "overlay", `last${i}`);
-    const before = [await told("node1"), ids(await runningTasks(lab, "node1"))];
+    const before = [await clusterState("node1"), ids(await runningTasks(lab, "node1"))];
     const pids = await Promise.all(ALL.map((node) => processIds(lab, node)));
     const took = await timed(async () => {
       await Promise.all(ALL.map((node) => killProgram(lab, node, "creeld")));
       await allReachable("node1");
     });
     note(`all serve again after ${seconds(took)}`);
-    assert.deepEqual([await told("node1"), ids(await runningTasks(lab, "node1"))], before);
-    assert.deepEqual(await told("node3"), before[0]);
+    assert.deepEqual([await clusterState("node1"), ids(await runningTasks(lab, "node1"))], before);
+    assert.deepEqual(await clusterState("node3"), before[0]);
     assert.deepEqual(await Promise.all(ALL.map((node) => processIds(lab, node))), pids);
     for (let i = 0; i < 10; i++) await on("node1").ok("network", "rm", `last${i}`);
     await audit(lab);
@@ -100,7 +100,7 @@ describe("managers that are killed or lose their disks", function () {
 
   it("one that has lost its log joins the group again and receives the data", async () => {
     const { lab } = fixture;
-    const before = await told("node1");
+    const before = await clusterState("node1");
     await lab.kill("node3");
     rmSync(join(data("node3"), "swarm/manager"), { recursive: true });
     const took = await timed(async () => {
@@ -108,14 +108,14 @@ describe("managers that are killed or lose their disks", function () {
       await allReachable("node3");
     });
     note(`refilled after ${seconds(took)}`);
-    assert.deepEqual(await told("node3"), before);
+    assert.deepEqual(await clusterState("node3"), before);
     await replicasRun("node3");
     await audit(lab);
   });
 
   it("one that has lost its whole disk joins as a new node, and keeps the quorum when another is lost", async () => {
     const { lab } = fixture;
-    const before = await told("node1");
+    const before = await clusterState("node1");
     const old = (await nodesBy(lab, "node1")).get("node3")!.ID;
     await lab.kill("node3");
     rmSync(data("node3"), { recursive: true });
@@ -130,16 +130,16 @@ describe("managers that are killed or lose their disks", function () {
     await loadTestImages(lab);
     await on("node3").ok("swarm", "join", "--token", token, `${lab.node("node1").address}:2377`);
     await allReachable("node3");
-    assert.deepEqual(await told("node3"), before);
+    assert.deepEqual(await clusterState("node3"), before);
     await replicasRun("node3");
     await lab.kill("node1");
     await until("another leads", async () => ["node2", "node3"].includes((await leader(lab, "node3")) ?? ""));
     assert.equal((await label("node3", "--label-add", "zone=b")).code, 0);
-    const after = await told("node3");
+    const after = await clusterState("node3");
     assert.notDeepEqual(after, before);
     await lab.restart("node1");
     await allReachable("node3");
-    assert.deepEqual(await told("node1"), after);
+    assert.deepEqual(await clusterState("node1"), after);
     await replicasRun("node3");
     await audit(lab);
   });
@@ -202,7 +202,7 @@ describe("managers that are killed or lose their disks", function () {
     it("if all disks are full, changes fail with an error, and reading still works", async () => {
       const { lab } = fixture;
       assert.equal((await label("node1", "--label-rm", "full")).code, 0);
-      const [before, pids] = [await told("node1"), await processIds(lab, "node1")];
+      const [before, pids] = [await clusterState("node1"), await processIds(lab, "node1")];
       for (const node of ALL) fill(node);
       let words = "";
       const took = await timed(() =>
@@ -230,11 +230,11 @@ describe("managers that are killed or lose their disks", function () {
       note(`taken again ${seconds(back)} after there is room`);
       assert.equal((await label("node1", "--label-rm", "full")).code, 0);
       await allReachable("node1");
-      assert.deepEqual(await told("node3"), before);
+      assert.deepEqual(await clusterState("node3"), before);
       assert.deepEqual(await processIds(lab, "node1"), pids);
       await Promise.all(ALL.map((node) => killProgram(lab, node, "creeld")));
       await allReachable("node1");
-      assert.deepEqual(await told("node2"), before);
+      assert.deepEqual(await clusterState("node2"), before);
       await audit(lab);
     });
   });

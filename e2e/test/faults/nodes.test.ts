@@ -29,7 +29,7 @@ const REPLICAS = 6;
 const ALL = ["node1", "node2", "node3", "node4"];
 /** Of one client; more than all replicas get one each. */
 const REQUESTS = 10;
-/** Ends at once when it is told to. */
+/** Ends at once at its stop signal. */
 const CLIENT = ["busybox", "sh", "-c", "trap 'exit 0' TERM; sleep 10000 & wait"];
 /** Prints its node and a number three times a second. */
 const TALK = 'trap "exit 0" TERM; i=0; while :; do i=$((i+1)); echo $NODE $i; sleep 0.3 & wait $!; done';

@@ -115,8 +115,11 @@ describe("the image store", function () {
       return { size: bytes(size!), free: bytes(free!) };
     };
     const before = await images(cli);
-    const told = await images(own);
-    assert.ok(Math.abs(told.free - before.free) < 0.01 * before.free, `${told.free}, not ${before.free}`);
+    const reported = await images(own);
+    assert.ok(
+      Math.abs(reported.free - before.free) < 0.01 * before.free,
+      `${reported.free}, not ${before.free}`,
+    );
     const pruned = await cli.ok("image", "prune", "-af");
     const freed = bytes(/Total reclaimed space: (\S+)/.exec(pruned)![1]!);
     assert.ok(Math.abs(freed - before.free) < 0.01 * before.free, `${freed} freed, ${before.free} said`);

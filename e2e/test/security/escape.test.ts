@@ -192,10 +192,10 @@ describe("a container cannot escape through", function () {
       ])
         assert.match((await cli.fails("run", "--rm", ...mount, "attack", "true")).stderr, refused, target);
     }
-    // What only tells of the machine may be told otherwise, as LXCFS does.
+    // What only describes the machine may be replaced, as LXCFS does.
     writeFileSync(join(dir, "uptime"), "7.0 7.0\n");
-    const told = ["-v", `${join(dir, "uptime")}:/proc/uptime:ro`, "attack", "cat", "/proc/uptime"];
-    assert.equal(await cli.ok("run", "--rm", ...told), "7.0 7.0");
+    const replaced = ["-v", `${join(dir, "uptime")}:/proc/uptime:ro`, "attack", "cat", "/proc/uptime"];
+    assert.equal(await cli.ok("run", "--rm", ...replaced), "7.0 7.0");
     // A place in a shared volume that turns into a link to /proc while the mount is made.
     const prepare = "mkdir /v/place; busybox ln -s /proc/sys/net/ipv4 /v/link";
     await cli.ok("run", "--rm", "-v", "shared:/v", "attack", "sh", "-c", prepare);

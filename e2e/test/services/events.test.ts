@@ -40,7 +40,7 @@ describe("docker events", function () {
   };
   const words = (events: Event[]) => events.map(({ Type, Action }) => `${Type} ${Action}`);
   /** Waits until the events by these filters are at least those, in this order. */
-  const told = (wanted: string[], ...filters: string[]) =>
+  const reported = (wanted: string[], ...filters: string[]) =>
     until(`${filters}: ${wanted}`, async () => {
       const events = await past(...filters);
       const found = words(events);
@@ -57,7 +57,7 @@ describe("docker events", function () {
     await on().ok("service", "scale", "-d", "web=2");
     await on().ok("service", "update", "-q", "--env-add", "A=b", "web");
     await on().ok("service", "rm", "web");
-    const events = await told(["service create", "service update", "service remove"], "service=web");
+    const events = await reported(["service create", "service update", "service remove"], "service=web");
     assert.ok(events.every(({ scope, Actor }) => scope === "swarm" && Actor.Attributes.name === "web"));
     const attributes = Object.assign({}, ...events.map(({ Actor }) => Actor.Attributes));
     assert.deepEqual([attributes["replicas.old"], attributes["replicas.new"]], ["1", "2"]);
@@ -65,7 +65,7 @@ describe("docker events", function () {
     assert.deepEqual(states, ["updating", "completed"]);
     assert.deepEqual(words(await past("type=service", "event=remove")), ["service remove"]);
 
-    const tasks = await told(["task create", "task update", "task remove"], "type=task");
+    const tasks = await reported(["task create", "task update", "task remove"], "type=task");
     const [made] = tasks.filter(
       ({ Action, Actor }) => Action === "create" && Actor.Attributes.name === "web.2",
     );
@@ -81,7 +81,7 @@ describe("docker events", function () {
   it("report nodes, networks, secrets and configs", async () => {
     await on().ok("node", "update", "--availability", "drain", "node2");
     await on().ok("node", "update", "--availability", "active", "node2");
-    const nodes = await told(["node update", "node update"], "node=node2");
+    const nodes = await reported(["node update", "node update"], "node=node2");
     const pairs = nodes.map(({ Actor: { Attributes } }) => [
       Attributes["availability.old"],
       Attributes["availability.new"],
@@ -92,11 +92,11 @@ describe("docker events", function () {
     ]);
     await on().ok("network", "create", "-d", "overlay", "net");
     await on().ok("network", "rm", "net");
-    await told(["network create", "network remove"], "type=network", "scope=swarm");
+    await reported(["network create", "network remove"], "type=network", "scope=swarm");
     for (const kind of ["secret", "config"]) {
       assert.equal((await on().run([kind, "create", "it", "-"], { input: "value" })).code, 0);
       await on().ok(kind, "rm", "it");
-      await told([`${kind} create`, `${kind} remove`], `${kind}=it`);
+      await reported([`${kind} create`, `${kind} remove`], `${kind}=it`);
     }
   });
 
@@ -114,19 +114,19 @@ describe("docker events", function () {
     await on().ok("rm", "other");
     const life = ["create", "start", "exec_create: true", "exec_start: true", "exec_die", "pause", "unpause"];
     const rest = ["kill", "die", "stop", "start", "restart", "rename", "kill", "die", "stop", "destroy"];
-    await told(
+    await reported(
       [...life, ...rest].map((word) => `container ${word}`),
       "type=container",
       "label=a=b",
     );
     await on().ok("network", "rm", "back");
-    await told(
+    await reported(
       ["create", "connect", "disconnect", "destroy"].map((word) => `network ${word}`),
       "network=back",
     );
     await on().ok("volume", "rm", "data");
     const volume = ["create", "mount", "unmount", "mount", "unmount", "destroy"];
-    await told(
+    await reported(
       volume.map((word) => `volume ${word}`),
       "volume=data",
     );
@@ -134,10 +134,10 @@ describe("docker events", function () {
     await on().ok("tag", "busybox", "mine:1");
     await on().ok("save", "-o", join(dir, "mine.tar"), "mine:1");
     await on().ok("rmi", "mine:1");
-    await told(["image tag", "image save", "image untag"], "type=image");
+    await reported(["image tag", "image save", "image untag"], "type=image");
     for (const kind of ["container", "network", "volume", "image"]) {
       await on().ok(kind, "prune", "-f");
-      await told([`${kind} prune`], "event=prune", `type=${kind}`);
+      await reported([`${kind} prune`], "event=prune", `type=${kind}`);
     }
   });
 
@@ -149,7 +149,7 @@ describe("docker events", function () {
       String(pidOf(fixture.lab, "node1", "creeld")),
     ]);
     assert.equal(code, 0);
-    const [event] = await told(["daemon reload"], "type=daemon");
+    const [event] = await reported(["daemon reload"], "type=daemon");
     assert.equal(event?.Actor.Attributes["log-level"], "debug");
   });
 
@@ -189,11 +189,11 @@ describe("docker events", function () {
     await said("manager", "worker");
     await until("it is a worker", async () => (await worker.run(["swarm", "leave"])).code === 0);
     await until("it can go", async () => (await on().run(["node", "rm", id])).code === 0);
-    await told(["node update", "node remove"], "type=node", `node=${id}`);
+    await reported(["node update", "node remove"], "type=node", `node=${id}`);
     const token = await on().ok("swarm", "join-token", "-q", "worker");
     await worker.ok("swarm", "join", "--token", token, `${fixture.lab.node("node1").address}:2377`);
     const next = await on().ok("node", "inspect", "-f", "{{.ID}}", "node2");
     assert.notEqual(next, id);
-    await told(["node create", "node update"], "type=node", `node=${next}`);
+    await reported(["node create", "node update"], "type=node", `node=${next}`);
   });
 });

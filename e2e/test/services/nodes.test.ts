@@ -43,12 +43,12 @@ describe("services and what their nodes have", function () {
       "cat",
     );
     const options = ["-d", "--no-resolve-image", "--name", "taken", "-p", "8200:8080", "whoami"];
-    const told = await until("the port is refused", async () => {
+    const reported = await until("the port is refused", async () => {
       const { code, stderr } = await cli().run(["service", "create", ...options]);
       if (code === 0) await cli().ok("service", "rm", "taken");
       return code !== 0 && stderr;
     });
-    assert.match(told, /port 8200\/tcp is in use by \w+ on node2 \(publish another port/);
+    assert.match(reported, /port 8200\/tcp is in use by \w+ on node2 \(publish another port/);
     await cli("node2").ok("rm", "-f", "holder");
     await until("it is free", async () => (await cli().run(["service", "create", ...options])).code === 0);
     await running("taken");

@@ -128,7 +128,7 @@ describe("creel why", function () {
       ...["service", "create", "--name", name],
       ...["--replicas", "2", "--reserve-memory", "900G", "whoami"],
     ];
-    const [said, told] = await Promise.all([
+    const [said, reported] = await Promise.all([
       on().fails(...create("big1")),
       creel(fixture.lab).fails(...create("big2")),
     ]);
@@ -136,12 +136,15 @@ describe("creel why", function () {
       said.stderr,
       /service update paused: cannot converge: no suitable node \(insufficient resources on/,
     );
-    assert.equal(told.code, 1);
+    assert.equal(reported.code, 1);
     assert.match(
-      told.stderr,
+      reported.stderr,
       /^service \S+ cannot converge: no suitable node \(insufficient resources on \d nodes\)$/m,
     );
-    assert.match(told.stderr, /3 of 3 nodes: not enough memory: needs 900\.0 GiB of memory, largest free/);
+    assert.match(
+      reported.stderr,
+      /3 of 3 nodes: not enough memory: needs 900\.0 GiB of memory, largest free/,
+    );
     const image = ["service", "create", "--restart-delay", "100ms", "none.invalid/none:1"];
     assert.match(
       (await creel(fixture.lab).fails(...image)).stderr,

@@ -108,7 +108,7 @@ export const containerChecks: Check[] = [
     },
   },
   {
-    name: "a container that takes more memory than its limit is killed, and that is told",
+    name: "a container that takes more memory than its limit is killed, and that is reported",
     v1: true,
     async check() {
       const flags = ["--name", "hungry", "--memory", "24m", "--memory-swap", "24m"];
@@ -212,13 +212,13 @@ export const containerChecks: Check[] = [
         "-c",
         busy,
       );
-      const told = await until("it has read", async () => {
+      const reported = await until("it has read", async () => {
         const line = await docker("stats", "--no-stream", "--format", "{{.CPUPerc}} {{.BlockIO}}", "busy");
         return line.endsWith(" 0B / 0B") ? undefined : line;
       });
       await docker("rm", "-f", "busy");
-      const [, cpu, read] = /^([0-9.]+)% ([0-9.]+)kB \/ 0B$/.exec(told) ?? assert.fail(told);
-      assert.ok(Number(cpu) > 1 && Number(read) >= 65, told);
+      const [, cpu, read] = /^([0-9.]+)% ([0-9.]+)kB \/ 0B$/.exec(reported) ?? assert.fail(reported);
+      assert.ok(Number(cpu) > 1 && Number(read) >= 65, reported);
     },
   },
   {

@@ -170,7 +170,7 @@ async function changed(driver: Driver): Promise<void> {
     ...on<Record<string, string>>({ MemoryMax: now.memory, IOWeight: "4500" }, { MemoryLimit: now.memory }),
   });
   await ok("systemctl", "daemon-reload");
-  // On v1 the weight is not told, and becomes systemd's own.
+  // On v1 the weight is not reported, and becomes systemd's own.
   limitedTo(driver, now, on("500", "136"));
   await devices(driver);
 }
@@ -200,7 +200,7 @@ async function gone(driver: Driver): Promise<void> {
 async function outOfMemory(driver: Driver): Promise<void> {
   bundle(driver, ["sh", "-c", "sleep 1000; true"], 24 * MIB);
   assert.equal(await detached(driver, "/tmp/oci.log", "run", "-d", "-b", BUNDLE, "one"), 0);
-  const told = detached(driver, "/tmp/oci-events.log", "events", "--interval", "1m", "one");
+  const reported = detached(driver, "/tmp/oci-events.log", "events", "--interval", "1m", "one");
   const hungry = ["exec", "one", "dd", "if=/dev/zero", "of=/dev/null", "bs=64M"];
   // It may not have begun to look when the first is killed.
   await until("the event", async () => {
@@ -208,7 +208,7 @@ async function outOfMemory(driver: Driver): Promise<void> {
     return /"type":"oom"/.test(readFileSync("/tmp/oci-events.log", "utf8"));
   });
   await oci(driver, "delete", "-f", "one");
-  assert.equal(await told, 0);
+  assert.equal(await reported, 0);
   await gone(driver);
 }
 

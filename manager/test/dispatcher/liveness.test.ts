@@ -47,13 +47,13 @@ describe("dispatcher/liveness", () => {
       () => period,
       (id) => onTimeout.push(`${id}@${clock.now()}`),
     );
-    liveness.touch("told");
-    liveness.touch("untold");
+    liveness.touch("notified");
+    liveness.touch("unnotified");
     period = 1_000;
     clock.advance(1_000);
-    liveness.touch("told");
+    liveness.touch("notified");
     clock.advance(20_000);
-    assert.deepEqual(onTimeout, ["told@4000", "untold@15000"]);
+    assert.deepEqual(onTimeout, ["notified@4000", "unnotified@15000"]);
     assert.equal(clock.waiting, 0);
   });
 

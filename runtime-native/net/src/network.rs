@@ -10,7 +10,6 @@ use crate::model::{
 };
 use crate::netns::Netns;
 use crate::overlay::Overlay;
-use crate::reachability::without_nodes;
 use crate::sandbox_table::Vip;
 use crate::sysctl;
 use serde::{Deserialize, Serialize};
@@ -261,6 +260,29 @@ impl Network {
             _ => Vec::new(),
         }
     }
+}
+
+/// The balancer without its backends on these nodes (by data-path address), unless it has no others.
+pub(crate) fn without_nodes<'a>(
+    balancer: &'a Balancer,
+    peers: &BTreeMap<Ipv4Addr, Peer>,
+    silent: &BTreeSet<Ipv4Addr>,
+) -> Cow<'a, Balancer> {
+    let is_on = |address: &Ipv4Addr| {
+        peers
+            .get(address)
+            .is_some_and(|peer: &Peer| silent.contains(&peer.vtep))
+    };
+    let lost = match silent.is_empty() {
+        true => 0,
+        false => balancer.backends.iter().filter(|b| is_on(&b.address)).count(),
+    };
+    if lost == 0 || lost == balancer.backends.len() {
+        return Cow::Borrowed(balancer);
+    }
+    let mut rest = balancer.clone();
+    rest.backends.retain(|b| !is_on(&b.address));
+    Cow::Owned(rest)
 }
 
 pub(crate) fn vip_of(balancer: &Balancer) -> Option<Vip> {

@@ -8,8 +8,9 @@ use crate::host_table::FamilyRules;
 use crate::model::Endpoint;
 use crate::network::{Devices, Network, Spec};
 use crate::nft::{BRIDGE, TABLE};
+use crate::vxlan_filter::VxlanFilter;
 use std::collections::{BTreeSet, HashMap};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 impl Controller {
     pub(crate) fn rebuild_host_table(&mut self) -> Result<()> {
@@ -33,6 +34,21 @@ impl Controller {
         families
             .iter()
             .try_for_each(|rules| forwarding::enable(&self.netns, rules.family))
+    }
+
+    fn vxlan_filter(&self) -> VxlanFilter {
+        VxlanFilter {
+            port: self.vxlan_port,
+            senders: self.networks.values().filter_map(senders).collect(),
+        }
+    }
+
+    /// The peers of a network have changed.
+    pub(crate) fn update_vxlan_senders(&mut self, id: &str) -> Result<()> {
+        match self.networks.get(id).and_then(senders) {
+            Some((vni, senders)) => self.table.set_vxlan_senders(vni, senders),
+            None => Ok(()),
+        }
     }
 
     /// The rules for IPv4, and for IPv6 if an interface has it.
@@ -168,4 +184,15 @@ fn restricted(families: &[FamilyRules]) -> Vec<Family> {
         .filter(|rules| rules.restrict_forwarding)
         .map(|rules| rules.family)
         .collect()
+}
+
+fn senders(network: &Network) -> Option<(u32, BTreeSet<Ipv4Addr>)> {
+    match &network.record.spec {
+        // The tunnel only accepts packets of encrypted networks from the nodes that it knows.
+        Spec::Overlay(o) if !o.encrypted => {
+            let vteps = network.record.peers.values().map(|peer| peer.vtep);
+            Some((o.vni, vteps.collect()))
+        }
+        _ => None,
+    }
 }

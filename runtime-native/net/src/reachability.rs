@@ -2,33 +2,9 @@
 
 use crate::controller::Controller;
 use crate::error::Result;
-use crate::model::{Balancer, Peer};
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::model::Peer;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-
-/// The balancer without its backends on these nodes (by data-path address), unless it has no others.
-pub(crate) fn without_nodes<'a>(
-    balancer: &'a Balancer,
-    peers: &BTreeMap<Ipv4Addr, Peer>,
-    silent: &BTreeSet<Ipv4Addr>,
-) -> Cow<'a, Balancer> {
-    let is_on = |address: &Ipv4Addr| {
-        peers
-            .get(address)
-            .is_some_and(|peer: &Peer| silent.contains(&peer.vtep))
-    };
-    let lost = match silent.is_empty() {
-        true => 0,
-        false => balancer.backends.iter().filter(|b| is_on(&b.address)).count(),
-    };
-    if lost == 0 || lost == balancer.backends.len() {
-        return Cow::Borrowed(balancer);
-    }
-    let mut rest = balancer.clone();
-    rest.backends.retain(|b| !is_on(&b.address));
-    Cow::Owned(rest)
-}
 
 impl Controller {
     /// The other nodes' addresses on the ingress network.

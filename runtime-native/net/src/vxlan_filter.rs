@@ -2,11 +2,8 @@
 //! to the node could send into the networks otherwise.
 
 use crate::address::Family;
-use crate::controller::Controller;
-use crate::error::Result;
 use crate::host_rules::port_key;
 use crate::model::Protocol;
-use crate::network::{Network, Spec};
 use crate::nft::{Batch, Data, Element, Expr, Hook, Map, Verdict, rules};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -93,33 +90,5 @@ fn element(vni: u32, sender: Option<Ipv4Addr>) -> Element {
     Element {
         key,
         data: Data::None,
-    }
-}
-
-fn senders(network: &Network) -> Option<(u32, BTreeSet<Ipv4Addr>)> {
-    match &network.record.spec {
-        // The tunnel only accepts packets of encrypted networks from the nodes that it knows.
-        Spec::Overlay(o) if !o.encrypted => {
-            let vteps = network.record.peers.values().map(|peer| peer.vtep);
-            Some((o.vni, vteps.collect()))
-        }
-        _ => None,
-    }
-}
-
-impl Controller {
-    pub(crate) fn vxlan_filter(&self) -> VxlanFilter {
-        VxlanFilter {
-            port: self.vxlan_port,
-            senders: self.networks.values().filter_map(senders).collect(),
-        }
-    }
-
-    /// The peers of a network have changed.
-    pub(crate) fn update_vxlan_senders(&mut self, id: &str) -> Result<()> {
-        match self.networks.get(id).and_then(senders) {
-            Some((vni, senders)) => self.table.set_vxlan_senders(vni, senders),
-            None => Ok(()),
-        }
     }
 }

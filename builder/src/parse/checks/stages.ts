@@ -18,7 +18,7 @@ export interface StageState {
 }
 
 /** What stages see from outside. */
-interface Surroundings {
+interface Environment {
   globals: Map<string, string>;
   buildArgs: Record<string, string>;
   escapeToken: string;
@@ -31,7 +31,7 @@ export function keywordOf(instruction: { original: string }): string {
 }
 
 /** Checks a stage's instructions. `base` is the stage that it builds on, if it is one. */
-export function checkStage(stage: Stage, base: StageState | undefined, around: Surroundings): StageState {
+export function checkStage(stage: Stage, base: StageState | undefined, environment: Environment): StageState {
   const state: StageState = {
     hasShell: base?.hasShell ?? false,
     hasWorkdir: base?.hasWorkdir ?? false,
@@ -39,8 +39,8 @@ export function checkStage(stage: Stage, base: StageState | undefined, around: S
   };
   const last = new Map<string, Instruction>();
   for (const instruction of stage.instructions) {
-    checkOnce(stage, instruction, last, around.checker);
-    checkOne(stage, instruction, state, around);
+    checkOnce(stage, instruction, last, environment.checker);
+    checkOne(stage, instruction, state, environment);
   }
   return state;
 }
@@ -56,8 +56,8 @@ function checkOnce(
   const before = last.get(name);
   if (before !== undefined) {
     // the one before has no effect
-    const place = { lines: before.lines, ...(checks && { checks }) };
-    checker.report("MultipleInstructionsDisallowed", [keywordOf(instruction)], place, stage.index);
+    const location = { lines: before.lines, ...(checks && { checks }) };
+    checker.report("MultipleInstructionsDisallowed", [keywordOf(instruction)], location, stage.index);
   }
   last.set(name, instruction);
 }
@@ -66,7 +66,7 @@ function checkOne(
   stage: Stage,
   instruction: Instruction,
   state: StageState,
-  { globals, buildArgs, escapeToken, checker }: Surroundings,
+  { globals, buildArgs, escapeToken, checker }: Environment,
 ): void {
   const variables = (name: string) => state.variables.get(name);
   const checkSecret = (key: string) => {

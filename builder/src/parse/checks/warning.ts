@@ -3,7 +3,7 @@ import type { CheckOptions, Dockerfile, DockerfileWarning, LineRange } from "../
 import { type RuleName, type RuleValues, rulePage, rules } from "./rules.ts";
 
 /** Where a rule is broken: an instruction, or what is known of it. */
-interface Place {
+interface Location {
   lines: LineRange;
   checks?: CheckOptions;
 }
@@ -15,7 +15,7 @@ interface Place {
 export function warning<Name extends RuleName>(
   rule: Name,
   values: RuleValues<Name>,
-  place: Place,
+  location: Location,
   options: CheckOptions,
 ): DockerfileWarning | undefined {
   const {
@@ -27,12 +27,12 @@ export function warning<Name extends RuleName>(
     message(...values: string[]): string;
     experimental?: boolean;
   };
-  const listed = [options, place.checks].some((each) => {
+  const listed = [options, location.checks].some((each) => {
     const names = experimental ? each?.experimental : each?.skip;
     return names === "all" || names?.includes(rule);
   });
   if (listed !== experimental) return undefined;
-  return { rule, description, url: rulePage(rule), message: message(...values), lines: [place.lines] };
+  return { rule, description, url: rulePage(rule), message: message(...values), lines: [location.lines] };
 }
 
 /** With `# check=error=true`, the error that ends a build with these warnings. */

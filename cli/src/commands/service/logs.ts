@@ -2,10 +2,10 @@ import { Writable } from "node:stream";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { apiPath } from "../../rest/path.ts";
-import { type LogOptions, logOptions, logQuery } from "../container/logs.ts";
 
 interface Options extends LogOptions {
   raw?: boolean;

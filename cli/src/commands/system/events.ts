@@ -3,19 +3,11 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
+import { absoluteTime } from "../../options/logs.ts";
 import { formatObject } from "../../output/listing.ts";
 import { jsonLines } from "../../rest/client.ts";
-import { absoluteTime } from "../container/logs.ts";
+import type { Event } from "../../rest/event.ts";
 
-/** An event as the daemon sends it. */
-export interface Event {
-  Type: string;
-  Action: string;
-  Actor: { ID: string; Attributes: Record<string, string> };
-  scope?: string;
-  time: number;
-  timeNano: number;
-}
 interface Options extends BusFlags {
   since?: string;
   until?: string;

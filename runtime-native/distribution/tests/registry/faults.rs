@@ -27,13 +27,13 @@ async fn a_cut_download_goes_on_where_it_was() {
         _ => Fault::None,
     });
     let waits = Arc::new(Mutex::new(Vec::new()));
-    let told = waits.clone();
+    let reported = waits.clone();
     let options = RegistryOptions {
         silence_timeout: Duration::from_millis(700),
         ..quick()
     };
     let repository = repository(&proxy.host, "app", options, &RegistryAuth::default());
-    let repository = repository.on_wait(move |wait| told.lock().unwrap().push(wait.reason.clone()));
+    let repository = repository.on_wait(move |wait| reported.lock().unwrap().push(wait.reason.clone()));
     assert_eq!(download(&repository, &blob).await.unwrap(), layer);
     assert_eq!(waits.lock().unwrap().len(), 3, "{waits:?}");
     let ranges: Vec<_> = proxy
@@ -141,9 +141,9 @@ async fn refusals_are_waited_out_as_long_as_the_registry_asks() {
             _ => Fault::None,
         });
         let waits = Arc::new(Mutex::new(Vec::new()));
-        let told = waits.clone();
+        let reported = waits.clone();
         let repository = repository(&proxy.host, "app", quick(), &RegistryAuth::default());
-        let repository = repository.on_wait(move |wait| told.lock().unwrap().push(wait.left));
+        let repository = repository.on_wait(move |wait| reported.lock().unwrap().push(wait.left));
         let begun = Instant::now();
         repository.manifest("1").await.unwrap();
         assert!(

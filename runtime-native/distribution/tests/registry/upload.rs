@@ -72,8 +72,8 @@ async fn a_cut_upload_goes_on_where_the_registry_can() {
     let repository = repository(&keeper.host, "app", quick(), &RegistryAuth::default());
     let layer = content(21, 3 * MB);
     let sent = Arc::new(Mutex::new(Vec::new()));
-    let told = sent.clone();
-    let progress = move |bytes| told.lock().unwrap().push(bytes);
+    let reported = sent.clone();
+    let progress = move |bytes| reported.lock().unwrap().push(bytes);
     let blob = describe("", &layer);
     let uploaded = repository
         .upload_blob(&blob, &[], crate::server::source(&layer), progress)

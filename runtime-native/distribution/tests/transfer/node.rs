@@ -77,7 +77,7 @@ impl Node {
         self.dir.as_ref().unwrap().path()
     }
 
-    /// Pulls a name. Returns the lines that were told, too.
+    /// Pulls a name. Returns the lines of progress, too.
     pub async fn pull(&self, name: &str) -> (Result<Vec<Pulled>>, Vec<Line>) {
         self.pull_as(request(name)).await
     }
@@ -162,8 +162,11 @@ pub fn request(name: &str) -> PullRequest {
 
 pub fn recorder() -> (Progress, Arc<Mutex<Vec<Line>>>) {
     let lines = Arc::new(Mutex::new(Vec::new()));
-    let told = lines.clone();
-    (Progress::new(move |line| told.lock().unwrap().push(line)), lines)
+    let reported = lines.clone();
+    (
+        Progress::new(move |line| reported.lock().unwrap().push(line)),
+        lines,
+    )
 }
 
 /// The statuses that one layer went through, each once.

@@ -51,7 +51,7 @@ async fn an_image_comes_with_the_words_that_dockers_client_draws() {
         ];
         let states = states(&lines, &id);
         // What is unpacked by the time that it is there has nothing left to tell of.
-        expected.retain(|state| *state != "Extracting" || states.iter().any(|told| told == state));
+        expected.retain(|state| *state != "Extracting" || states.iter().any(|reported| reported == state));
         assert_eq!(states, expected);
     }
     let last: Vec<_> = lines[lines.len() - 2..]

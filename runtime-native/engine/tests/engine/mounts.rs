@@ -114,8 +114,8 @@ async fn secrets_are_only_in_memory() {
     assert_no_secret(&[run.join("config.json"), run.join("input.json")]);
     engine.remove("holder").await.unwrap();
     let id = engine.create("keeper", with).await.unwrap();
-    let told = engine.inspect(&id).await.unwrap();
-    assert_eq!(told.spec.unwrap().files[0].data, b"");
+    let reported = engine.inspect(&id).await.unwrap();
+    assert_eq!(reported.spec.unwrap().files[0].data, b"");
     let tmpfs = format!("exec/containers/{id}/files tmpfs ");
     assert!(engine.mounts().contains(&tmpfs));
     engine.kill();

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use creel_files::{ContentCache, CopyOptions, ErrorKind, Selection, checksum};
 
-use crate::support::{Place, mode, owner, selection, set_mode};
+use crate::support::{Fixture, mode, owner, selection, set_mode};
 
 #[test]
 fn targets_are_chosen_as_by_buildkit() {
@@ -33,27 +33,27 @@ fn targets_are_chosen_as_by_buildkit() {
         (&["sub", "foo.go"], "/", &["foo.go=foo", "one/two/x=x"]),
     ];
     for (paths, target, expected) in cases {
-        let place = Place::new(&["foo.go=foo", "bar.go=bar", "sub/one/two/x=x", "empty/"]);
-        place.copy(paths, target).unwrap();
-        assert_eq!(place.files(), *expected, "{paths:?} {target}");
+        let fixture = Fixture::new(&["foo.go=foo", "bar.go=bar", "sub/one/two/x=x", "empty/"]);
+        fixture.copy(paths, target).unwrap();
+        assert_eq!(fixture.files(), *expected, "{paths:?} {target}");
     }
 }
 
 #[test]
 fn what_exists_is_merged_or_replaced_but_a_directory_never_is() {
-    let place = Place::new(&["d/a=new", "d/b=new", "d/link->b", "d/sub/x", "f=file"]).with_target(&[
+    let fixture = Fixture::new(&["d/a=new", "d/b=new", "d/link->b", "d/sub/x", "f=file"]).with_target(&[
         "t/a=old",
         "t/c=old",
         "t/b->c",
         "t/link=old",
         "t/sub/y",
     ]);
-    place.copy(&["d"], "/t").unwrap();
+    fixture.copy(&["d"], "/t").unwrap();
     assert_eq!(
-        place.files(),
+        fixture.files(),
         ["t/a=new", "t/b=new", "t/c=old", "t/link->b", "t/sub/x", "t/sub/y"]
     );
-    let place = Place::new(&["d/x/file", "e/x=file"]).with_target(&["x=file", "y/x/", "z->/", "w/x->/y"]);
+    let fixture = Fixture::new(&["d/x/file", "e/x=file"]).with_target(&["x=file", "y/x/", "z->/", "w/x->/y"]);
     for (source, target, text) in [
         ("d", "/x", "cannot copy to non-directory: /x"),
         ("d", "/", "cannot copy to non-directory: /x"),
@@ -62,7 +62,7 @@ fn what_exists_is_merged_or_replaced_but_a_directory_never_is() {
         ("e/x", "/y", "cannot replace to directory /y/x with file"),
         ("e/x", "/x/", "cannot copy to non-directory: /x"),
     ] {
-        let error = place.copy(&[source], target).unwrap_err();
+        let error = fixture.copy(&[source], target).unwrap_err();
         assert_eq!(
             (error.kind(), error.to_string().as_str()),
             (ErrorKind::InvalidArgument, text)
@@ -72,31 +72,31 @@ fn what_exists_is_merged_or_replaced_but_a_directory_never_is() {
 
 #[test]
 fn links_in_the_target_are_followed_within_its_root() {
-    let place = Place::new(&["f=x", "d/g=y"]).with_target(&[
+    let fixture = Fixture::new(&["f=x", "d/g=y"]).with_target(&[
         "real/",
         "link->/real",
         "up->../../../../real/up",
         "file->real/file",
         "loop->loop",
     ]);
-    place.copy(&["f"], "/link/").unwrap();
-    place.copy(&["f"], "/up/new/f").unwrap();
-    place.copy(&["d"], "/link/../link/deep").unwrap();
-    place.copy(&["f"], "/file").unwrap();
+    fixture.copy(&["f"], "/link/").unwrap();
+    fixture.copy(&["f"], "/up/new/f").unwrap();
+    fixture.copy(&["d"], "/link/../link/deep").unwrap();
+    fixture.copy(&["f"], "/file").unwrap();
     assert_eq!(
-        fs::read_dir(place.source("..")).unwrap().count(),
+        fs::read_dir(fixture.source("..")).unwrap().count(),
         2,
         "nothing is written outside"
     );
     let expected = ["real/deep/g=y", "real/f=x", "real/file=x", "real/up/new/f=x"];
-    let files = place.files();
+    let files = fixture.files();
     assert_eq!(files[files.len() - 5..][..4], expected);
-    assert!(place.copy(&["f"], "/loop/x").is_err());
+    assert!(fixture.copy(&["f"], "/loop/x").is_err());
 }
 
 #[test]
 fn links_in_the_source_are_copied_unless_they_are_selected() {
-    let place = Place::new(&[
+    let fixture = Fixture::new(&[
         "bar=bar",
         "foo/sub->../bar",
         "l1->l2",
@@ -104,12 +104,12 @@ fn links_in_the_source_are_copied_unless_they_are_selected() {
         "dir->foo",
         "foo/x",
     ]);
-    place.copy(&["foo"], "/a").unwrap();
-    place.copy(&["foo/sub"], "/b").unwrap();
-    place.copy(&["l*"], "/c/").unwrap();
-    place.copy(&["dir"], "/d").unwrap();
+    fixture.copy(&["foo"], "/a").unwrap();
+    fixture.copy(&["foo/sub"], "/b").unwrap();
+    fixture.copy(&["l*"], "/c/").unwrap();
+    fixture.copy(&["dir"], "/d").unwrap();
     assert_eq!(
-        place.files(),
+        fixture.files(),
         [
             "a/sub->../bar",
             "a/x",
@@ -124,12 +124,12 @@ fn links_in_the_source_are_copied_unless_they_are_selected() {
 
 #[test]
 fn attributes_are_kept() {
-    let place = Place::new(&["d/f=text", "d/sub/x", "d/link->f"]);
-    let source = place.source("d/f");
+    let fixture = Fixture::new(&["d/f=text", "d/sub/x", "d/link->f"]);
+    let source = fixture.source("d/f");
     set_mode(&source, 0o4751);
-    set_mode(&place.source("d/sub"), 0o2710);
+    set_mode(&fixture.source("d/sub"), 0o2710);
     for path in ["d/f", "d/sub"] {
-        let path = place.source(path);
+        let path = fixture.source(path);
         rustix::fs::setxattr(&path, "user.test", b"value", rustix::fs::XattrFlags::empty()).unwrap();
         std::os::unix::fs::chown(&path, Some(5), Some(6)).unwrap();
         set_mode(&path, mode(&path) | 0o4000);
@@ -137,22 +137,22 @@ fn attributes_are_kept() {
     let touch = |path: &str| {
         let status = Command::new("touch")
             .args(["-h", "-d", "2001-02-03T04:05:06.789Z"])
-            .arg(place.source(path))
+            .arg(fixture.source(path))
             .status();
         assert!(status.unwrap().success());
     };
     for path in ["d/f", "d/sub/x", "d/sub", "d/link", "d"] {
         touch(path);
     }
-    fs::hard_link(&source, place.source("d/sub/hard")).unwrap();
+    fs::hard_link(&source, fixture.source("d/sub/hard")).unwrap();
     touch("d/sub");
     let options = CopyOptions {
         keep_owners: true,
         ..CopyOptions::default()
     };
-    place.copy_with(&selection(&["d"]), "/t", options).unwrap();
+    fixture.copy_with(&selection(&["d"]), "/t", options).unwrap();
     for name in ["f", "sub", "sub/x", "link", ""] {
-        let (from, to) = (place.source("d").join(name), place.target("t").join(name));
+        let (from, to) = (fixture.source("d").join(name), fixture.target("t").join(name));
         let (from, to) = (
             fs::symlink_metadata(from).unwrap(),
             fs::symlink_metadata(to).unwrap(),
@@ -169,25 +169,25 @@ fn attributes_are_kept() {
         );
     }
     let mut value = [0; 10];
-    let size = rustix::fs::getxattr(place.target("t/sub"), "user.test", &mut value).unwrap();
+    let size = rustix::fs::getxattr(fixture.target("t/sub"), "user.test", &mut value).unwrap();
     assert_eq!(&value[..size], b"value");
-    let inode = |path| fs::metadata(place.target(path)).unwrap().ino();
+    let inode = |path| fs::metadata(fixture.target(path)).unwrap().ino();
     assert_eq!(inode("t/f"), inode("t/sub/hard"));
 }
 
 #[test]
 fn owners_and_modes_are_changed() {
-    let place = Place::new(&["d/f", "d/sub/x", "d/link->f"]).with_target(&[
+    let fixture = Fixture::new(&["d/f", "d/sub/x", "d/link->f"]).with_target(&[
         "etc/passwd=app:x:7:8::/:/bin/sh\n",
         "etc/group=staff:x:50:\n",
         "old/sub/",
         "old/other",
     ]);
-    set_mode(&place.source("d/f"), 0o640);
-    std::os::unix::fs::chown(place.source("d/f"), Some(5), Some(6)).unwrap();
-    place.copy(&["d/f"], "/root").unwrap();
+    set_mode(&fixture.source("d/f"), 0o640);
+    std::os::unix::fs::chown(fixture.source("d/f"), Some(5), Some(6)).unwrap();
+    fixture.copy(&["d/f"], "/root").unwrap();
     assert_eq!(
-        owner(&place.target("root")),
+        owner(&fixture.target("root")),
         (0, 0),
         "files of a context are root's"
     );
@@ -196,18 +196,18 @@ fn owners_and_modes_are_changed() {
         mode: Some(mode.to_owned()),
         ..CopyOptions::default()
     };
-    place
+    fixture
         .copy_with(&selection(&["d"]), "/a/b", options("app:staff", "go=u"))
         .unwrap();
     for (path, expected) in [("a", 0o755), ("a/b", 0o755), ("a/b/f", 0o666), ("a/b/sub", 0o777)] {
         assert_eq!(
-            (owner(&place.target(path)), mode(&place.target(path))),
+            (owner(&fixture.target(path)), mode(&fixture.target(path))),
             ((7, 50), expected),
             "{path}"
         );
     }
-    assert_eq!(owner(&place.target("a/b/link")), (7, 50));
-    place
+    assert_eq!(owner(&fixture.target("a/b/link")), (7, 50));
+    fixture
         .copy_with(&selection(&["d"]), "/old", options("app", "0700"))
         .unwrap();
     for (path, expected) in [
@@ -216,16 +216,16 @@ fn owners_and_modes_are_changed() {
         ("old/sub", (7, 8)),
         ("old/f", (7, 8)),
     ] {
-        assert_eq!(owner(&place.target(path)), expected, "{path}");
+        assert_eq!(owner(&fixture.target(path)), expected, "{path}");
     }
-    place
+    fixture
         .copy_with(&selection(&["d/f"]), "/new/sub/f", options("1", "770"))
         .unwrap();
     assert_eq!(
-        (mode(&place.target("new/sub")), owner(&place.target("new"))),
+        (mode(&fixture.target("new/sub")), owner(&fixture.target("new"))),
         (0o770, (1, 1))
     );
-    let error = place
+    let error = fixture
         .copy_with(&selection(&["d"]), "/x", options("nobody", "700"))
         .unwrap_err();
     assert!(
@@ -236,8 +236,8 @@ fn owners_and_modes_are_changed() {
 
 #[test]
 fn excluded_files_are_left_out() {
-    let place = || {
-        Place::new(&[
+    let fixture = || {
+        Fixture::new(&[
             "a.txt",
             "b.go",
             "d/c.txt",
@@ -248,15 +248,15 @@ fn excluded_files_are_left_out() {
         ])
     };
     let copy = |paths: &[&str], exclude: &[&str]| {
-        let place = place();
+        let fixture = fixture();
         let selection = Selection {
             exclude: exclude.iter().map(|pattern| pattern.to_string()).collect(),
             ..selection(paths)
         };
-        place
+        fixture
             .copy_with(&selection, "/t/", CopyOptions::default())
             .unwrap();
-        place.files()
+        fixture.files()
     };
     assert_eq!(
         copy(&["d"], &["*.txt", "skip"]),
@@ -289,19 +289,19 @@ fn parents_are_kept_from_the_pivot_on() {
         "test/a/b2/c/d/e/bar",
     ];
     let copy = |paths: &[&str]| {
-        let place = Place::new(&files);
-        set_mode(&place.source("test/a"), 0o700);
+        let fixture = Fixture::new(&files);
+        set_mode(&fixture.source("test/a"), 0o700);
         let selection = Selection {
             parents: true,
             ..selection(paths)
         };
-        place
+        fixture
             .copy_with(&selection, "/out/", CopyOptions::default())
             .unwrap();
-        if place.target("out/test/a").exists() {
-            assert_eq!(mode(&place.target("out/test/a")), 0o700);
+        if fixture.target("out/test/a").exists() {
+            assert_eq!(mode(&fixture.target("out/test/a")), 0o700);
         }
-        place.files()
+        fixture.files()
     };
     assert_eq!(copy(&["/test/a/b/./c/d"]), ["out/c/d/e/bay", "out/c/d/foo"]);
     assert_eq!(
@@ -325,27 +325,27 @@ fn parents_are_kept_from_the_pivot_on() {
 
 #[test]
 fn special_files_and_holes_are_kept() {
-    let place = Place::new(&["d/sparse"]);
-    let _socket = UnixListener::bind(place.source("d/socket")).unwrap();
+    let fixture = Fixture::new(&["d/sparse"]);
+    let _socket = UnixListener::bind(fixture.source("d/socket")).unwrap();
     let status = Command::new("mkfifo")
-        .arg(place.source("d/pipe"))
+        .arg(fixture.source("d/pipe"))
         .status()
         .unwrap();
     assert!(status.success());
     let device = Command::new("mknod")
-        .arg(place.source("d/device"))
+        .arg(fixture.source("d/device"))
         .args(["c", "1", "3"])
         .status()
         .unwrap();
     assert!(device.success());
     let file = fs::File::options()
         .write(true)
-        .open(place.source("d/sparse"))
+        .open(fixture.source("d/sparse"))
         .unwrap();
     file.set_len(100 << 20).unwrap();
     file.write_all_at(b"middle", 50 << 20).unwrap();
-    place.copy(&["d"], "/").unwrap();
-    let target = |name: &str| fs::symlink_metadata(place.target(name)).unwrap();
+    fixture.copy(&["d"], "/").unwrap();
+    let target = |name: &str| fs::symlink_metadata(fixture.target(name)).unwrap();
     assert!(target("socket").is_file());
     assert_eq!(target("pipe").mode() & 0o170000, 0o010000);
     assert_eq!(
@@ -355,7 +355,7 @@ fn special_files_and_holes_are_kept() {
     assert_eq!(target("sparse").len(), 100 << 20);
     assert!(target("sparse").blocks() * 512 < 1 << 20);
     let mut text = [0; 6];
-    fs::File::open(place.target("sparse"))
+    fs::File::open(fixture.target("sparse"))
         .unwrap()
         .read_exact_at(&mut text, 50 << 20)
         .unwrap();
@@ -365,13 +365,13 @@ fn special_files_and_holes_are_kept() {
 #[test]
 fn deep_directories_are_copied_and_too_deep_ones_refused() {
     for (depth, is_possible) in [(300, true), (600, false)] {
-        let place = Place::new(&[&format!("{}f=text", "d/".repeat(depth))]);
-        let copied = place.copy(&["."], "/");
-        let sum = checksum(&place.source(""), &selection(&["."]), &ContentCache::default());
+        let fixture = Fixture::new(&[&format!("{}f=text", "d/".repeat(depth))]);
+        let copied = fixture.copy(&["."], "/");
+        let sum = checksum(&fixture.source(""), &selection(&["."]), &ContentCache::default());
         if is_possible {
             copied.unwrap();
             assert_eq!(sum.unwrap().files, depth as u64 + 1);
-            assert!(place.target(&format!("{}f", "d/".repeat(depth))).exists());
+            assert!(fixture.target(&format!("{}f", "d/".repeat(depth))).exists());
             continue;
         }
         for error in [copied.unwrap_err(), sum.unwrap_err()] {
@@ -382,17 +382,17 @@ fn deep_directories_are_copied_and_too_deep_ones_refused() {
 
 #[test]
 fn a_copy_needs_space_on_the_disk() {
-    let place = Place::new(&[]);
-    fs::write(place.source("large"), vec![1; 20 << 20]).unwrap();
+    let fixture = Fixture::new(&[]);
+    fs::write(fixture.source("large"), vec![1; 20 << 20]).unwrap();
     let run = |words: &[&str]| {
         let status = Command::new(words[0])
             .args(&words[1..])
-            .arg(place.target(""))
+            .arg(fixture.target(""))
             .status();
         assert!(status.unwrap().success(), "{words:?}");
     };
     run(&["mount", "-t", "tmpfs", "-o", "size=16m", "creel-test"]);
-    let copied = place.copy(&["large"], "/");
+    let copied = fixture.copy(&["large"], "/");
     run(&["umount"]);
     let error = copied.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NoSpace);

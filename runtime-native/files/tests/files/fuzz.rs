@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use creel_files::{ContentCache, CopyOptions, ErrorKind, FilesError, checksum, unpack_context};
 use creel_fuzz::{Outside, Rng};
 
-use crate::support::{Place, make, selection};
+use crate::support::{Fixture, make, selection};
 
 /// Seeds that found something once, and a few more.
 const KEPT: [u64; 4] = [1, 2, 3, 4];
@@ -55,14 +55,14 @@ fn archives_by_chance_are_added_inside_alone() {
     let outside = Outside::new();
     creel_fuzz::run(&KEPT, |rng| {
         let link = format!("link->{}", outside.folder());
-        let place = Place::new(&[]).with_target(&["a/", &link]);
-        fs::write(place.source("archive"), archive(rng, &outside)).unwrap();
+        let fixture = Fixture::new(&[]).with_target(&["a/", &link]);
+        fs::write(fixture.source("archive"), archive(rng, &outside)).unwrap();
         let options = CopyOptions {
             unpack: true,
             ..CopyOptions::default()
         };
         let target = *rng.pick(&["/", "/a", "/a/", "/link/", "/new/"]);
-        if let Err(error) = place.copy_with(&selection(&["archive"]), target, options) {
+        if let Err(error) = fixture.copy_with(&selection(&["archive"]), target, options) {
             check_refusal(&error);
         }
         outside.check();
@@ -70,8 +70,8 @@ fn archives_by_chance_are_added_inside_alone() {
 }
 
 /// A few files, directories and links.
-fn tree(rng: &mut Rng) -> Place {
-    let place = Place::new(&["a/", "b=text"]);
+fn tree(rng: &mut Rng) -> Fixture {
+    let fixture = Fixture::new(&["a/", "b=text"]);
     for _ in 0..rng.below(10) {
         let path: PathBuf = (0..=rng.below(3))
             .map(|_| *rng.pick(&["a", "c", "d e", "\u{e4}"]))
@@ -81,7 +81,7 @@ fn tree(rng: &mut Rng) -> Place {
             .ancestors()
             .skip(1)
             .filter(|p| !p.as_os_str().is_empty());
-        let source = place.source("");
+        let source = fixture.source("");
         if source.join(path).symlink_metadata().is_ok()
             || parents
                 .into_iter()
@@ -92,7 +92,7 @@ fn tree(rng: &mut Rng) -> Place {
         let rest = *rng.pick(&["=1", "=22", "", "/", "->b", "->nowhere"]);
         make(&source, &format!("{path}{rest}"));
     }
-    place
+    fixture
 }
 
 /// Changes what `COPY` would copy.
@@ -116,23 +116,23 @@ fn change(rng: &mut Rng, source: &Path) {
 fn a_checksum_stays_the_same_until_something_is_changed() {
     let cache = ContentCache::new(100);
     creel_fuzz::run(&KEPT, |rng| {
-        let place = tree(rng);
+        let fixture = tree(rng);
         let all = selection(&["/"]);
         let sum = |root: &Path, cache: &ContentCache| checksum(root, &all, cache).unwrap();
-        let before = sum(&place.source(""), &cache);
+        let before = sum(&fixture.source(""), &cache);
         for file in ["a", "b"] {
-            let file = fs::File::open(place.source(file)).unwrap();
+            let file = fs::File::open(fixture.source(file)).unwrap();
             file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         }
-        assert_eq!(sum(&place.source(""), &cache), before, "times do not count");
-        place.copy(&["/"], "/").unwrap();
+        assert_eq!(sum(&fixture.source(""), &cache), before, "times do not count");
+        fixture.copy(&["/"], "/").unwrap();
         assert_eq!(
-            sum(&place.target(""), &ContentCache::default()),
+            sum(&fixture.target(""), &ContentCache::default()),
             before,
             "copies are equal"
         );
-        change(rng, &place.source(""));
-        assert_ne!(sum(&place.source(""), &cache).digest, before.digest);
+        change(rng, &fixture.source(""));
+        assert_ne!(sum(&fixture.source(""), &cache).digest, before.digest);
     });
 }
 

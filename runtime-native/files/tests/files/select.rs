@@ -3,10 +3,10 @@ use std::os::unix::ffi::OsStrExt;
 
 use creel_files::{ErrorKind, Selection, select};
 
-use crate::support::{Place, selection};
+use crate::support::{Fixture, selection};
 
-fn names(place: &Place, paths: &[&str]) -> Vec<String> {
-    let selected = select(&place.source(""), &selection(paths)).unwrap();
+fn names(fixture: &Fixture, paths: &[&str]) -> Vec<String> {
+    let selected = select(&fixture.source(""), &selection(paths)).unwrap();
     selected
         .iter()
         .map(|file| file.path.display().to_string())
@@ -15,7 +15,7 @@ fn names(place: &Place, paths: &[&str]) -> Vec<String> {
 
 #[test]
 fn wildcards_match_within_one_directory() {
-    let place = Place::new(&[
+    let fixture = Fixture::new(&[
         "a.c",
         "b.c",
         "sub/c.c",
@@ -24,20 +24,20 @@ fn wildcards_match_within_one_directory() {
         "x/yy/z",
         "link->sub",
     ]);
-    assert_eq!(names(&place, &["*.c"]), ["a.c", "b.c"]);
-    assert_eq!(names(&place, &["/b.c", "./a.c"]), ["b.c", "a.c"]);
-    assert_eq!(names(&place, &["*/*.c"]), ["sub/c.c"]);
-    assert_eq!(names(&place, &["link/*.c"]), ["link/c.c"]);
-    assert_eq!(names(&place, &["x/*/z"]), ["x/y/z", "x/yy/z"]);
-    assert_eq!(names(&place, &["x/?/z", "x/[!a-x]*"]), ["x/y/z"]);
-    assert_eq!(names(&place, &["x/[^a-x]*"]), ["x/y", "x/yy"]);
-    assert_eq!(names(&place, &["none*"]), [""; 0]);
-    assert_eq!(names(&place, &["."]), [""]);
+    assert_eq!(names(&fixture, &["*.c"]), ["a.c", "b.c"]);
+    assert_eq!(names(&fixture, &["/b.c", "./a.c"]), ["b.c", "a.c"]);
+    assert_eq!(names(&fixture, &["*/*.c"]), ["sub/c.c"]);
+    assert_eq!(names(&fixture, &["link/*.c"]), ["link/c.c"]);
+    assert_eq!(names(&fixture, &["x/*/z"]), ["x/y/z", "x/yy/z"]);
+    assert_eq!(names(&fixture, &["x/?/z", "x/[!a-x]*"]), ["x/y/z"]);
+    assert_eq!(names(&fixture, &["x/[^a-x]*"]), ["x/y", "x/yy"]);
+    assert_eq!(names(&fixture, &["none*"]), [""; 0]);
+    assert_eq!(names(&fixture, &["."]), [""]);
 }
 
 #[test]
 fn a_missing_path_is_an_error_with_buildkits_text() {
-    let place = Place::new(&["a", "dangling->none", "file", "dir/link->missing"]);
+    let fixture = Fixture::new(&["a", "dangling->none", "file", "dir/link->missing"]);
     for (path, text) in [
         ("x", "\"/x\": not found"),
         ("./a/../b/c/", "\"/b/c\": not found"),
@@ -46,19 +46,19 @@ fn a_missing_path_is_an_error_with_buildkits_text() {
         ("file/x", "\"/file/x\": not found"),
         ("none/*.c", "\"/none\": not found"),
     ] {
-        let error = select(&place.source(""), &selection(&[path])).err().unwrap();
+        let error = select(&fixture.source(""), &selection(&[path])).err().unwrap();
         assert_eq!(
             (error.kind(), error.to_string().as_str()),
             (ErrorKind::NotFound, text)
         );
     }
-    let error = select(&place.source(""), &selection(&["a["])).err().unwrap();
+    let error = select(&fixture.source(""), &selection(&["a["])).err().unwrap();
     assert_eq!(error.to_string(), "syntax error in pattern \"a[\"");
 }
 
 #[test]
 fn links_do_not_lead_outside() {
-    let place = Place::new(&["up->../target", "abs->/etc", "host->/etc/passwd"]).with_target(&["secret"]);
+    let fixture = Fixture::new(&["up->../target", "abs->/etc", "host->/etc/passwd"]).with_target(&["secret"]);
     for path in [
         "up/secret",
         "abs/passwd",
@@ -67,33 +67,33 @@ fn links_do_not_lead_outside() {
         "up/*",
         "abs/*",
     ] {
-        let error = select(&place.source(""), &selection(&[path])).err().unwrap();
+        let error = select(&fixture.source(""), &selection(&[path])).err().unwrap();
         assert_eq!(error.kind(), ErrorKind::NotFound, "{path}");
     }
 }
 
 #[test]
 fn names_need_not_be_utf8() {
-    let place = Place::new(&[]);
+    let fixture = Fixture::new(&[]);
     let name = OsStr::from_bytes(b"a\xff.txt");
-    std::fs::write(place.source("").join(name), "x").unwrap();
-    let selected = select(&place.source(""), &selection(&["a?.txt"])).unwrap();
+    std::fs::write(fixture.source("").join(name), "x").unwrap();
+    let selected = select(&fixture.source(""), &selection(&["a?.txt"])).unwrap();
     assert_eq!(selected[0].path.as_os_str(), name);
-    place.copy(&["*"], "/dir/").unwrap();
-    assert!(place.target("dir").join(name).exists());
-    place.copy(&["."], "/").unwrap();
-    assert!(place.target("").join(name).exists());
+    fixture.copy(&["*"], "/dir/").unwrap();
+    assert!(fixture.target("dir").join(name).exists());
+    fixture.copy(&["."], "/").unwrap();
+    assert!(fixture.target("").join(name).exists());
 }
 
 #[test]
 fn parents_follow_no_links_and_must_exist() {
-    let place = Place::new(&["a/b/c", "link->a"]);
+    let fixture = Fixture::new(&["a/b/c", "link->a"]);
     let with_parents = |path: &str| {
         let selection = Selection {
             parents: true,
             ..selection(&[path])
         };
-        select(&place.source(""), &selection).map(|found| found.len())
+        select(&fixture.source(""), &selection).map(|found| found.len())
     };
     assert_eq!(with_parents("a/b/c").unwrap(), 1);
     assert_eq!(with_parents("link/./b").unwrap(), 1);
@@ -109,7 +109,7 @@ fn parents_follow_no_links_and_must_exist() {
 
 #[test]
 fn any_pattern_is_refused_or_harmless() {
-    let place = Place::new(&["a/b/c.txt", "[x]", "a-b", "ä"]);
+    let fixture = Fixture::new(&["a/b/c.txt", "[x]", "a-b", "ä"]);
     creel_fuzz::run(&[1, 2, 3], |rng| {
         let mut pattern = b"a/[^b-c]*/?\\*/**/./!x.txt".to_vec();
         creel_fuzz::bytes(rng, &mut pattern);
@@ -119,6 +119,6 @@ fn any_pattern_is_refused_or_harmless() {
             exclude: vec![pattern],
             parents: rng.once_in(2),
         };
-        let _ = select(&place.source(""), &selection);
+        let _ = select(&fixture.source(""), &selection);
     });
 }

@@ -6,22 +6,22 @@ use creel_files::{CopyOptions, Result, Selection, copy};
 use tempfile::TempDir;
 
 /// A source and a target directory.
-pub struct Place {
+pub struct Fixture {
     base: TempDir,
 }
 
-impl Place {
+impl Fixture {
     /// Creates the source's files: `name` is empty, `name=text` has content, `name/` is a directory, and `name->target` a
     /// link.
     pub fn new(files: &[&str]) -> Self {
         let base = tempfile::tempdir().unwrap();
-        let place = Self { base };
-        fs::create_dir(place.source("")).unwrap();
-        fs::create_dir(place.target("")).unwrap();
+        let fixture = Self { base };
+        fs::create_dir(fixture.source("")).unwrap();
+        fs::create_dir(fixture.target("")).unwrap();
         for file in files {
-            make(&place.source(""), file);
+            make(&fixture.source(""), file);
         }
-        place
+        fixture
     }
 
     pub fn source(&self, path: &str) -> PathBuf {
@@ -52,7 +52,7 @@ impl Place {
         copy(&self.source(""), selection, &self.target(""), &options)
     }
 
-    /// All files of the target, in the form of [`Place::new`], sorted.
+    /// All files of the target, in the form of [`Fixture::new`], sorted.
     pub fn files(&self) -> Vec<String> {
         let mut found = Vec::new();
         list(&self.target(""), "", &mut found);

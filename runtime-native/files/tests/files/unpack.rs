@@ -4,22 +4,22 @@ use std::process::Command;
 
 use creel_files::{CopyOptions, ErrorKind};
 
-use crate::support::{Place, owner, selection};
+use crate::support::{Fixture, owner, selection};
 
-fn run(place: &Place, command: &str) {
+fn run(fixture: &Fixture, command: &str) {
     let status = Command::new("sh")
         .args(["-ec", command])
-        .current_dir(place.source(""))
+        .current_dir(fixture.source(""))
         .status();
     assert!(status.unwrap().success(), "{command}");
 }
 
-fn add(place: &Place, paths: &[&str], target: &str) -> creel_files::Result<()> {
+fn add(fixture: &Fixture, paths: &[&str], target: &str) -> creel_files::Result<()> {
     let options = CopyOptions {
         unpack: true,
         ..CopyOptions::default()
     };
-    place.copy_with(&selection(paths), target, options)
+    fixture.copy_with(&selection(paths), target, options)
 }
 
 #[test]
@@ -31,15 +31,18 @@ fn local_archives_become_directories() {
         ("J", "tar.xz"),
         ("--zstd ", "any"),
     ] {
-        let place = Place::new(&["d/f=text", "d/link->f", "plain=text"]);
+        let fixture = Fixture::new(&["d/f=text", "d/link->f", "plain=text"]);
         let option = option
             .strip_suffix(' ')
             .map_or(format!("-{option}cf"), |long| format!("{long} -cf"));
-        run(&place, &format!("chown 5:6 d/f; tar {option} a.{suffix} d"));
-        add(&place, &[&format!("a.{suffix}"), "plain"], "/out").unwrap();
-        assert_eq!(place.files(), ["out/d/f=text", "out/d/link->f", "out/plain=text"]);
+        run(&fixture, &format!("chown 5:6 d/f; tar {option} a.{suffix} d"));
+        add(&fixture, &[&format!("a.{suffix}"), "plain"], "/out").unwrap();
         assert_eq!(
-            owner(&place.target("out/d/f")),
+            fixture.files(),
+            ["out/d/f=text", "out/d/link->f", "out/plain=text"]
+        );
+        assert_eq!(
+            owner(&fixture.target("out/d/f")),
             (5, 6),
             "an archive has its own owners"
         );
@@ -48,20 +51,20 @@ fn local_archives_become_directories() {
 
 #[test]
 fn other_files_are_copied() {
-    let place = Place::new(&["text=text", "d/f", "empty"]);
+    let fixture = Fixture::new(&["text=text", "d/f", "empty"]);
     run(
-        &place,
+        &fixture,
         "gzip -c text >text.gz; tar -cf d/inner.tar text; head -c 10240 /dev/zero >zeros.tar",
     );
-    add(&place, &["text", "text.gz", "empty", "zeros.tar", "d"], "/").unwrap();
+    add(&fixture, &["text", "text.gz", "empty", "zeros.tar", "d"], "/").unwrap();
     for name in ["text", "text.gz", "empty", "zeros.tar", "inner.tar", "f"] {
-        assert!(place.target(name).is_file(), "{name}");
+        assert!(fixture.target(name).is_file(), "{name}");
     }
     let options = CopyOptions {
         unpack_only: true,
         ..CopyOptions::default()
     };
-    let error = place
+    let error = fixture
         .copy_with(&selection(&["text.gz"]), "/x", options)
         .unwrap_err();
     assert_eq!(error.to_string(), "cannot unpack /text.gz: it is no tar archive");
@@ -101,14 +104,14 @@ fn an_archive_stays_in_its_target_and_in_the_root() {
         archive(&[entry("a", file, "")])[..700].to_vec(),
     ];
     for (index, bytes) in cases.iter().enumerate() {
-        let place = Place::new(&["secret"]).with_target(&["link->/out"]);
-        fs::write(place.source("bad.tar"), bytes).unwrap();
-        let result = add(&place, &["bad.tar"], "/link/deep");
+        let fixture = Fixture::new(&["secret"]).with_target(&["link->/out"]);
+        fs::write(fixture.source("bad.tar"), bytes).unwrap();
+        let result = add(&fixture, &["bad.tar"], "/link/deep");
         if let Err(error) = &result {
             assert_eq!(error.kind(), ErrorKind::InvalidArchive, "{index} {error}");
             assert!(error.to_string().starts_with("unpack /bad.tar: "), "{error}");
         }
-        let base = place.source("..");
+        let base = fixture.source("..");
         for outside in ["escaped", "target/escaped", "source/escaped"] {
             assert!(!Path::new(&base).join(outside).exists(), "{index} {outside}");
         }

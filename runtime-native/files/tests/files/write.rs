@@ -3,12 +3,13 @@ use std::os::unix::fs::MetadataExt;
 
 use creel_files::{InlineFile, clamp_times, make_directory, write_inline_file};
 
-use crate::support::{Place, mode, owner};
+use crate::support::{Fixture, mode, owner};
 
 #[test]
 fn directories_are_created_with_their_parents() {
-    let place = Place::new(&[]).with_target(&["etc/passwd=app:x:7:8::/:\n", "old/", "link->/old", "file"]);
-    let target = place.target("");
+    let fixture =
+        Fixture::new(&[]).with_target(&["etc/passwd=app:x:7:8::/:\n", "old/", "link->/old", "file"]);
+    let target = fixture.target("");
     make_directory(&target, "/old/a/b", Some("app"), 0o750).unwrap();
     make_directory(&target, "/link/c", Some("unknown"), 0o755).unwrap();
     make_directory(&target, "/old", Some("app"), 0o700).unwrap();
@@ -19,10 +20,10 @@ fn directories_are_created_with_their_parents() {
         ("old/a/b", (7, 8)),
         ("old/c", (0, 0)),
     ] {
-        assert_eq!(owner(&place.target(path)), expected, "{path}");
+        assert_eq!(owner(&fixture.target(path)), expected, "{path}");
     }
     assert_eq!(
-        (mode(&place.target("old/a")), mode(&place.target("old"))),
+        (mode(&fixture.target("old/a")), mode(&fixture.target("old"))),
         (0o750, 0o755)
     );
     assert!(make_directory(&target, "/file/x", None, 0o755).is_err());
@@ -32,7 +33,7 @@ fn directories_are_created_with_their_parents() {
 
 #[test]
 fn inline_files_go_to_a_path_or_a_directory() {
-    let place = Place::new(&[]).with_target(&["dir/", "out->../../escaped", "old=old", "dir/EOF->/old"]);
+    let fixture = Fixture::new(&[]).with_target(&["dir/", "out->../../escaped", "old=old", "dir/EOF->/old"]);
     let write = |path: &str| {
         let file = InlineFile {
             path: path.to_owned(),
@@ -40,7 +41,7 @@ fn inline_files_go_to_a_path_or_a_directory() {
             data: b"text".to_vec(),
             ..InlineFile::default()
         };
-        write_inline_file(&place.target(""), &file)
+        write_inline_file(&fixture.target(""), &file)
     };
     for path in ["/a", "/b/", "/dir", "/old", "/out"] {
         write(path).unwrap();
@@ -53,9 +54,9 @@ fn inline_files_go_to_a_path_or_a_directory() {
         "old=text",
         "out->../../escaped",
     ];
-    assert_eq!(place.files(), expected);
+    assert_eq!(fixture.files(), expected);
     assert_eq!(
-        (mode(&place.target("a")), mode(&place.target("b"))),
+        (mode(&fixture.target("a")), mode(&fixture.target("b"))),
         (0o644, 0o755)
     );
     let file = InlineFile {
@@ -65,9 +66,9 @@ fn inline_files_go_to_a_path_or_a_directory() {
         mode: Some("+x".to_owned()),
         ..InlineFile::default()
     };
-    write_inline_file(&place.target(""), &file).unwrap();
+    write_inline_file(&fixture.target(""), &file).unwrap();
     assert_eq!(
-        (mode(&place.target("script")), owner(&place.target("script"))),
+        (mode(&fixture.target("script")), owner(&fixture.target("script"))),
         (0o755, (3, 4))
     );
     for name in ["..", "", "a/b"] {
@@ -75,19 +76,19 @@ fn inline_files_go_to_a_path_or_a_directory() {
             name: name.to_owned(),
             ..file.clone()
         };
-        assert!(write_inline_file(&place.target(""), &file).is_err(), "{name}");
+        assert!(write_inline_file(&fixture.target(""), &file).is_err(), "{name}");
     }
 }
 
 #[test]
 fn later_times_are_clamped() {
-    let place = Place::new(&[]).with_target(&["d/new", "d/old", "d/link->/missing", "d/sub/"]);
+    let fixture = Fixture::new(&[]).with_target(&["d/new", "d/old", "d/link->/missing", "d/sub/"]);
     let old = std::time::SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(5);
-    fs::File::open(place.target("d/old"))
+    fs::File::open(fixture.target("d/old"))
         .unwrap()
         .set_modified(old)
         .unwrap();
-    clamp_times(&place.target(""), 1000).unwrap();
+    clamp_times(&fixture.target(""), 1000).unwrap();
     for (path, expected) in [
         ("", 1000),
         ("d", 1000),
@@ -96,7 +97,7 @@ fn later_times_are_clamped() {
         ("d/link", 1000),
         ("d/sub", 1000),
     ] {
-        let metadata = fs::symlink_metadata(place.target(path)).unwrap();
+        let metadata = fs::symlink_metadata(fixture.target(path)).unwrap();
         assert_eq!((metadata.mtime(), metadata.mtime_nsec()), (expected, 0), "{path}");
     }
 }

@@ -1,4 +1,4 @@
-//! Damage that is found, told and repaired.
+//! Damage that is found, reported and repaired.
 
 use std::fs;
 

@@ -58,11 +58,11 @@ async fn lists_that_break_the_rules_are_refused_and_the_client_learns_why() {
             content: (0..9).map(|id| (id, whole(id, "abc"))).collect(),
             ..Script::default()
         };
-        let told = Arc::clone(&script.error);
+        let reported = Arc::clone(&script.error);
         let error = receive(script, &target).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidData, "{error}");
         assert!(error.to_string().contains(expected), "{expected}: {error}");
-        assert_eq!(*told.lock().unwrap(), error.to_string());
+        assert_eq!(*reported.lock().unwrap(), error.to_string());
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "{expected}");
     }
 }

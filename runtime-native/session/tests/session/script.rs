@@ -1,4 +1,4 @@
-//! A client that sends what it is told to.
+//! A client that sends scripted messages.
 
 use std::collections::HashMap;
 use std::path::Path;

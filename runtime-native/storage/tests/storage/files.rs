@@ -33,15 +33,18 @@ fn changes_are_told_by_name() {
         // Here and away again: no change.
         fs::write(root.join("quiet/passing"), "2").unwrap();
         fs::remove_file(root.join("quiet/passing")).unwrap();
-        let told: Vec<_> = driver
+        let reported: Vec<_> = driver
             .changes("c1")
             .unwrap()
             .into_iter()
             .map(|change| (change.path.to_string_lossy().into_owned(), change.kind))
             .collect();
-        let told: Vec<_> = told.iter().map(|(path, kind)| (path.as_str(), *kind)).collect();
+        let reported: Vec<_> = reported
+            .iter()
+            .map(|(path, kind)| (path.as_str(), *kind))
+            .collect();
         assert_eq!(
-            told,
+            reported,
             [
                 ("etc", ChangeKind::Modified),
                 ("etc/changed", ChangeKind::Modified),

@@ -61,7 +61,7 @@ fn answer_datagrams(port: u16) {
 }
 
 /// SIGTERM and SIGINT end the process once requests under way are answered and none has come for a moment, or after eight
-/// seconds. Clients are told to close their connections; unused ones end after five seconds.
+/// seconds. Clients are asked to close their connections; unused ones end after five seconds.
 fn exit_on_signals() {
     // SAFETY: the set lives on this stack while the calls read it; blocked before any thread starts.
     let set = unsafe {

@@ -12,8 +12,8 @@ const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 const HUGE: u64 = 10 << 30;
 
 /// All that a tree is: a line of metadata for each name, and which names are one file.
-fn told(root: &Path) -> BTreeMap<PathBuf, String> {
-    let mut told = BTreeMap::new();
+fn described(root: &Path) -> BTreeMap<PathBuf, String> {
+    let mut described = BTreeMap::new();
     let mut first_names = BTreeMap::new();
     let mut pending = vec![PathBuf::new()];
     while let Some(at) = pending.pop() {
@@ -48,19 +48,20 @@ fn told(root: &Path) -> BTreeMap<PathBuf, String> {
             let first = first_names.entry(stat.ino()).or_insert_with(Vec::new);
             first.push(at.clone());
         }
-        told.insert(at, line);
+        described.insert(at, line);
     }
     for names in first_names.into_values() {
         let all: std::collections::BTreeSet<_> = names.iter().collect();
         for name in &names {
-            told.get_mut(name)
+            described
+                .get_mut(name)
                 .unwrap()
                 .push_str(&format!(" one file: {all:?}"));
         }
     }
     // The root itself is no entry of a layer.
-    told.remove(Path::new(""));
-    told
+    described.remove(Path::new(""));
+    described
 }
 
 fn change_everything(root: &Path) {
@@ -148,7 +149,7 @@ fn a_containers_tree_is_the_same_as_a_layer() {
             .prepare("c", Some(&base), &PrepareOptions::default())
             .unwrap();
         change_everything(&root);
-        let before = told(&root);
+        let before = described(&root);
         let mut archive = Vec::new();
         driver.diff("c", &[], &mut archive).unwrap();
         assert!(archive.len() < 1 << 20, "{}: holes are no data", driver.name());
@@ -160,7 +161,7 @@ fn a_containers_tree_is_the_same_as_a_layer() {
             let copy = other
                 .prepare("copy", Some(&chain), &PrepareOptions::default())
                 .unwrap();
-            let after = told(&copy);
+            let after = described(&copy);
             for (path, line) in &before {
                 // A directory that holds something else has that moment's time.
                 let same = after.get(path).is_some_and(|other| other == line);

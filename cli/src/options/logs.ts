@@ -1,0 +1,45 @@
+import type { Command } from "commander";
+
+/** Options for reading logs. */
+export interface LogOptions {
+  follow?: boolean;
+  timestamps?: boolean;
+  details?: boolean;
+  tail: string;
+  since?: string;
+  until?: string;
+}
+
+/** Adds the options that the logs of containers and services share. */
+export function logOptions(command: Command): Command {
+  return command
+    .option("-f, --follow", "keep printing new output")
+    .option("-t, --timestamps", "show the time of each line")
+    .option("-n, --tail <lines>", "number of lines to show from the end", "all")
+    .option("--since <time>", "show lines since a time, or since a duration such as 10m")
+    .option("--details", "show the attributes that the log driver has added");
+}
+
+/** The API's query for these options. */
+export function logQuery(o: LogOptions) {
+  return {
+    stdout: true,
+    stderr: true,
+    follow: o.follow,
+    timestamps: o.timestamps,
+    details: o.details,
+    tail: o.tail,
+    since: absoluteTime(o.since),
+    until: absoluteTime(o.until),
+  };
+}
+
+/** Converts a duration to the time that long ago; other values stay as they are. */
+export function absoluteTime(text: string | undefined, now = Date.now()): string | undefined {
+  if (text === undefined || !/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) return text;
+  const seconds = { ms: 0.001, s: 1, m: 60, h: 3600 };
+  let back = 0;
+  for (const [, value, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g))
+    back += Number(value) * seconds[unit as keyof typeof seconds];
+  return (now / 1000 - back).toFixed(9);
+}
