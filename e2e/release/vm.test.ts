@@ -10,7 +10,7 @@ import { busyboxImage } from "../src/images.ts";
 import { until } from "../src/wait.ts";
 
 /** Enough for emulated machines. */
-const WAIT_MS = 600_000;
+const WAIT_MS = 420_000;
 const NAMES = ["vm1", "vm2", "vm3"];
 
 describe("a cluster of virtual machines with the Debian package", function () {
@@ -71,6 +71,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
     await serving(3);
   });
   after("deploy/vm down", () => {
+    if (process.env.CREEL_KEEP) return console.log(`machines kept in ${machines}`);
     if (existsSync(join(machines, "machines.json"))) {
       vm("down");
       assert.deepEqual(readdirSync(machines), []);

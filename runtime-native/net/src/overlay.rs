@@ -164,20 +164,20 @@ impl Overlay {
         })?;
         let interface = host_interface_name(spec);
         host_links.delete(&interface)?;
+        // Created with its hardware address: udev replaces a random one, even after another has been set.
         let peer = LinkPeer {
-            netns: &self.netns,
-            name: HOST_SIDE,
-            mac: None,
+            netns: host,
+            name: &interface,
+            mac: Some(Mac::derived(address)),
         };
-        let index = host_links.add_veth(&interface, self.mtu, &peer)?;
-        host_links.set_mac(index, Mac::derived(address))?;
+        let inside = self.links.add_veth(HOST_SIDE, self.mtu, &peer)?;
+        let index = host_links.index(&interface)?;
         sysctl::disable_ipv6(host, &interface)?;
         let setting = |name| sysctl::interface_setting(&interface, name);
         sysctl::write(
             host,
             &[(setting("route_localnet"), "1"), (setting("arp_announce"), "2")],
         )?;
-        let inside = self.links.index(HOST_SIDE)?;
         self.links.attach(inside, self.bridge)?;
         host_links.set_up(index)?;
         if let Some((address6, ipv6)) = spec.address6(address).zip(spec.ipv6) {
