@@ -94,6 +94,10 @@ export async function createApi(context: ApiContext): Promise<Api> {
       server.maxConnections = MAX_CONNECTIONS;
       server.on("clientError", answerClientError);
       upgrades.serve(server, context);
+      // Attached clients close their side and read on. Node allows that by itself only without TLS.
+      server.on("secureConnection", (socket: { allowHalfOpen: boolean }) => {
+        socket.allowHalfOpen = true;
+      });
       servers.add(server);
       return server;
     },

@@ -6,6 +6,7 @@ import { root } from "../../tools/src/root.ts";
 import { TestAuthority } from "../src/certificates.ts";
 import { program } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
+import { loadTestImages } from "../src/images.ts";
 
 const creeld = join(root, "bin/creeld");
 
@@ -44,6 +45,30 @@ describe("creeld over TCP", function () {
     for (const port of [2376, 2999]) {
       const { code, stdout, stderr } = docker(mine, port, "info", "--format", "{{.Name}}");
       assert.deepEqual([code, stdout], [0, "node1"], stderr);
+    }
+  });
+
+  it("sends a container's output after the client has closed its input", async () => {
+    await loadTestImages(fixture.lab);
+    const mine = await authority.issue(join(dir, "attached"), "client");
+    const env = [
+      "env",
+      "DOCKER_CONFIG=/nonexistent",
+      "DOCKER_HOST=tcp://127.0.0.1:2376",
+      `DOCKER_CERT_PATH=${mine}`,
+      "DOCKER_TLS_VERIFY=1",
+    ];
+    assert.equal(docker(mine, 2376, "run", "-d", "--name", "idle", "busybox", "sleep", "1000").code, 0);
+    for (const client of ["docker", join(root, "bin/creel")]) {
+      for (const command of ["run --rm busybox", "run --rm -i busybox", "exec idle", "exec -i idle"]) {
+        const words = [...env, client, ...command.split(" "), "sh", "-c", "cat; sleep 0.2; echo late"];
+        const { stdout, stderr } = fixture.lab.exec("node1", words, "input ");
+        assert.equal(
+          stdout,
+          command.includes("-i") ? "input late\n" : "late\n",
+          `${client} ${command}: ${stderr}`,
+        );
+      }
     }
   });
 
