@@ -133,7 +133,8 @@ export class Client {
       ...address,
       method,
       path: requestTarget(path, query),
-      headers: { host: "docker", ...this.#headers, ...headers },
+      // Node checks the server's certificate against this header.
+      headers: { ...(!tls && { host: "docker" }), ...this.#headers, ...headers },
       agent: false,
       ...(signal && { signal }),
     };
