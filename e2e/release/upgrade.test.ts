@@ -77,8 +77,14 @@ describe(`a cluster of ${RELEASE}`, function () {
   it("is upgraded node by node under 100 requests a second: none fails, and nothing is lost", async () => {
     const { lab } = fixture;
     const tasks = ids(await runningTasks(lab, "node1", "web"));
-    const targets = lab.nodes.map(({ address }) => `${address}:8080`);
-    const stop = steadyTraffic({ targets, rate: 100, standing: 20, slowMs: 1_000, timeoutMs: 15_000 });
+    // Each node has a client of its own: tasks of that release do not answer a client that uses one port through two nodes.
+    const clients = lab.nodes.map(({ address }, i) =>
+      steadyTraffic(
+        { targets: [`${address}:8080`], rate: 25, standing: 5, slowMs: 1_000, timeoutMs: 15_000 },
+        lab.command(lab.nodes.at(i - 1)!.name, []),
+      ),
+    );
+    const stop = () => Promise.all(clients.map((end) => end()));
     try {
       for (const node of ORDER) {
         await install(node, current, "creeld");
@@ -90,7 +96,9 @@ describe(`a cluster of ${RELEASE}`, function () {
       await stop();
       throw error;
     }
-    const { total, failures } = await stop();
+    const reports = await stop();
+    const total = reports.reduce((sum, report) => sum + report.total, 0);
+    const failures = reports.flatMap((report) => report.failures);
     note(`${total} requests, ${failures.length} failed`);
     assert.deepEqual(failures, []);
   });
