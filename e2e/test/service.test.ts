@@ -256,6 +256,24 @@ describe("a service on three nodes", function () {
     await cli.ok("service", "rm", "unknown");
   });
 
+  it("is inspected without the sections that its client has left out", async () => {
+    const rest = fixture.lab.rest("node1");
+    for (const given of [{}, { Resources: {} }, { Resources: { Limits: {} }, Placement: {} }]) {
+      const TaskTemplate = { ContainerSpec: { Image: "whoami" }, ...given };
+      await rest.post("/services/create", {
+        Name: "raw",
+        TaskTemplate,
+        Mode: { Replicated: { Replicas: 0 } },
+      });
+      const { Spec } = await rest.get<{ Spec: { TaskTemplate: Record<string, unknown> } }>("/services/raw");
+      assert.deepEqual(
+        [Spec.TaskTemplate.Resources, Spec.TaskTemplate.Placement],
+        [given.Resources, given.Placement],
+      );
+      await on().ok("service", "rm", "raw");
+    }
+  });
+
   it("is managed by creel with the same options", async () => {
     const cli = creel(fixture.lab, "node2");
     assert.match(

@@ -207,7 +207,7 @@ describe("networks of single containers", function () {
     const size = Number(fixture.lab.exec("node1", ["cat", `${setting}_max`]).stdout);
     const timeout = (seconds: number) =>
       fixture.lab.exec("node1", ["sh", "-c", `echo ${seconds} > ${setting}_udp_timeout`]);
-    timeout(120);
+    timeout(600);
     const inside = ["nsenter", "-n", "-t", await cli.ok("inspect", "-f", "{{.State.Pid}}", "flooder")];
     const flood = fixture.lab.exec("node1", [
       ...inside,

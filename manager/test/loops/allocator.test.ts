@@ -95,6 +95,18 @@ describe("allocator", () => {
     );
   });
 
+  it("tasks on a network with IPv6 avoid nodes without it", () => {
+    const sim = new Sim();
+    const old = aNode("n2");
+    sim.nodes("n1");
+    sim.apply(putNode({ ...old, description: { ...old.description!, ipv6: false } }));
+    const network = aNetwork("w1", "both");
+    sim.apply(putNetwork({ ...network, spec: { ...network.spec!, ipv6: true, subnet6: "fd00::/64" } }));
+    sim.service("a", aServiceSpec("a", 4, onNetwork("w1")));
+    sim.run(5_000);
+    assert.deepEqual(new Set(sim.live("a").map(({ nodeId }) => nodeId)), new Set(["n1"]));
+  });
+
   it("encrypts an earlier release's network once every node can, for good", () => {
     const sim = new Sim();
     const old = aNode("n2");
