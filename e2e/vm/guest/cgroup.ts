@@ -43,10 +43,11 @@ export const frozen = (cgroup: string): boolean =>
 /** A reservation of memory as this machine holds it: on v1 newer kernels take any, and have none. */
 export function reserved(bytes: number): string {
   if (unified) return String(bytes);
-  const trial = `${ROOT}/memory/creel-trial`;
+  const name = `/creel-trial-${process.pid}`;
+  const trial = `${ROOT}/memory${name}`;
   mkdirSync(trial);
   writeFileSync(`${trial}/memory.soft_limit_in_bytes`, String(bytes));
-  const held = file("/creel-trial", "memory.soft_limit_in_bytes");
+  const held = file(name, "memory.soft_limit_in_bytes");
   rmdirSync(trial);
   return held.replace(UNLIMITED, "max");
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { reserved } from "../../../vm/guest/cgroup.ts";
 import {
   CHOWN,
   hasCapability,
@@ -176,7 +177,8 @@ export const ALL: Row[] = [
     "--memory-reservation",
     ["--memory-reservation", "32m"],
     limit("memory/memory.soft_limit_in_bytes", "memory.low"),
-    String(32 << 20),
+    // On a kernel that ignores it, only the virtual machine shows its effect.
+    reserved(32 << 20).replace("max", "9223372036854771712"),
   ),
   row(
     "--memory-swap",
