@@ -129,10 +129,11 @@ describe("Docker's other clients", function () {
   it("Traefik finds containers by their labels, and their ports", async () => {
     const cli = docker(fixture.lab);
     const labels = ["--label", "traefik.http.routers.shop.rule=Host(`shop.example`)"];
-    // it starts while Traefik listens to events
-    const started = cli.ok("run", "-d", "--name", "shop", ...labels, "whoami");
+    // it starts while Traefik listens to events; the first time, compiling Traefik blocks this process for minutes
+    const started = cli.run(["run", "-d", "--name", "shop", ...labels, "whoami"], { timeout: 1_800_000 });
     const configuration = JSON.parse(ok("traefik", "shop"));
-    await started;
+    const { code, stderr } = await started;
+    assert.equal(code, 0, stderr);
     const address = await cli.ok("inspect", "-f", "{{.NetworkSettings.IPAddress}}", "shop");
     assert.equal(configuration.http.routers.shop.rule, "Host(`shop.example`)");
     assert.deepEqual(configuration.http.services.shop.loadBalancer.servers, [

@@ -78,6 +78,7 @@ describe("overlay networks between nodes", function () {
     const options = await on("node1").ok("network", "inspect", "-f", "{{json .Options}}", "private");
     assert.equal((JSON.parse(options) as { encrypted: string }).encrypted, "");
     await removePair("clear");
+    await removePair("private");
   });
 
   it("with --internal have no way out, but answer on published ports", async () => {
@@ -191,6 +192,17 @@ describe("overlay networks between nodes", function () {
   });
 
   it("stay encrypted and connected when the engine and the whole node restart", async () => {
+    await on("node1").ok(
+      "network",
+      "create",
+      "-d",
+      "overlay",
+      "--attachable",
+      "--opt",
+      "encrypted",
+      "private",
+    );
+    await runPair("private");
     await killProgram(fixture.lab, "node1", "engine");
     await transferLarge("private");
     // only on kernels without WireGuard
