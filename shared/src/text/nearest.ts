@@ -2,17 +2,18 @@
 const MAX_DISTANCE = 2;
 
 /**
- * The known word nearest to `word`, for "did you mean"; undefined if none is near or `word` is known itself. At least half of a
- * short word must be right.
+ * The known word nearest to `word`, for "did you mean"; undefined if none is near or `word` is known itself. At least half of the
+ * longer word must be right.
  */
 export function nearest(word: string, known: Iterable<string>): string | undefined {
   let best: string | undefined;
-  let least = Math.min(MAX_DISTANCE, Math.floor(word.length / 2)) + 1;
+  let least = MAX_DISTANCE + 1;
   for (const candidate of known) {
     if (candidate === word) return undefined;
     if (Math.abs(candidate.length - word.length) >= least) continue;
     const distance = editDistance(word, candidate);
-    if (distance < least) [best, least] = [candidate, distance];
+    if (distance < least && 2 * distance <= Math.max(word.length, candidate.length))
+      [best, least] = [candidate, distance];
   }
   return best;
 }
