@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 
@@ -65,10 +66,15 @@ export function inventory(lab: Lab, node: string): string[] {
   const { pid } = lab.node(node);
   const home = join(lab.dir, node);
   const mounts = readFileSync(`/proc/${pid}/mountinfo`, "utf8").trimEnd().split("\n");
+  // A host inherits the mounts of tests that run beside it, and loses them when those end.
+  const isOwn = (point: string) => point.startsWith(lab.dir) || !point.startsWith(`${tmpdir()}/`);
   const devices = readFileSync(`/proc/${pid}/net/dev`, "utf8").trimEnd().split("\n").slice(2);
   return [
     ...FOLDERS.flatMap(([dir, depth]) => entries(join(home, dir), depth, dir)),
-    ...mounts.map((line) => `mount ${line.split(" ")[4]}`),
+    ...mounts
+      .map((line) => line.split(" ")[4]!)
+      .filter(isOwn)
+      .map((point) => `mount ${point}`),
     ...devices.map((line) => `interface ${line.split(":")[0]!.trim()}`),
     ...processes(pid),
   ].sort();
