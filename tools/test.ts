@@ -1,10 +1,11 @@
 // All checks and tests of the checkout, the fast ones first. The last line adds up all runners. `--long`: searches in full
-// (more simulated seeds and crash points, both cgroup versions, other projects' tests).
+// (more simulated seeds and crash points, both cgroup versions, other projects' tests). `--reverse`: mocha's tests last to first.
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { type Count, countTests, failedTargets, failuresIn } from "./src/results.ts";
 import { root } from "./src/root.ts";
 
+const reverse = process.argv.includes("--reverse");
 const bin = (name: string) => join(root, "node_modules/.bin", name);
 /** `--exit`: what a failed test leaves running would keep the process from ending. */
 const mocha = (...globs: string[]) => [
@@ -12,6 +13,7 @@ const mocha = (...globs: string[]) => [
   join(root, "node_modules/mocha/bin/mocha.js"),
   "--exit",
   ...["--reporter", join(root, "tools/src/reporter.cjs")],
+  ...(reverse ? ["--require", join(root, "tools/src/reverse-order.cjs")] : []),
   ...globs,
 ];
 const native = join(root, "runtime-native");
@@ -159,7 +161,7 @@ function run(stage: Stage, later: boolean): Promise<Result> {
   });
 }
 
-const only = process.argv.slice(2).filter((word) => word !== "--long");
+const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
 const total: Count = { passed: 0, failed: 0 };
 const failed: { stage: Stage; result: Result }[] = [];
 
