@@ -1,14 +1,14 @@
 //! Finds out who fills the node's conntrack table. When that is full, the kernel drops new connections of all containers and of the host.
 //! A limit in the packet rules (`ct count`) would search a list for each new connection.
 
+use crate::background::BackgroundThread;
 use crate::conntrack::{count_by_source, entry_count};
 use crate::error::{Context, Result};
 use crate::netlink::Socket;
 use crate::netns::Netns;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
+use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -16,57 +16,33 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// While the table is nearly full, because all of it is read then.
 const BUSY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Watches until it is dropped.
-pub(crate) struct ConntrackLimit {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl ConntrackLimit {
-    /// While three quarters of the table are used, calls `limit` with the connections by source and the most that a container may
-    /// have, a quarter of the table; afterwards once without connections.
-    pub(crate) fn start(
-        netns: &Netns,
-        limit: impl Fn(&HashMap<IpAddr, u32>, u32) -> Result<()> + Send + 'static,
-    ) -> Result<Self> {
-        let what = || "watch the conntrack table".to_owned();
-        let mut socket = netns
-            .run(|| Socket::open(libc::NETLINK_NETFILTER))?
-            .context(what)?;
-        let (stop, stopped) = channel();
-        let watch = move || {
-            let mut busy = false;
-            while stopped.recv_timeout(if busy { BUSY_INTERVAL } else { INTERVAL })
-                == Err(RecvTimeoutError::Timeout)
+/// While three quarters of the table are used, calls `limit` with the connections by source and the most that a container may
+/// have, a quarter of the table; afterwards once without connections.
+pub(crate) fn start(
+    netns: &Netns,
+    limit: impl Fn(&HashMap<IpAddr, u32>, u32) -> Result<()> + Send + 'static,
+) -> Result<BackgroundThread> {
+    let what = || "watch the conntrack table".to_owned();
+    let mut socket = netns
+        .run(|| Socket::open(libc::NETLINK_NETFILTER))?
+        .context(what)?;
+    let (stop, stopped) = channel::<()>();
+    let watch = move || {
+        let mut busy = false;
+        while stopped.recv_timeout(if busy { BUSY_INTERVAL } else { INTERVAL })
+            == Err(RecvTimeoutError::Timeout)
+        {
+            // The kernel loads conntrack with the first rule that needs it.
+            let (opened, quarter) = read(&mut socket).unwrap_or_default();
+            if (busy || !opened.is_empty())
+                && let Err(error) = limit(&opened, quarter)
             {
-                // The kernel loads conntrack with the first rule that needs it.
-                let (opened, quarter) = read(&mut socket).unwrap_or_default();
-                if (busy || !opened.is_empty())
-                    && let Err(error) = limit(&opened, quarter)
-                {
-                    tracing::warn!(%error, "cannot limit the connections of containers");
-                }
-                busy = !opened.is_empty();
+                tracing::warn!(%error, "cannot limit the connections of containers");
             }
-        };
-        let thread = std::thread::Builder::new()
-            .name("creel-ct-limit".into())
-            .spawn(watch)
-            .context(what)?;
-        Ok(Self {
-            stop: Some(stop),
-            thread: Some(thread),
-        })
-    }
-}
-
-impl Drop for ConntrackLimit {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
+            busy = !opened.is_empty();
         }
-    }
+    };
+    BackgroundThread::spawn("creel-ct-limit", stop, watch).context(what)
 }
 
 fn read(socket: &mut Socket) -> io::Result<(HashMap<IpAddr, u32>, u32)> {

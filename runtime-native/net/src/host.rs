@@ -1,18 +1,19 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
 use crate::address::Subnet;
-use crate::conntrack_limit::ConntrackLimit;
+use crate::background::BackgroundThread;
+use crate::conntrack_limit;
 use crate::controller::Controller;
 use crate::dns::Dns;
 use crate::error::Result;
-use crate::firewall::watch::Watch;
+use crate::firewall::watch;
 use crate::host_listeners::{HostListener, host_listeners};
 use crate::link::Links;
 use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec, Update};
 use crate::netns::{self, Netns};
 use crate::netns_pool::NetnsPool;
 use crate::network::Spec;
-use crate::node_probe::NodeProbe;
+use crate::node_probe;
 use crate::sandbox::PreparedNetns;
 use crate::tunnel::PublicKey;
 use std::net::Ipv4Addr;
@@ -23,9 +24,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// callers use a blocking thread. It may be used from several threads at once.
 pub struct Host {
     /// Dropped first, because they use the controller.
-    _firewall: Watch,
-    _probe: NodeProbe,
-    _limit: ConntrackLimit,
+    _firewall: BackgroundThread,
+    _probe: BackgroundThread,
+    _limit: BackgroundThread,
     /// A copy of the controller's, so that reading it waits for nothing.
     blocked: Arc<Mutex<Vec<String>>>,
     controller: Arc<Mutex<Controller>>,
@@ -48,20 +49,20 @@ impl Host {
         let own = controller.table.nft().port_id()?;
         let controller = Arc::new(Mutex::new(controller));
         let watched = controller.clone();
-        let firewall = Watch::start(&netns, own, move || {
+        let firewall = watch::start(&netns, own, move || {
             if let Err(error) = lock(&watched).firewall_changed() {
                 tracing::warn!(%error, "another program has changed the host's firewall, and Creel's rules could not be restored");
             }
         })?;
         let (probing, updating) = (controller.clone(), controller.clone());
-        let probe = NodeProbe::start(
+        let probe = node_probe::start(
             &netns,
             move || lock(&probing).other_nodes(),
             move |silent| lock(&updating).set_silent_nodes(silent),
         )?;
         let blocked = Arc::new(Mutex::new(Vec::new()));
         let (limiting, shown) = (controller.clone(), blocked.clone());
-        let limit = ConntrackLimit::start(&netns, move |opened, most| {
+        let limit = conntrack_limit::start(&netns, move |opened, most| {
             let mut controller = lock(&limiting);
             controller.limit_connections(opened, most)?;
             *lock(&shown) = controller.blocked.iter().cloned().collect();

@@ -2,6 +2,7 @@
 //! by netlink. [`Host`] is the entry point; [`link`] is a toolkit for others who build networks out of namespaces.
 
 mod address;
+mod background;
 mod conntrack;
 mod conntrack_limit;
 mod controller;

@@ -2,14 +2,14 @@
 //! requests at its address on the ingress network, whatever its programs do. The packets take the path of the containers'
 //! packets, so this needs no other open port.
 
+use crate::background::BackgroundThread;
 use crate::error::{Context, Result};
 use crate::netns::Netns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 /// Between two requests to a node.
@@ -23,42 +23,21 @@ const ECHO_REPLY: u8 = 0;
 const ECHO_REQUEST: u8 = 8;
 const ICMP_FILTER: libc::c_int = 1;
 
-/// Sends requests until it is dropped.
-pub(crate) struct NodeProbe {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl NodeProbe {
-    /// Sends requests from `netns` to the addresses that `nodes` returns. Calls `changed` with those that do not answer
-    /// whenever they change, and again after an error. A node that has never answered is not one of them: a firewall may
-    /// drop the requests.
-    pub(crate) fn start(
-        netns: &Netns,
-        nodes: impl Fn() -> BTreeSet<Ipv4Addr> + Send + 'static,
-        changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()> + Send + 'static,
-    ) -> Result<Self> {
-        let what = || "probe the other nodes".to_owned();
-        let socket = netns.run(open_socket)?.context(what)?;
-        let (stop, stopped) = channel();
-        let thread = std::thread::Builder::new()
-            .name("creel-probe".into())
-            .spawn(move || run(&socket, &stopped, nodes, changed))
-            .context(what)?;
-        Ok(Self {
-            stop: Some(stop),
-            thread: Some(thread),
-        })
-    }
-}
-
-impl Drop for NodeProbe {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
+/// Sends requests from `netns` to the addresses that `nodes` returns. Calls `changed` with those that do not answer
+/// whenever they change, and again after an error. A node that has never answered is not one of them: a firewall may
+/// drop the requests.
+pub(crate) fn start(
+    netns: &Netns,
+    nodes: impl Fn() -> BTreeSet<Ipv4Addr> + Send + 'static,
+    changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()> + Send + 'static,
+) -> Result<BackgroundThread> {
+    let what = || "probe the other nodes".to_owned();
+    let socket = netns.run(open_socket)?.context(what)?;
+    let (stop, stopped) = channel();
+    BackgroundThread::spawn("creel-probe", stop, move || {
+        run(&socket, &stopped, nodes, changed)
+    })
+    .context(what)
 }
 
 #[derive(Default)]

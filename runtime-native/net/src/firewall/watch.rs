@@ -2,6 +2,7 @@
 //! nftables, which current iptables versions use too; the other settings are polled once a second.
 
 use crate::address::Family;
+use crate::background::BackgroundThread;
 use crate::error::{Context, Result};
 use crate::firewall::{forwarding, iptables};
 use crate::netlink::Socket;
@@ -9,7 +10,6 @@ use crate::netns::Netns;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The multicast group for nftables notifications.
@@ -22,46 +22,26 @@ const MAX_DELAY: Duration = Duration::from_millis(1500);
 /// The polling interval for settings without notifications.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Watches until it is dropped.
-pub(crate) struct Watch {
-    stop: Option<UnixStream>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Watch {
-    /// Calls `changed` soon after another program changes the firewall of `netns`; changes by the netlink socket
-    /// `own` are ignored.
-    pub(crate) fn start(netns: &Netns, own: u32, changed: impl Fn() + Send + 'static) -> Result<Self> {
-        let what = || "watch the host's firewall".to_owned();
-        let events = netns
-            .run(|| Socket::open(libc::NETLINK_NETFILTER))?
-            .context(what)?;
-        events.subscribe(NFTABLES).context(what)?;
-        let (stop, stopped) = UnixStream::pair().context(what)?;
-        let netns = netns.clone();
-        let thread = std::thread::Builder::new()
-            .name("creel-firewall".into())
-            .spawn(move || {
+/// Calls `changed` soon after another program changes the firewall of `netns`; changes by the netlink socket
+/// `own` are ignored.
+pub(crate) fn start(
+    netns: &Netns,
+    own: u32,
+    changed: impl Fn() + Send + 'static,
+) -> Result<BackgroundThread> {
+    let what = || "watch the host's firewall".to_owned();
+    let events = netns
+        .run(|| Socket::open(libc::NETLINK_NETFILTER))?
+        .context(what)?;
+    events.subscribe(NFTABLES).context(what)?;
+    let (stop, stopped) = UnixStream::pair().context(what)?;
+    let netns = netns.clone();
+    BackgroundThread::spawn("creel-firewall", stop, move || {
                 let watched = netns.enter().and_then(|()| run(&events, &stopped, own, changed));
                 if let Err(error) = watched {
                     tracing::error!(%error, "cannot watch the host's firewall any longer: restart creel-engine if another program changes it");
                 }
-            })
-            .context(what)?;
-        Ok(Self {
-            stop: Some(stop),
-            thread: Some(thread),
-        })
-    }
-}
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
+            }).context(what)
 }
 
 fn run(events: &Socket, stopped: &UnixStream, own: u32, changed: impl Fn()) -> Result<()> {
