@@ -1,7 +1,7 @@
 // Installs the Debian packages that tests use beside the product, where they are missing. `npm test` runs this during the build.
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { resolve } from "node:path";
 
 const wanted = [
   { program: "dockerd", packages: ["docker.io"] },
@@ -25,6 +25,11 @@ const wanted = [
   { program: "buildah", packages: ["buildah"] },
   { program: "openssl", packages: ["openssl"] },
   { program: "ufw", packages: ["ufw"] },
+  { program: "dbus-daemon", packages: ["dbus-daemon"] },
+  // Only firewalld's libraries: its own package would start a firewall on this machine.
+  { program: "/usr/lib/python3/dist-packages/firewall", packages: ["python3-firewall"] },
+  { program: "/usr/lib/python3/dist-packages/nftables", packages: ["python3-nftables"] },
+  { program: "faketime", packages: ["faketime"] },
   { program: "xz", packages: ["xz-utils"] },
   { program: "bzip2", packages: ["bzip2"] },
   { program: "umoci", packages: ["umoci"] },
@@ -34,7 +39,7 @@ const wanted = [
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },
 ];
 const path = (process.env.PATH ?? "").split(":");
-const missing = wanted.filter(({ program }) => !path.some((dir) => existsSync(join(dir, program))));
+const missing = wanted.filter(({ program }) => !path.some((dir) => existsSync(resolve(dir, program))));
 if (missing.length > 0) {
   const packages = missing.flatMap((each) => each.packages);
   console.log(`tests need Debian packages that are missing here: apt-get install ${packages.join(" ")}`);

@@ -7,6 +7,7 @@ import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { whoamiImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
 import { cliFor, docker } from "../src/cli.ts";
+import { Firewalld } from "../src/firewalld.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
@@ -72,10 +73,13 @@ describe("a host with a firewall", function () {
     await until("all works without a firewall", () => allWorks().then(() => true));
   });
   after(() => void outside.close());
+  beforeEach("resets the firewalls to drop forwarded packets", async () => {
+    for (const node of ["node1", "node2"])
+      on(node, "iptables -P INPUT ACCEPT; iptables -F; iptables -X; iptables -P FORWARD DROP");
+    await Promise.all(["node1", "node2"].map(repaired));
+  });
 
   it("containers have network access although forwarding is dropped, also after the firewall is reloaded", async () => {
-    for (const node of ["node1", "node2"]) on(node, "iptables -P FORWARD DROP");
-    await Promise.all(["node1", "node2"].map(repaired));
     await allWorks();
     on("node1", "iptables -F; iptables -X");
     await repaired("node1");
@@ -119,6 +123,38 @@ describe("a host with a firewall", function () {
     await allWorks();
     assert.match(forward("node1"), /-P FORWARD DROP[\s\S]*ufw-before-forward/);
     on("node1", "ufw disable");
+  });
+
+  it("containers have network access with firewalld, also after its reload and restart", async () => {
+    const cli = docker(fixture.lab);
+    const firewalld = new Firewalld(fixture.lab, "node1");
+    const trusted = () => firewalld.command("--zone trusted --list-interfaces");
+    const works = () => until("all works", () => allWorks().then(() => true));
+    await firewalld.start();
+    try {
+      firewalld.command("--permanent --add-port 2377/tcp --add-port 4789-4790/udp");
+      firewalld.command("--permanent --zone block --add-interface blocked0");
+      firewalld.command("--reload");
+      await works();
+
+      const request = async (bridge: string) => {
+        await cli.ok("network", "create", "-o", `com.docker.network.bridge.name=${bridge}`, bridge);
+        const wget = ["busybox", "timeout", "3", "wget", "-qO-", url];
+        return (await cli.run(["run", "--rm", "--network", bridge, "busybox", ...wget])).stdout;
+      };
+      assert.equal(await request("later0"), "outside");
+      assert.equal(await request("blocked0"), "", "the administrator's zone applies");
+      assert.match(trusted(), /later0/);
+      await cli.ok("network", "rm", "later0", "blocked0");
+      assert.doesNotMatch(trusted(), /later0/);
+
+      await firewalld.stop();
+      await firewalld.start();
+      await works();
+      assert.equal(firewalld.command("--permanent --zone trusted --list-interfaces"), "");
+    } finally {
+      await firewalld.stop();
+    }
   });
 
   it("containers of dockerd and Creel work on the same host", async () => {

@@ -154,6 +154,7 @@ impl Controller {
         if self.firewall.released {
             return Ok(());
         }
+        self.firewall.invalidate();
         if self.spoof_guard.is_active() && !self.table.nft().has_table(BRIDGE, TABLE)? {
             self.spoof_guard.forget();
             self.guard_bridges()?;

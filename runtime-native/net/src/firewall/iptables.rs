@@ -2,14 +2,14 @@
 //! drop, which rules in other tables cannot override. Creel therefore accepts packets of its networks in the same
 //! table; the nftables table `creel` decides which of its networks may communicate.
 
+use super::program::{find, run};
 use crate::address::Family;
-use crate::error::{Context, Error, Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::netns::Netns;
 use crate::nft::Nft;
 use std::fs;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
 /// Matches packets of Creel's networks.
 const FORWARD: &str = "CREEL-FORWARD";
@@ -20,7 +20,6 @@ const ACCEPT: &str = "CREEL-ACCEPT";
 const ADMIN: &str = "DOCKER-USER";
 /// How long to wait for the xtables lock, in seconds.
 const LOCK_SECONDS: &str = "5";
-const FOLDERS: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
 
 /// The two kernel interfaces of iptables. A host may have rules in both.
 #[derive(Clone, Copy, Debug)]
@@ -141,46 +140,6 @@ fn wanted(interfaces: &[String], has_admin_chain: bool) -> Vec<String> {
     let accept = admin.into_iter().chain([format!("-A {ACCEPT} -j ACCEPT")]);
     let of = |name: &String| ["-i", "-o"].map(|way| format!("-A {FORWARD} {way} {name} -j {ACCEPT}"));
     accept.chain(interfaces.iter().flat_map(of)).collect()
-}
-
-fn find(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path)
-        .chain(FOLDERS.map(PathBuf::from))
-        .map(|folder| folder.join(name))
-        .find(|program| program.is_file())
-}
-
-/// Runs a program in the namespace and returns its output.
-fn run(netns: &Netns, program: &Path, arguments: &[&str], input: &str) -> Result<String> {
-    let what = || format!("run {} {}", program.display(), arguments.join(" "));
-    let output = netns
-        .run(|| output_of(program, arguments, input))?
-        .context(what)?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(Error::system(what(), io::Error::other(said)))
-}
-
-fn output_of(program: &Path, arguments: &[&str], input: &str) -> io::Result<Output> {
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    // The program reads all input before it prints, or it reads none, and then the input fits into the pipe.
-    let written = child
-        .stdin
-        .take()
-        .map_or(Ok(()), |mut pipe| pipe.write_all(input.as_bytes()));
-    let output = child.wait_with_output()?;
-    match written {
-        Err(error) if output.status.success() => Err(error),
-        _ => Ok(output),
-    }
 }
 
 #[cfg(test)]

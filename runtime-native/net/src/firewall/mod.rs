@@ -1,7 +1,9 @@
 //! Changes to the host's firewall and forwarding that Creel's networks need.
 
+mod firewalld;
 pub(crate) mod forwarding;
 mod iptables;
+mod program;
 pub(crate) mod watch;
 
 use crate::address::Family;
@@ -18,10 +20,16 @@ pub(crate) struct HostFirewall {
     pub(crate) released: bool,
     /// Chains that a warning was logged for.
     dropping: Vec<String>,
+    firewalld: firewalld::Firewalld,
 }
 
 impl HostFirewall {
-    /// Accepts packets of these interfaces in the host's iptables firewall, and warns of other chains that may drop
+    /// Notes that another program has changed the firewall.
+    pub(crate) fn invalidate(&mut self) {
+        self.firewalld.invalidate();
+    }
+
+    /// Accepts packets of these interfaces in iptables and firewalld, and warns of other chains that may drop
     /// them.
     pub(crate) fn allow_forwarding(&mut self, netns: &Netns, nft: &mut Nft, families: &[FamilyRules]) {
         for family in Family::ALL {
@@ -34,6 +42,11 @@ impl HostFirewall {
                 tracing::warn!(%error, "the host's firewall may drop packets of containers");
             }
         }
+        let interfaces = families.iter().flat_map(|rules| &rules.interfaces);
+        let names = interfaces.map(|interface| interface.name.clone()).collect();
+        if let Err(error) = self.firewalld.allow_forwarding(netns, nft, names) {
+            tracing::warn!(%error, "firewalld may reject packets of containers");
+        }
         let dropping = nft.chains_that_drop_forwarded().unwrap_or_default();
         for chain in dropping.iter().filter(|chain| !self.dropping.contains(chain)) {
             tracing::warn!(
@@ -44,12 +57,13 @@ impl HostFirewall {
         self.dropping = dropping;
     }
 
-    /// Removes Creel's rules from the host's iptables firewall, and disables forwarding if only Creel enabled it.
+    /// Removes Creel's rules from iptables and firewalld, and disables forwarding if only Creel enabled it.
     pub(crate) fn release_firewall(&mut self, netns: &Netns, nft: &mut Nft) -> crate::error::Result<()> {
         self.released = true;
         Family::ALL.into_iter().try_for_each(|family| {
             forwarding::restore(netns, family)?;
             iptables::allow_forwarding(netns, nft, family, &[])
-        })
+        })?;
+        self.firewalld.allow_forwarding(netns, nft, Default::default())
     }
 }
