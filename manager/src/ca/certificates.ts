@@ -5,7 +5,7 @@ import { organizationalUnitOf } from "@creel/shared/tls";
 import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "./signing-keys.ts";
 
 /** Certificates are backdated because the clocks of machines differ. */
-const BACKDATE_MS = 60 * 60 * 1000;
+export const BACKDATE_MS: number = 60 * 60 * 1000;
 const ROOT_LIFE_MS = 20 * 365 * 24 * 60 * 60 * 1000;
 
 /** Default lifetime of a node's certificate. */

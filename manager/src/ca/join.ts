@@ -19,7 +19,7 @@ import {
   openClient,
   unverifiedCredentials,
 } from "@creel/shared/tls";
-import { newCertificateRequest } from "./certificates.ts";
+import { BACKDATE_MS, newCertificateRequest } from "./certificates.ts";
 import { pinnedDigest, rootDigest } from "./tokens.ts";
 
 const CALL_TIMEOUT_MS = 10_000;
@@ -43,8 +43,8 @@ export interface JoinResult {
 
 /**
  * Makes this machine a node: fetches the root certificate, compares it with the digest in the token, then requests a
- * certificate for a new key. A refusal (`wrong_ca`, `wrong_token`) is final; the next address is tried only if a
- * manager does not answer.
+ * certificate for a new key. A refusal (`wrong_ca`, `wrong_token`, `clock_skew`) is final; the next address is tried
+ * only if a manager does not answer.
  */
 export async function joinCluster(options: JoinOptions, clock: Clock = systemClock): Promise<JoinResult> {
   const { remoteAddrs: managers } = options;
@@ -54,7 +54,7 @@ export async function joinCluster(options: JoinOptions, clock: Clock = systemClo
   }
   let root: string | undefined;
   return await callLeader({ managers, clock, retryForMs: ELECTION_TIMEOUT_MS }, async (addr) => {
-    root ??= await fetchRoot(addr, digest);
+    root ??= await fetchRoot(addr, digest, clock);
     return await requestWithToken(addr, root, options);
   });
 }
@@ -89,16 +89,24 @@ function callsTo(client: CaClient, addr: string): PromiseClient<CaServer> {
   return createPromiseClient<CaServer>(client, CaService, addr, CALL_TIMEOUT_MS);
 }
 
-async function fetchRoot(addr: string, expected: string): Promise<string> {
+async function fetchRoot(addr: string, expected: string, clock: Clock): Promise<string> {
   const client = openClient(CaClient, addr, unverifiedCredentials());
   try {
-    const { certificate } = await callsTo(client, addr).getRoot({});
+    const { certificate, time } = await callsTo(client, addr).getRoot({});
     const found = rootDigest(certificate);
     if (found !== expected) throw new CreelError("wrong_ca", { expected, found });
+    if (time !== 0) checkClockSkew(clock.now() - time, addr);
     return Buffer.from(certificate).toString();
   } finally {
     client.close();
   }
+}
+
+/** With more skew than certificates are backdated, one node's new certificates are not yet valid on the other. */
+function checkClockSkew(skew: number, addr: string): void {
+  if (Math.abs(skew) <= BACKDATE_MS) return;
+  const hours = (Math.abs(skew) / 3_600_000).toFixed(1);
+  throw new CreelError("clock_skew", { hours, direction: skew > 0 ? "ahead of" : "behind", addr });
 }
 
 async function requestWithToken(addr: string, root: string, options: JoinOptions): Promise<JoinResult> {

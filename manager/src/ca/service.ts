@@ -37,7 +37,10 @@ export class CertificateAuthority {
   service(): CaServer {
     const leader = () => this.#options.replica.leaderAddr();
     return {
-      getRoot: unaryMethod(leader, async () => ({ certificate: Buffer.from(this.#root().certificate) })),
+      getRoot: unaryMethod(leader, async () => ({
+        certificate: Buffer.from(this.#root().certificate),
+        time: this.#options.clock.now(),
+      })),
       issue: unaryMethod(leader, (request, call) => this.#issue(request, call)),
     };
   }

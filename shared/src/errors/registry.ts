@@ -244,6 +244,12 @@ export const registry = {
     text: "cannot reach {addr}: {message}",
     hint: "compare the clocks of the two machines, and run chrony or systemd-timesyncd on both",
   },
+  clock_skew: {
+    status: 400,
+    grpc: INVALID,
+    text: "the clock of this machine is {hours} hours {direction} that of the manager {addr}: set both clocks, then join again",
+    hint: "run chrony or systemd-timesyncd on every node",
+  },
   unauthenticated: {
     status: 401,
     grpc: UNAUTHENTICATED,

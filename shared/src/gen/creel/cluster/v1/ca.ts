@@ -39,6 +39,8 @@ export interface GetRootRequest {
 export interface GetRootReply {
   /** PEM */
   certificate: Buffer;
+  /** the manager's clock; 0: not reported */
+  time: number;
 }
 
 export interface IssueRequest {
@@ -145,13 +147,16 @@ export const GetRootRequest: MessageFns<GetRootRequest> = {
 };
 
 function createBaseGetRootReply(): GetRootReply {
-  return { certificate: Buffer.alloc(0) };
+  return { certificate: Buffer.alloc(0), time: 0 };
 }
 
 export const GetRootReply: MessageFns<GetRootReply> = {
   encode(message: GetRootReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.certificate.length !== 0) {
       writer.uint32(10).bytes(message.certificate);
+    }
+    if (message.time !== 0) {
+      writer.uint32(16).int64(message.time);
     }
     return writer;
   },
@@ -177,6 +182,14 @@ export const GetRootReply: MessageFns<GetRootReply> = {
             message.certificate = Buffer.from(reader.bytes());
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.time = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -192,6 +205,7 @@ export const GetRootReply: MessageFns<GetRootReply> = {
   fromJSON(object: any): GetRootReply {
     return {
       certificate: isSet(object.certificate) ? Buffer.from(bytesFromBase64(object.certificate)) : Buffer.alloc(0),
+      time: isSet(object.time) ? globalThis.Number(object.time) : 0,
     };
   },
 
@@ -199,6 +213,9 @@ export const GetRootReply: MessageFns<GetRootReply> = {
     const obj: any = {};
     if (message.certificate.length !== 0) {
       obj.certificate = base64FromBytes(message.certificate);
+    }
+    if (message.time !== 0) {
+      obj.time = Math.round(message.time);
     }
     return obj;
   },
@@ -209,6 +226,7 @@ export const GetRootReply: MessageFns<GetRootReply> = {
   fromPartial(object: DeepPartial<GetRootReply>): GetRootReply {
     const message = createBaseGetRootReply();
     message.certificate = object.certificate ?? Buffer.alloc(0);
+    message.time = object.time ?? 0;
     return message;
   },
 };
