@@ -139,6 +139,7 @@ function run(stage: Stage, later: boolean): Promise<Result> {
     const started = Date.now();
     if (!later) console.log(`\n▶ ${stage.name}`);
     const env: NodeJS.ProcessEnv = { ...process.env, ...(long && { CREEL_TEST_LONG: "1" }) };
+    if (reverse) env.CREEL_TEST_REVERSE = "1";
     delete env.CARGO_TARGET_DIR;
     const [program, ...args] = stage.command;
     const child = spawn(program!, args, { cwd: stage.cwd ?? root, env, stdio: ["ignore", "pipe", "pipe"] });
