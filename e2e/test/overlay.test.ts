@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { readFileSync, statSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { docker } from "../src/cli.ts";
 import { killNow, killProgram, nodeState } from "../src/faults.ts";
@@ -79,6 +81,35 @@ describe("overlay networks between nodes", function () {
     assert.equal((JSON.parse(options) as { encrypted: string }).encrypted, "");
     await removePair("clear");
     await removePair("private");
+  });
+
+  it("get new keys from the managers with the root CA, and lose no packet", async () => {
+    const cli = on("node1");
+    const id = await cli.ok(..."network create -d overlay --attachable --opt encrypted rotated".split(" "));
+    await runPair("rotated");
+    const record = (node: string) => join(fixture.lab.execRoot(node), `net/networks/${id}.json`);
+    const keyOn = (node: string) => /"preshared_key":\[(.*?)\]/.exec(readFileSync(record(node), "utf8"))?.[1];
+    const sharedKey = (old?: string) =>
+      until("both nodes have a new key", async () => {
+        const key = keyOn("node1");
+        return key !== old && key === keyOn("node2") && key;
+      });
+    const first = await sharedKey();
+    assert.equal(statSync(record("node1")).mode & 0o777, 0o600);
+
+    await cli.ok(
+      ..."run -dt --name ping --network rotated busybox busybox ping -i 0.02 server-rotated".split(" "),
+    );
+    const answered = async () =>
+      [...(await cli.ok("logs", "ping")).matchAll(/seq=(\d+) /g)].map(([, n]) => Number(n));
+    const start = await until("ping is answered", async () => (await answered()).at(-1) || false);
+    await cli.ok("swarm", "ca", "--rotate", "--quiet");
+    await sharedKey(first);
+    const end = (await answered()).at(-1)! + 50;
+    await until("ping is answered with the new key", async () => (await answered()).at(-1)! > end);
+    assert.equal((await answered()).filter((n) => n >= start && n < end).length, end - start);
+    await cli.ok("rm", "-f", "ping");
+    await removePair("rotated");
   });
 
   it("with --internal have no way out, but answer on published ports", async () => {
@@ -200,24 +231,24 @@ describe("overlay networks between nodes", function () {
       "--attachable",
       "--opt",
       "encrypted",
-      "private",
+      "restarted",
     );
-    await runPair("private");
+    await runPair("restarted");
     await killProgram(fixture.lab, "node1", "engine");
-    await transferLarge("private");
+    await transferLarge("restarted");
     // only on kernels without WireGuard
     const encrypting = hostProcesses(fixture.lab, "node1").filter(({ command }) =>
       command.startsWith("creel-tunnel"),
     );
     for (const { inside } of encrypting) killNow(fixture.lab, "node1", inside);
-    await answers("private");
-    await transferLarge("private");
+    await answers("restarted");
+    await transferLarge("restarted");
     await fixture.lab.kill("node2");
     await fixture.lab.restart("node2");
     await nodeState(fixture.lab, "node1", "node2", "ready");
-    await on("node2").ok("start", "server-private");
-    await answers("private");
-    await transferLarge("private");
-    await removePair("private");
+    await on("node2").ok("start", "server-restarted");
+    await answers("restarted");
+    await transferLarge("restarted");
+    await removePair("restarted");
   });
 });

@@ -1,5 +1,5 @@
-import { type Clock, type Logger, messageOf, newId, type Random, type Timer } from "@creel/shared";
-import { createLoops, type NamedLoop, runLoops } from "./loops/mod.ts";
+import { type Clock, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
+import { createLoops, loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "./store/mod.ts";
@@ -86,7 +86,7 @@ export class Orchestrator {
     this.#timer = undefined;
     try {
       const now = this.#clock.now();
-      const context = { now, newId: () => newId(this.#random) };
+      const context = loopContext(now, this.#random);
       const { actions, wakeAt } = runLoops(this.#loops, this.#replica.view(), changes, context);
       if (wakeAt !== undefined) {
         this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#onTimer());

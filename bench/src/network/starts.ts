@@ -44,7 +44,14 @@ async function overlay(engine: EngineClient, net: number, services: number): Pro
   for (let service = 0; service < services; service++) {
     const tasks = Array.from({ length: TASKS }, (_, n) => addressIn(net, 2_000 + service * TASKS + n));
     for (const address of tasks)
-      setPeers.push({ address, mac: "", vtep: ELSEWHERE, node: false, key: Buffer.alloc(0) });
+      setPeers.push({
+        address,
+        mac: "",
+        vtep: ELSEWHERE,
+        node: false,
+        key: Buffer.alloc(0),
+        presharedKey: Buffer.alloc(0),
+      });
     set.push({
       id: `service-${service}`,
       networkId: id,

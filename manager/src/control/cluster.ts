@@ -19,10 +19,14 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
   const spec = request.spec ?? existing.spec!;
   checkClusterSpec(spec);
+  const rootCa = await updatedRoot(request, existing, existing.rootCa, spec, context);
+  // Whoever knows the root's key has read the managers' state, and knows the network key too.
+  const rotatesRoot = rootCa.rotation !== existing.rootCa.rotation;
   const cluster: Cluster = {
     ...existing,
     spec,
-    rootCa: await updatedRoot(request, existing, existing.rootCa, spec, context),
+    rootCa,
+    networkKeys: existing.networkKeys.map((key) => (rotatesRoot ? { ...key, rotateAt: 0 } : key)),
     unlockKey: updatedUnlockKey(request, existing, spec, context),
   };
   return {

@@ -1,10 +1,16 @@
+import { isDeepStrictEqual } from "node:util";
+import type { NetworkKey } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApplyRequest, Balancer, Peer } from "@creel/shared/gen/engine/v1/network.ts";
+import { presharedKey } from "./preshared-key.ts";
 
 /** Minimum number of changes kept; nodes that are further behind receive the whole table. */
 const LOG_LENGTH = 4_096;
 
+/** The part of a peer that is the same for all nodes that receive it. */
+export type PeerLocation = Omit<Peer, "presharedKey">;
+
 interface OwnedPeer {
-  peer: Peer;
+  peer: PeerLocation;
   /** Task, container or node id. An address that was reassigned is not removed together with its previous owner. */
   owner: string;
   nodeId: string;
@@ -22,6 +28,7 @@ export class EndpointTable {
   readonly #balancers = new Map<string, { balancer: Balancer; text: string }>();
   readonly #peers = new Map<string, OwnedPeer>();
   readonly #byOwner = new Map<string, string[]>();
+  #keys: NetworkKey[] = [];
   #log: TableChange[] = [];
   /** Number of changes that were removed from the log. */
   #discarded = 0;
@@ -48,7 +55,7 @@ export class EndpointTable {
   }
 
   /** Replaces the owner's addresses. */
-  setPeers(owner: string, nodeId: string, peers: Peer[]): void {
+  setPeers(owner: string, nodeId: string, peers: PeerLocation[]): void {
     for (const address of this.#byOwner.get(owner) ?? []) {
       if (peers.some((peer) => peer.address === address) || this.#peers.get(address)?.owner !== owner)
         continue;
@@ -70,6 +77,13 @@ export class EndpointTable {
     }
   }
 
+  /** Sets the keys of an encrypted network; if they have changed, all peers are sent again. */
+  setKeys(keys: NetworkKey[]): void {
+    if (isDeepStrictEqual(keys, this.#keys)) return;
+    this.#keys = keys;
+    for (const address of this.#peers.keys()) this.#note({ address });
+  }
+
   /** The changes for `nodeId` since version `since` (undefined: the whole table); undefined if there are none. */
   delta(nodeId: string, since: number | undefined): ApplyRequest | undefined {
     if (since === undefined || since < this.#discarded) return this.#full(nodeId);
@@ -89,7 +103,7 @@ export class EndpointTable {
     }
     for (const address of addresses) {
       const known = this.#peers.get(address);
-      if (known && known.nodeId !== nodeId) request.setPeers.push(known.peer);
+      if (known && known.nodeId !== nodeId) request.setPeers.push(this.#peerFor(nodeId, known));
       else request.removePeers.push(address);
     }
     return request;
@@ -98,8 +112,13 @@ export class EndpointTable {
   #full(nodeId: string): ApplyRequest {
     const request = emptyRequest(this.networkId, true);
     for (const { balancer } of this.#balancers.values()) request.set.push(balancer);
-    for (const known of this.#peers.values()) if (known.nodeId !== nodeId) request.setPeers.push(known.peer);
+    for (const known of this.#peers.values())
+      if (known.nodeId !== nodeId) request.setPeers.push(this.#peerFor(nodeId, known));
     return request;
+  }
+
+  #peerFor(receiver: string, { peer, nodeId }: OwnedPeer): Peer {
+    return { ...peer, presharedKey: presharedKey(this.#keys, [receiver, nodeId]) };
   }
 
   #note(change: TableChange): void {

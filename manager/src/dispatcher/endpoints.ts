@@ -5,11 +5,11 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Backend, Balancer, Peer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
+import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { expandTemplate, taskName } from "@creel/shared/task-template";
 import type { ChangeSet, StoreView, TaskRecord } from "../store/mod.ts";
-import { EndpointTable } from "./endpoint-table.ts";
+import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
 function macOf(address: string): string {
@@ -89,6 +89,10 @@ export class Endpoints {
     this.#changed = new Set();
     if (changes.full) this.#rebuild(view);
     else this.#update(changes, view);
+    if (changes.full || changes.cluster || changes.networks.size > 0) {
+      for (const { id } of view.networks().filter(isEncryptionRequested))
+        this.#tables.get(id)?.setKeys(view.cluster().networkKeys);
+    }
     return this.#changed;
   }
 
@@ -149,7 +153,7 @@ export class Endpoints {
     for (const network of view.networks()) {
       if (!network.spec?.ingress) continue;
       const address = node?.addresses[network.id];
-      const peers: Peer[] = [];
+      const peers: PeerLocation[] = [];
       if (node?.dataPathAddr && address) {
         const key = keyOf(node, network);
         peers.push({ address, mac: macOf(address), vtep: node.dataPathAddr, node: true, key });

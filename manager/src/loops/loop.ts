@@ -1,4 +1,4 @@
-import { CreelError, type Millis, messageOf } from "@creel/shared";
+import { CreelError, type Millis, messageOf, newId, type Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ChangeSet, StoreView } from "../store/mod.ts";
 
@@ -7,6 +7,13 @@ export interface LoopContext {
   now: Millis;
   /** A new task id. Ids are part of the actions, as applying them has to be deterministic. */
   newId(): string;
+  /** A new secret of 32 bytes; part of the actions, like ids. */
+  newSecret(): Buffer;
+}
+
+/** The context of one round. */
+export function loopContext(now: Millis, random: Random): LoopContext {
+  return { now, newId: () => newId(random), newSecret: () => Buffer.from(random.bytes(32)) };
 }
 
 /** Actions to propose, and when to run the loop again although nothing has changed. */

@@ -5,6 +5,7 @@ import { caRotation } from "./ca-rotation/ca-rotation.ts";
 import { global } from "./global/global.ts";
 import { jobs } from "./jobs/jobs.ts";
 import type { NamedLoop } from "./loop.ts";
+import { networkKeys } from "./network-keys/network-keys.ts";
 import { nodes } from "./nodes/nodes.ts";
 import { reaper } from "./reaper/reaper.ts";
 import { rebalance } from "./rebalance/rebalance.ts";
@@ -13,7 +14,14 @@ import { restart } from "./restart/restart.ts";
 import { secretRotation } from "./secret-rotation/secret-rotation.ts";
 import { updater } from "./updater/updater.ts";
 
-export { type Loop, type LoopContext, type LoopResult, type NamedLoop, runLoops } from "./loop.ts";
+export {
+  type Loop,
+  type LoopContext,
+  type LoopResult,
+  loopContext,
+  type NamedLoop,
+  runLoops,
+} from "./loop.ts";
 
 /** All loops and the scheduler, with empty caches: each term of leadership starts with a new set. */
 export function createLoops(): NamedLoop[] {
@@ -25,6 +33,7 @@ export function createLoops(): NamedLoop[] {
     { name: "replicated", run: replicated },
     { name: "global", run: global },
     { name: "jobs", run: jobs },
+    { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
     { name: "scheduler", run: scheduler() },

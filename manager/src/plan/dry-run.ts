@@ -1,6 +1,6 @@
-import { type Clock, type Millis, newId, type Random, sleep } from "@creel/shared";
+import { type Clock, type Millis, type Random, sleep } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { createLoops, runLoops } from "../loops/mod.ts";
+import { createLoops, loopContext, runLoops } from "../loops/mod.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -83,7 +83,7 @@ export class DryRun {
   runRound(): Millis | undefined {
     const changed = this.#pending;
     this.#pending = noChange(this.#index, this.#now);
-    const context = { now: this.#now, newId: () => newId(this.#random) };
+    const context = loopContext(this.#now, this.#random);
     const { actions, wakeAt } = runLoops(this.#loops, this.view, changed, context);
     if (actions.length > 0) this.apply(actions);
     const reports = simulatedReports(this.view, mergeChanges(changed, this.#pending), this.#now);

@@ -76,6 +76,7 @@ export async function newCluster(
         workerTokenExpires: 0,
         managerTokenExpires: 0,
       },
+      networkKeys: [],
       unlockKey: spec.autolock ? newUnlockKey(random) : "",
       defaultAddrPool: pool,
       subnetSize,

@@ -18,6 +18,7 @@ const peer = (address: string, vtep: string): Peer => ({
   vtep,
   node: false,
   key: Buffer.alloc(0),
+  presharedKey: Buffer.alloc(0),
 });
 
 describe("dispatcher/endpoint-table", () => {

@@ -1,4 +1,4 @@
-import { newId, seededRandom } from "@creel/shared";
+import { seededRandom } from "@creel/shared";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   type Availability,
@@ -11,7 +11,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
-import { createLoops, runLoops } from "../../src/loops/mod.ts";
+import { createLoops, loopContext, runLoops } from "../../src/loops/mod.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -150,7 +150,7 @@ export class Sim {
       if (isEmpty(this.pending) && !(this.wakeAt !== undefined && this.wakeAt <= this.now)) return;
       const changed = this.pending;
       this.pending = noChange(this.index, this.now);
-      const context = { now: this.now, newId: () => newId(this.random) };
+      const context = loopContext(this.now, this.random);
       const { actions, wakeAt } = runLoops(this.loops, this.view, changed, context);
       this.wakeAt = wakeAt;
       if (actions.length === 0) continue;

@@ -2,10 +2,10 @@
 
 use crate::controller::Controller;
 use crate::error::Result;
-use crate::model::OverlaySpec;
+use crate::model::{OverlaySpec, Peer};
 use crate::network::{Devices, Network, Spec};
 use crate::overlay::Underlay;
-use crate::tunnel::Peers;
+use crate::tunnel::{PeerConfig, Peers};
 
 impl OverlaySpec {
     /// The same network with encryption, if it has none.
@@ -68,7 +68,11 @@ impl Controller {
             return self.tunnel.close();
         }
         let peers = encrypted.iter().flat_map(|n: &&Network| n.record.peers.values());
-        let peers: Peers = peers.filter_map(|p| Some((p.key?, p.vtep))).collect();
+        let config = |peer: &Peer| PeerConfig {
+            address: peer.vtep,
+            preshared_key: peer.preshared_key.unwrap_or_default(),
+        };
+        let peers: Peers = peers.filter_map(|p| Some((p.key?, config(p)))).collect();
         self.tunnel.set_peers(peers, self.vxlan_port)
     }
 }

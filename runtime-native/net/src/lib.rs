@@ -56,4 +56,4 @@ pub use model::{
     MacvlanSpec, OverlaySpec, Peer, Protocol, PublishedPort, Update,
 };
 pub use sysctl::has_ipv6;
-pub use tunnel::{PublicKey, run_tunnel};
+pub use tunnel::{PresharedKey, PublicKey, run_tunnel};

@@ -1,7 +1,7 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
 use crate::address::{Family, Mac, Subnet};
-use crate::tunnel::PublicKey;
+use crate::tunnel::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -269,6 +269,9 @@ pub struct Peer {
     /// The node's key; required on encrypted networks.
     #[serde(default)]
     pub key: Option<PublicKey>,
+    /// The managers' key for that node and this one.
+    #[serde(default)]
+    pub preshared_key: Option<PresharedKey>,
 }
 
 /// A backend of a load balancer.

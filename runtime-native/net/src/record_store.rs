@@ -4,7 +4,8 @@ use crate::error::{Context, Error, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs;
-use std::io;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The directories under the exec root.
@@ -52,7 +53,7 @@ impl RecordStore {
         self.root.join(folder).join(format!("{id}.json"))
     }
 
-    /// Writes one record atomically.
+    /// Writes one record atomically. Only root may read it: networks have keys.
     pub(crate) fn save(&self, folder: &str, id: &str, record: &impl Serialize) -> Result<()> {
         let path = self.file(folder, id);
         let what = || format!("write {}", path.display());
@@ -60,7 +61,13 @@ impl RecordStore {
             .map_err(io::Error::from)
             .context(what)?;
         let new = path.with_extension("new");
-        fs::write(&new, bytes).context(what)?;
+        let mut options = fs::OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options
+            .open(&new)
+            .context(what)?
+            .write_all(&bytes)
+            .context(what)?;
         fs::rename(&new, &path).context(what)
     }
 

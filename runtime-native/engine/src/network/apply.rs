@@ -86,11 +86,14 @@ fn peer(given: &proto::Peer) -> Result<Peer> {
         mac,
         vtep: parse_address(&given.vtep)?,
         node: given.node,
-        key: match given.key.as_slice() {
-            [] => None,
-            key => Some(key.try_into().map_err(net_error)?),
-        },
+        key: optional_key(&given.key)?,
+        preshared_key: optional_key(&given.preshared_key)?,
     })
+}
+
+fn optional_key<'a, K: TryFrom<&'a [u8], Error = creel_net::Error>>(bytes: &'a [u8]) -> Result<Option<K>> {
+    let key = (!bytes.is_empty()).then(|| bytes.try_into());
+    key.transpose().map_err(net_error)
 }
 
 /// Parses a port number of a message.

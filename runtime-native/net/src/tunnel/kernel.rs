@@ -1,13 +1,12 @@
 //! The kernel's WireGuard, by generic netlink.
 
 use super::key::PrivateKey;
-use super::{INTERFACE, KEEPALIVE_SECONDS, Peers, PublicKey};
+use super::{INTERFACE, KEEPALIVE_SECONDS, PeerConfig, Peers, PublicKey};
 use crate::error::{Context, Error, Kind, Result};
 use crate::link::Links;
 use crate::netlink::{Attributes, Message, Socket, attributes};
 use crate::netns::Netns;
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 
 const CONTROL: u16 = 0x10;
 const GET_FAMILY: u8 = 3;
@@ -20,6 +19,7 @@ const DEVICE_PRIVATE_KEY: u16 = 3;
 const DEVICE_LISTEN_PORT: u16 = 6;
 const DEVICE_PEERS: u16 = 8;
 const PEER_PUBLIC_KEY: u16 = 1;
+const PEER_PRESHARED_KEY: u16 = 2;
 const PEER_FLAGS: u16 = 3;
 const PEER_ENDPOINT: u16 = 4;
 const PEER_KEEPALIVE: u16 = 5;
@@ -91,13 +91,13 @@ impl KernelWireguard {
         let known = self.peers()?;
         let removed = known.iter().filter(|key| !peers.contains_key(key));
         let removed = removed.map(|key| (key, None));
-        let set = peers.iter().map(|(key, address)| (key, Some(*address)));
+        let set = peers.iter().map(|(key, config)| (key, Some(*config)));
         let all: Vec<_> = removed.chain(set).collect();
         for some in all.chunks(MAX_PEERS) {
             let mut m = self.message(SET_DEVICE);
             m.nested(DEVICE_PEERS, |m| {
-                for (key, address) in some {
-                    m.nested(0, |m| peer(m, key, *address, port));
+                for (key, config) in some {
+                    m.nested(0, |m| peer(m, key, *config, port));
                 }
             });
             self.socket
@@ -127,10 +127,14 @@ impl KernelWireguard {
     }
 }
 
-/// Sets a peer that is at `address`, or removes it.
-fn peer(m: &mut Message, key: &PublicKey, address: Option<Ipv4Addr>, port: u16) {
+/// Sets a peer, or removes it.
+fn peer(m: &mut Message, key: &PublicKey, config: Option<PeerConfig>, port: u16) {
     m.attribute(PEER_PUBLIC_KEY, &key.0);
-    let Some(address) = address else {
+    let Some(PeerConfig {
+        address,
+        preshared_key,
+    }) = config
+    else {
         m.u32(PEER_FLAGS, REMOVE_PEER);
         return;
     };
@@ -140,6 +144,7 @@ fn peer(m: &mut Message, key: &PublicKey, address: Option<Ipv4Addr>, port: u16) 
     endpoint[2..4].copy_from_slice(&port.to_be_bytes());
     endpoint[4..8].copy_from_slice(&address.octets());
     m.u32(PEER_FLAGS, REPLACE_ALLOWED_IPS)
+        .attribute(PEER_PRESHARED_KEY, &preshared_key.0)
         .attribute(PEER_ENDPOINT, &endpoint)
         .attribute(PEER_KEEPALIVE, &KEEPALIVE_SECONDS.to_ne_bytes())
         .nested(PEER_ALLOWED_IPS, |m| {

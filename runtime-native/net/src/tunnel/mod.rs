@@ -4,9 +4,10 @@
 mod kernel;
 mod key;
 mod process;
+mod sessions;
 mod user_space;
 
-pub use key::PublicKey;
+pub use key::{PresharedKey, PublicKey};
 pub use process::run as run_tunnel;
 
 use crate::error::{Context, Error, Kind, Result};
@@ -16,6 +17,7 @@ use crate::overlay::underlay_mtu;
 use crate::sysctl;
 use kernel::KernelWireguard;
 use key::PrivateKey;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
@@ -28,8 +30,17 @@ const OVERHEAD: u32 = 60;
 /// Keeps the session with a peer ready, and starts it as soon as the peer is known.
 const KEEPALIVE_SECONDS: u16 = 25;
 
-/// The nodes at the other ends, by their keys, with their data-path addresses.
-pub(crate) type Peers = BTreeMap<PublicKey, Ipv4Addr>;
+/// The nodes at the other ends, by their keys.
+pub(crate) type Peers = BTreeMap<PublicKey, PeerConfig>;
+
+/// How to reach a node at the other end.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PeerConfig {
+    /// Its data-path address.
+    pub(crate) address: Ipv4Addr,
+    /// A change applies to the next handshake; sessions that exist stay in use until then.
+    pub(crate) preshared_key: PresharedKey,
+}
 
 /// This node's tunnel; its interface exists while there are encrypted networks.
 pub(crate) struct Tunnel {

@@ -1,8 +1,9 @@
 //! The process that serves a TUN interface with boringtun, an implementation of WireGuard in user space.
 
 use super::key::PrivateKey;
+use super::sessions::{MAX_PEER_INDEX, Sessions, peer_index};
 use super::user_space::inherited;
-use super::{KEEPALIVE_SECONDS, PublicKey};
+use super::{KEEPALIVE_SECONDS, PeerConfig, PresharedKey, PublicKey};
 use boringtun::noise::handshake::parse_handshake_anon;
 use boringtun::noise::rate_limiter::RateLimiter;
 use boringtun::noise::{Packet, Tunn, TunnResult};
@@ -25,13 +26,14 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node at the other end.
 struct Peer {
+    index: u32,
     /// The only address that it has inside the tunnel.
     address: Ipv4Addr,
     state: Mutex<PeerState>,
 }
 
 struct PeerState {
-    tunnel: Tunn,
+    sessions: Sessions,
     /// Where its last authentic packet came from.
     endpoint: SocketAddr,
 }
@@ -107,8 +109,8 @@ impl Device {
             };
             if let Some(peer) = self.find(|peers| peers.by_address.get(&to)) {
                 let mut state = peer.state();
-                let PeerState { tunnel, endpoint } = &mut *state;
-                self.transmit(tunnel.encapsulate(&packet[..n], &mut out), *endpoint);
+                let PeerState { sessions, endpoint } = &mut *state;
+                self.transmit(sessions.sender().encapsulate(&packet[..n], &mut out), *endpoint);
             }
         }
     }
@@ -135,17 +137,28 @@ impl Device {
             Ok(packet) => packet,
             Err(refusal) => return self.transmit(refusal, from),
         };
-        let peer = match packet {
-            Packet::HandshakeInit(init) => parse_handshake_anon(&self.private, &self.public, &init)
-                .ok()
-                .and_then(|half| self.find(|peers| peers.by_key.get(&PublicKey(half.peer_static_public)))),
-            Packet::HandshakeResponse(p) => self.find(|peers| peers.by_index.get(&(p.receiver_idx >> 8))),
-            Packet::PacketCookieReply(p) => self.find(|peers| peers.by_index.get(&(p.receiver_idx >> 8))),
-            Packet::PacketData(p) => self.find(|peers| peers.by_index.get(&(p.receiver_idx >> 8))),
+        let by_index = |index| {
+            (
+                self.find(|peers| peers.by_index.get(&peer_index(index))),
+                Some(index),
+            )
+        };
+        let (peer, receiver_index) = match packet {
+            Packet::HandshakeInit(init) => {
+                let half = parse_handshake_anon(&self.private, &self.public, &init).ok();
+                (
+                    self.find(|peers| peers.by_key.get(&PublicKey(half?.peer_static_public))),
+                    None,
+                )
+            }
+            Packet::HandshakeResponse(p) => by_index(p.receiver_idx),
+            Packet::PacketCookieReply(p) => by_index(p.receiver_idx),
+            Packet::PacketData(p) => by_index(p.receiver_idx),
         };
         let Some(peer) = peer else { return };
         let mut state = peer.state();
-        match state.tunnel.decapsulate(Some(from.ip()), datagram, out) {
+        let tunnel = state.sessions.receiver(receiver_index);
+        match tunnel.decapsulate(Some(from.ip()), datagram, out) {
             TunnResult::Err(_) => return,
             TunnResult::Done | TunnResult::WriteToTunnelV6(..) => {}
             TunnResult::WriteToTunnelV4(packet, source) => {
@@ -156,7 +169,7 @@ impl Device {
             answer @ TunnResult::WriteToNetwork(_) => {
                 self.transmit(answer, from);
                 // Packets that have waited for the session.
-                while let queued @ TunnResult::WriteToNetwork(_) = state.tunnel.decapsulate(None, &[], out) {
+                while let queued @ TunnResult::WriteToNetwork(_) = tunnel.decapsulate(None, &[], out) {
                     self.transmit(queued, from);
                 }
             }
@@ -173,8 +186,8 @@ impl Device {
             }
             for peer in self.all_peers() {
                 let mut state = peer.state();
-                let PeerState { tunnel, endpoint } = &mut *state;
-                self.transmit(tunnel.update_timers(&mut out), *endpoint);
+                let PeerState { sessions, endpoint } = &mut *state;
+                self.transmit(sessions.update_timers(&mut out), *endpoint);
             }
         }
     }
@@ -198,59 +211,56 @@ impl Device {
         if BufReader::new(stream).read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let (port, wanted): (u16, Vec<(PublicKey, Ipv4Addr)>) = serde_json::from_str(&line)?;
-        for (peer, port) in self.replace_peers(wanted, port) {
-            let mut out = vec![0u8; BUFFER];
+        let (port, wanted) = serde_json::from_str(&line)?;
+        self.replace_peers(wanted, port);
+        let mut out = vec![0u8; BUFFER];
+        for peer in self.all_peers() {
             let mut state = peer.state();
-            let to = SocketAddr::new(peer.address.into(), port);
-            self.transmit(state.tunnel.format_handshake_initiation(&mut out, false), to);
+            self.transmit(state.sessions.connect(&mut out), state.endpoint);
         }
         Ok(())
     }
 
-    /// Keeps the sessions of known peers; returns the new ones.
-    fn replace_peers(&self, wanted: Vec<(PublicKey, Ipv4Addr)>, port: u16) -> Vec<(Arc<Peer>, u16)> {
+    /// Keeps the sessions of known peers.
+    fn replace_peers(&self, wanted: Vec<(PublicKey, PeerConfig)>, port: u16) {
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
         let old = std::mem::take(&mut *peers);
         peers.last_index = old.last_index;
-        let indexes: HashMap<_, _> = old
-            .by_index
-            .iter()
-            .map(|(i, peer)| (Arc::as_ptr(peer), *i))
-            .collect();
-        let mut added = Vec::new();
-        for (key, address) in wanted {
-            let known = old.by_key.get(&key).filter(|peer| peer.address == address);
-            let (index, peer) = match known {
-                Some(peer) => (indexes[&Arc::as_ptr(peer)], peer.clone()),
+        for (key, config) in wanted {
+            let create = |index| self.tunnel(key, config.preshared_key, index);
+            let peer = match old.by_key.get(&key).filter(|peer| peer.address == config.address) {
+                Some(peer) => {
+                    peer.state().sessions.set_key(config.preshared_key, create);
+                    peer.clone()
+                }
                 None => {
-                    peers.last_index = (peers.last_index + 1) & 0x00ff_ffff;
-                    let peer = Arc::new(self.peer(key, address, port, peers.last_index));
-                    added.push((peer.clone(), port));
-                    (peers.last_index, peer)
+                    peers.last_index = (peers.last_index + 1) & MAX_PEER_INDEX;
+                    let state = PeerState {
+                        sessions: Sessions::new(peers.last_index, config.preshared_key, create),
+                        endpoint: SocketAddr::new(config.address.into(), port),
+                    };
+                    Arc::new(Peer {
+                        index: peers.last_index,
+                        address: config.address,
+                        state: Mutex::new(state),
+                    })
                 }
             };
             peers.by_key.insert(key, peer.clone());
-            peers.by_address.insert(address, peer.clone());
-            peers.by_index.insert(index, peer);
+            peers.by_address.insert(peer.address, peer.clone());
+            peers.by_index.insert(peer.index, peer);
         }
-        added
     }
 
-    fn peer(&self, key: PublicKey, address: Ipv4Addr, port: u16, index: u32) -> Peer {
-        let tunnel = Tunn::new(
+    fn tunnel(&self, key: PublicKey, preshared_key: PresharedKey, index: u32) -> Tunn {
+        Tunn::new(
             self.private.clone(),
             key.0.into(),
-            None,
+            Some(preshared_key.0),
             Some(KEEPALIVE_SECONDS),
             index,
             Some(self.limiter.clone()),
-        );
-        let endpoint = SocketAddr::new(address.into(), port);
-        Peer {
-            address,
-            state: Mutex::new(PeerState { tunnel, endpoint }),
-        }
+        )
     }
 }
 

@@ -228,6 +228,7 @@ pub fn peer(address: Ipv4Addr, vtep: Ipv4Addr, node: bool) -> Peer {
         vtep,
         node,
         key: None,
+        preshared_key: None,
     }
 }
 

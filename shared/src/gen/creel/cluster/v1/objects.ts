@@ -444,6 +444,17 @@ export interface Cluster {
     | undefined;
   /** control: SWMKEY-1-..., encrypts the keys on managers' disks; empty: not encrypted */
   unlockKey: string;
+  /** loops/network-keys: oldest first; empty until a network is encrypted */
+  networkKeys: NetworkKey[];
+}
+
+/** The secret from which the preshared WireGuard keys of pairs of nodes are derived. */
+export interface NetworkKey {
+  secret: Buffer;
+  /** control sets it to 0 when the root CA is rotated */
+  rotateAt: number;
+  /** of a replaced key: the nodes that have not been ready since, and still use it */
+  nodeIds: string[];
 }
 
 /** A rebalance that a user has started: tasks that move to less loaded nodes. */
@@ -1298,6 +1309,7 @@ function createBaseCluster(): Cluster {
     dataPathPort: 0,
     rebalance: undefined,
     unlockKey: "",
+    networkKeys: [],
   };
 }
 
@@ -1329,6 +1341,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     if (message.unlockKey !== "") {
       writer.uint32(74).string(message.unlockKey);
+    }
+    for (const v of message.networkKeys) {
+      NetworkKey.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -1418,6 +1433,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.unlockKey = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.networkKeys.push(NetworkKey.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1461,6 +1484,11 @@ export const Cluster: MessageFns<Cluster> = {
         : isSet(object.unlock_key)
         ? globalThis.String(object.unlock_key)
         : "",
+      networkKeys: globalThis.Array.isArray(object?.networkKeys)
+        ? object.networkKeys.map((e: any) => NetworkKey.fromJSON(e))
+        : globalThis.Array.isArray(object?.network_keys)
+        ? object.network_keys.map((e: any) => NetworkKey.fromJSON(e))
+        : [],
     };
   },
 
@@ -1493,6 +1521,9 @@ export const Cluster: MessageFns<Cluster> = {
     if (message.unlockKey !== "") {
       obj.unlockKey = message.unlockKey;
     }
+    if (message.networkKeys?.length) {
+      obj.networkKeys = message.networkKeys.map((e) => NetworkKey.toJSON(e));
+    }
     return obj;
   },
 
@@ -1516,6 +1547,116 @@ export const Cluster: MessageFns<Cluster> = {
       ? Rebalance.fromPartial(object.rebalance)
       : undefined;
     message.unlockKey = object.unlockKey ?? "";
+    message.networkKeys = object.networkKeys?.map((e) => NetworkKey.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseNetworkKey(): NetworkKey {
+  return { secret: Buffer.alloc(0), rotateAt: 0, nodeIds: [] };
+}
+
+export const NetworkKey: MessageFns<NetworkKey> = {
+  encode(message: NetworkKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.secret.length !== 0) {
+      writer.uint32(10).bytes(message.secret);
+    }
+    if (message.rotateAt !== 0) {
+      writer.uint32(16).int64(message.rotateAt);
+    }
+    for (const v of message.nodeIds) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NetworkKey {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNetworkKey();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.secret = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rotateAt = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodeIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NetworkKey {
+    return {
+      secret: isSet(object.secret) ? Buffer.from(bytesFromBase64(object.secret)) : Buffer.alloc(0),
+      rotateAt: isSet(object.rotateAt)
+        ? globalThis.Number(object.rotateAt)
+        : isSet(object.rotate_at)
+        ? globalThis.Number(object.rotate_at)
+        : 0,
+      nodeIds: globalThis.Array.isArray(object?.nodeIds)
+        ? object.nodeIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.node_ids)
+        ? object.node_ids.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: NetworkKey): unknown {
+    const obj: any = {};
+    if (message.secret.length !== 0) {
+      obj.secret = base64FromBytes(message.secret);
+    }
+    if (message.rotateAt !== 0) {
+      obj.rotateAt = Math.round(message.rotateAt);
+    }
+    if (message.nodeIds?.length) {
+      obj.nodeIds = message.nodeIds;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NetworkKey>): NetworkKey {
+    return NetworkKey.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NetworkKey>): NetworkKey {
+    const message = createBaseNetworkKey();
+    message.secret = object.secret ?? Buffer.alloc(0);
+    message.rotateAt = object.rotateAt ?? 0;
+    message.nodeIds = object.nodeIds?.map((e) => e) || [];
     return message;
   },
 };

@@ -133,6 +133,8 @@ export interface Peer {
   node: boolean;
   /** InfoReply.tunnel_key of the node; on networks with the option `encrypted` */
   key: Buffer;
+  /** with `key`: the managers' key for that node and this one */
+  presharedKey: Buffer;
 }
 
 /** A virtual address with what stands behind it. */
@@ -1841,7 +1843,7 @@ export const DataPath: MessageFns<DataPath> = {
 };
 
 function createBasePeer(): Peer {
-  return { address: "", mac: "", vtep: "", node: false, key: Buffer.alloc(0) };
+  return { address: "", mac: "", vtep: "", node: false, key: Buffer.alloc(0), presharedKey: Buffer.alloc(0) };
 }
 
 export const Peer: MessageFns<Peer> = {
@@ -1860,6 +1862,9 @@ export const Peer: MessageFns<Peer> = {
     }
     if (message.key.length !== 0) {
       writer.uint32(42).bytes(message.key);
+    }
+    if (message.presharedKey.length !== 0) {
+      writer.uint32(50).bytes(message.presharedKey);
     }
     return writer;
   },
@@ -1917,6 +1922,14 @@ export const Peer: MessageFns<Peer> = {
             message.key = Buffer.from(reader.bytes());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.presharedKey = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1936,6 +1949,11 @@ export const Peer: MessageFns<Peer> = {
       vtep: isSet(object.vtep) ? globalThis.String(object.vtep) : "",
       node: isSet(object.node) ? globalThis.Boolean(object.node) : false,
       key: isSet(object.key) ? Buffer.from(bytesFromBase64(object.key)) : Buffer.alloc(0),
+      presharedKey: isSet(object.presharedKey)
+        ? Buffer.from(bytesFromBase64(object.presharedKey))
+        : isSet(object.preshared_key)
+        ? Buffer.from(bytesFromBase64(object.preshared_key))
+        : Buffer.alloc(0),
     };
   },
 
@@ -1956,6 +1974,9 @@ export const Peer: MessageFns<Peer> = {
     if (message.key.length !== 0) {
       obj.key = base64FromBytes(message.key);
     }
+    if (message.presharedKey.length !== 0) {
+      obj.presharedKey = base64FromBytes(message.presharedKey);
+    }
     return obj;
   },
 
@@ -1969,6 +1990,7 @@ export const Peer: MessageFns<Peer> = {
     message.vtep = object.vtep ?? "";
     message.node = object.node ?? false;
     message.key = object.key ?? Buffer.alloc(0);
+    message.presharedKey = object.presharedKey ?? Buffer.alloc(0);
     return message;
   },
 };
