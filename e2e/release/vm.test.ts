@@ -106,6 +106,22 @@ describe("a cluster of virtual machines with the Debian package", function () {
     );
   });
 
+  it("rotates the keys of an encrypted network in the kernel, and loses no packet", async () => {
+    await run("network create -d overlay --attachable --opt encrypted private");
+    await run("run -d --name server --network private whoami", "vm2");
+    await run("run -dt --name ping --network private busybox busybox ping -i 0.2 server", "vm3");
+    const answered = async () =>
+      [...(await run("logs ping", "vm3")).matchAll(/seq=(\d+) /g)].map(([, n]) => Number(n));
+    const start = await eventually("ping is answered", async () => (await answered()).at(-1) || false);
+    await run("swarm ca --rotate --quiet");
+    // Sessions of the old key end after 180 s.
+    const end = (await answered()).at(-1)! + 185 * 5;
+    await eventually("ping is answered with the new key", async () => (await answered()).at(-1)! > end);
+    assert.equal((await answered()).filter((n) => n >= start && n < end).length, end - start);
+    await run("rm -f ping", "vm3");
+    await run("rm -f server", "vm2");
+  });
+
   it("replaces the replicas of a machine that has lost its power", async () => {
     const lost = (await serving(3)).find(({ node }) => node !== "vm1")!.node!;
     vm("kill", lost);
