@@ -3,6 +3,8 @@
 mod apply;
 mod attach;
 mod data_path;
+mod defaults;
+mod drivers;
 pub mod ipam;
 mod link;
 mod reaper;
@@ -13,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, RwLock};
 
-use creel_net::{BridgeSpec, Host, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Subnet};
+use creel_net::{Host, Ipv6Gateway, Subnet};
 
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
@@ -23,7 +25,7 @@ use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
 pub use attach::{AttachRequest, Attachment, addresses, addresses_of, visible};
 pub use data_path::DataPath;
-use ipam::{AddressPool, Ipv6Pool, free_subnet, parse_subnet};
+use ipam::{AddressPool, Ipv6Pool, parse_subnet};
 pub use link::parse_link;
 use reaper::Reaper;
 
@@ -274,178 +276,6 @@ impl Networks {
         Ok(record)
     }
 
-    fn set_defaults(&self, network: &mut Network) -> Result<()> {
-        match network.driver.as_str() {
-            "bridge" | "macvlan" if network.no_ipv4 => self.set_ipv6_defaults(network),
-            "bridge" | "macvlan" => {
-                let mut taken: Vec<Subnet> = self
-                    .all()
-                    .iter()
-                    .filter_map(|e| parse_subnet(&e.record.subnet).ok())
-                    .collect();
-                let subnet = if network.subnet.is_empty() {
-                    taken.extend(self.host.routed_subnets().map_err(net_error)?);
-                    free_subnet(&taken)?
-                } else {
-                    let subnet = parse_subnet(&network.subnet)?;
-                    if let Some(other) = taken.iter().find(|t| t.overlaps(&subnet)) {
-                        let text = format!(
-                            "invalid pool request: Pool overlaps with other one on this address space: {other}"
-                        );
-                        return Err(EngineError::new(ErrorCode::PredefinedNetwork, text));
-                    }
-                    subnet
-                };
-                network.subnet = subnet.to_string();
-                if network.gateway.is_empty() {
-                    let range = (!network.ip_range.is_empty())
-                        .then(|| parse_subnet(&network.ip_range))
-                        .transpose()?;
-                    let first = range.unwrap_or(subnet).nth(1).or(subnet.nth(1));
-                    network.gateway = first.unwrap_or(subnet.network).to_string();
-                }
-                if let Some(address) = network.options.get(HOST_BINDING) {
-                    parse_address(address).map_err(|error| error.context(HOST_BINDING))?;
-                }
-                for (name, address) in &network.aux_addresses {
-                    if !subnet.contains(parse_address(address)?) {
-                        let text =
-                            format!("the auxiliary address {name}={address} is not in the subnet {subnet}");
-                        return Err(EngineError::invalid(text));
-                    }
-                }
-                self.set_ipv6_defaults(network)
-            }
-            "overlay" => parse_subnet(&network.subnet).map(|_| ()),
-            "host" | "null" if network.predefined => Ok(()),
-            "host" => Err(EngineError::new(
-                ErrorCode::PredefinedNetwork,
-                "only one instance of \"host\" network is allowed",
-            )),
-            "null" => Err(EngineError::new(
-                ErrorCode::PredefinedNetwork,
-                "only one instance of \"null\" network is allowed",
-            )),
-            other => Err(EngineError::new(
-                ErrorCode::NoSuchNetwork,
-                format!("could not find plugin {other} in v1 plugin registry: plugin not found"),
-            )),
-        }
-    }
-
-    fn set_ipv6_defaults(&self, network: &mut Network) -> Result<()> {
-        if !network.ipv6 {
-            return match network.no_ipv4 {
-                true => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),
-                false => Ok(()),
-            };
-        }
-        if network.subnet6.is_empty() {
-            // A unique local subnet (RFC 4193) with the random bits of the network's id.
-            let bits = |from: usize, to: usize| network.id.get(from..to).unwrap_or("1");
-            network.subnet6 = format!(
-                "fd{}:{}:{}:{}::/64",
-                bits(0, 2),
-                bits(2, 6),
-                bits(6, 10),
-                bits(10, 14)
-            );
-        }
-        let mut pool = Ipv6Pool::parse(&network.subnet6)?;
-        for other in self.all() {
-            let overlaps =
-                |known: &Mutex<Ipv6Pool>| pool.overlaps(&known.lock().expect("no panic while locked"));
-            if other.pool6.as_ref().is_some_and(overlaps) {
-                let text = format!(
-                    "the subnet {pool} overlaps with that of the network {}",
-                    other.record.name
-                );
-                return Err(EngineError::new(ErrorCode::PredefinedNetwork, text));
-            }
-        }
-        network.subnet6 = pool.to_string();
-        network.gateway6 = match network.gateway6.as_str() {
-            "" => pool.allocate()?,
-            text => pool.reserve(parse_address6(text)?)?,
-        }
-        .to_string();
-        Ok(())
-    }
-
-    async fn ensure_on_host(&self, network: &Network) -> Result<()> {
-        self.create_on_host(network).await?;
-        let (host, id, name) = (self.host.clone(), network.id.clone(), network.name.clone());
-        blocking(move || {
-            host.name_network(&id, &name);
-            Ok(())
-        })
-        .await
-    }
-
-    async fn create_on_host(&self, network: &Network) -> Result<()> {
-        let host = self.host.clone();
-        let option = |key: &str| network.options.get(key).map(String::as_str);
-        match network.driver.as_str() {
-            "bridge" => {
-                let default_name = match network.name.as_str() {
-                    DEFAULT_BRIDGE => "creel0",
-                    GATEWAY_BRIDGE => GATEWAY_BRIDGE,
-                    _ => "",
-                };
-                let (subnet, gateway) = local_subnet(network)?;
-                let spec = BridgeSpec {
-                    network_id: network.id.clone(),
-                    name: option("com.docker.network.bridge.name")
-                        .unwrap_or(default_name)
-                        .into(),
-                    subnet,
-                    gateway,
-                    ipv6: ipv6_of(network)?,
-                    no_ipv4: network.no_ipv4,
-                    mtu: network.mtu,
-                    internal: network.internal,
-                    icc: option("com.docker.network.bridge.enable_icc") != Some("false"),
-                    masquerade: option("com.docker.network.bridge.enable_ip_masquerade") != Some("false"),
-                };
-                blocking(move || host.create_bridge(spec).map_err(net_error)).await
-            }
-            "macvlan" => {
-                let (subnet, gateway) = local_subnet(network)?;
-                let spec = MacvlanSpec {
-                    network_id: network.id.clone(),
-                    parent: option("parent").unwrap_or_default().into(),
-                    mode: macvlan_mode(option("macvlan_mode").unwrap_or("bridge"))?,
-                    subnet,
-                    ipv6: ipv6_of(network)?,
-                    no_ipv4: network.no_ipv4,
-                    gateway: (!network.internal).then_some(gateway),
-                    mtu: network.mtu,
-                };
-                blocking(move || host.create_macvlan(spec).map_err(net_error)).await
-            }
-            "overlay" => {
-                let node_address = match network.node_address.as_str() {
-                    "" => None,
-                    text => Some(parse_address(text)?),
-                };
-                let spec = OverlaySpec {
-                    network_id: network.id.clone(),
-                    vni: network.vni,
-                    subnet: parse_subnet(&network.subnet)?,
-                    mtu: network.mtu,
-                    ingress: network.ingress,
-                    node_address,
-                    encrypted: network.encrypted,
-                    // A node without IPv6 gets no tasks of the network, but forwards IPv4 to published ports.
-                    ipv6: ipv6_of(network)?.filter(|_| creel_net::has_ipv6()),
-                    no_ipv4: network.no_ipv4,
-                };
-                blocking(move || host.create_overlay(spec).map_err(net_error)).await
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// When the engine stops, removes its rules from the host's firewall, unless containers keep running.
     pub async fn release_firewall(&self) {
         self.reaper.flush().await;
@@ -541,18 +371,6 @@ fn ipv6_of(network: &Network) -> Result<Option<Ipv6Gateway>> {
         gateway: parse_address6(&network.gateway6)?,
         prefix: Ipv6Pool::parse(&network.subnet6)?.prefix,
     }))
-}
-
-fn macvlan_mode(text: &str) -> Result<MacvlanMode> {
-    match text {
-        "bridge" => Ok(MacvlanMode::Bridge),
-        "private" => Ok(MacvlanMode::Private),
-        "vepa" => Ok(MacvlanMode::Vepa),
-        "passthru" => Ok(MacvlanMode::Passthru),
-        other => Err(EngineError::invalid(format!(
-            "invalid macvlan_mode {other:?}: bridge, private, vepa or passthru"
-        ))),
-    }
 }
 
 fn parse_address6(text: &str) -> Result<Ipv6Addr> {
