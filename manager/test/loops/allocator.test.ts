@@ -10,7 +10,7 @@ function onNetwork(target: string) {
 describe("allocator", () => {
   it("allocates adjacent subnets, ingress first, and keeps requested ones", () => {
     const sim = new Sim();
-    const requested = aNetwork("w2", "wished");
+    const requested = aNetwork("w2", "requested");
     sim.apply(
       putNetwork(aNetwork("w1", "one")),
       putNetwork({ ...requested, spec: { ...requested.spec!, subnet: "10.0.1.0/25" } }),

@@ -17,7 +17,7 @@ use crate::blocking::blocking;
 use crate::build::Builds;
 use crate::config::Config;
 use crate::container::mounts::etc_files::HOST_RESOLV_CONF;
-use crate::container::process::exec::Execs;
+use crate::container::process::exec_store::Execs;
 use crate::container::registry::Registry;
 use crate::container::rootfs::base_layer;
 use crate::error::{EngineError, ErrorCode, Result};

@@ -7,7 +7,7 @@ use creel_storage::{Digest, Hasher};
 use rustix::fs::{FileType, Stat};
 
 use crate::content_cache::{ContentCache, FileVersion};
-use crate::contents::{Job, read_contents};
+use crate::contents::{Job, is_portable, read_contents};
 use crate::error::{FilesError, Result};
 use crate::selection::{Selected, Selection, select};
 use crate::walk::{Entry, Visitor, walk};
@@ -47,12 +47,6 @@ struct Sum<'a> {
     jobs: Vec<Job>,
     directories: usize,
     files: u64,
-}
-
-/// Attributes that are part of a file. The others belong to the node.
-pub(crate) fn is_portable(attribute: &[u8]) -> bool {
-    let local: [&[u8]; 3] = [b"trusted.overlay.", b"user.overlay.", b"security.selinux"];
-    !local.iter().any(|prefix| attribute.starts_with(prefix))
 }
 
 impl<'a> Sum<'a> {

@@ -13,7 +13,6 @@ use creel_storage::Hasher;
 use creel_storage::files::xattrs;
 use rustix::fs::{FileType, Mode, OFlags};
 
-use crate::checksum::is_portable;
 use crate::content_cache::{ContentCache, FileVersion};
 use crate::error::{FilesError, Result};
 
@@ -108,4 +107,10 @@ fn read(job: &Job, cache: &ContentCache, buffer: &mut Vec<u8>) -> Result<[u8; 32
         cache.insert(version, digest);
     }
     Ok(digest)
+}
+
+/// Attributes that are part of a file. The others belong to the node.
+pub(crate) fn is_portable(attribute: &[u8]) -> bool {
+    let local: [&[u8]; 3] = [b"trusted.overlay.", b"user.overlay.", b"security.selinux"];
+    !local.iter().any(|prefix| attribute.starts_with(prefix))
 }

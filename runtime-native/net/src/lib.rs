@@ -30,6 +30,7 @@ mod nft_balancer;
 mod node_probe;
 mod overlay;
 mod packet_rules;
+mod peer_keys;
 mod port_allocator;
 mod reachability;
 mod record_store;
@@ -55,5 +56,6 @@ pub use model::{
     Backend, Balancer, BridgeSpec, DnsConfig, Endpoint, HostConfig, IngressPort, Ipv6Gateway, MacvlanMode,
     MacvlanSpec, OverlaySpec, Peer, Protocol, PublishedPort, Update,
 };
+pub use peer_keys::{PresharedKey, PublicKey};
 pub use sysctl::has_ipv6;
-pub use tunnel::{PresharedKey, PublicKey, run_tunnel};
+pub use tunnel::run_tunnel;

@@ -1,7 +1,7 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
 use crate::address::{Family, Mac, Subnet};
-use crate::tunnel::{PresharedKey, PublicKey};
+use crate::peer_keys::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

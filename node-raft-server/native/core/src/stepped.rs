@@ -3,9 +3,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::command::Command;
-use crate::driver::{Mailbox, panicked};
+use crate::driver::panicked;
 use crate::error::{Code, Error, Result};
 use crate::event::Event;
+use crate::mailbox::Mailbox;
 use crate::memory_disk::MemoryDisk;
 use crate::node::{Node, Options, StorageLocation};
 

@@ -9,7 +9,7 @@ use creel_storage::files::{READ_DIR, copy_content, entry_path, set_metadata, xat
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Timespec, Timestamps, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use crate::checksum::is_portable;
+use crate::contents::is_portable;
 use crate::error::{FilesError, Result};
 use crate::mode::ModeChange;
 use crate::root::{Location, is_directory};

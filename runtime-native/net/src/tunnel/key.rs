@@ -1,48 +1,12 @@
-//! WireGuard's keys.
+//! This node's private WireGuard key.
 
 use crate::error::{Context, Error, Kind, Result};
+use crate::peer_keys::PublicKey;
 use boringtun::x25519;
-use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-
-/// The key by which other nodes know a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct PublicKey(pub [u8; 32]);
-
-impl TryFrom<&[u8]> for PublicKey {
-    type Error = Error;
-
-    fn try_from(bytes: &[u8]) -> Result<Self> {
-        key_bytes(bytes).map(Self)
-    }
-}
-
-/// A secret of two nodes that their handshakes need besides the private keys. All zero, the default, is WireGuard's "none".
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PresharedKey(pub [u8; 32]);
-
-impl TryFrom<&[u8]> for PresharedKey {
-    type Error = Error;
-
-    fn try_from(bytes: &[u8]) -> Result<Self> {
-        key_bytes(bytes).map(Self)
-    }
-}
-
-impl fmt::Debug for PresharedKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PresharedKey(..)")
-    }
-}
-
-fn key_bytes(bytes: &[u8]) -> Result<[u8; 32]> {
-    let bytes = bytes.try_into();
-    bytes.map_err(|_| Error::new(Kind::Invalid, "a WireGuard key has 32 bytes"))
-}
 
 /// This node's own key, which never leaves it.
 pub(super) struct PrivateKey(pub(super) x25519::StaticSecret);

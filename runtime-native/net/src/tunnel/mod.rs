@@ -7,13 +7,13 @@ mod process;
 mod sessions;
 mod user_space;
 
-pub use key::{PresharedKey, PublicKey};
 pub use process::run as run_tunnel;
 
 use crate::error::{Context, Error, Kind, Result};
 use crate::link::Links;
 use crate::netns::{self, Netns};
 use crate::overlay::underlay_mtu;
+use crate::peer_keys::{PresharedKey, PublicKey};
 use crate::sysctl;
 use kernel::KernelWireguard;
 use key::PrivateKey;

@@ -1,13 +1,12 @@
 //! Runs further processes in a running container.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use creel_runtime::spec::{ProcessInput, SpecInput, resolve_user};
 use creel_shim::client::{ExecSpec, Shim, ShimError};
 use creel_shim::protocol::{AttachRequest, FailureKind};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
 use crate::container::Container;
 use crate::container::errors::runtime_error;
@@ -18,7 +17,7 @@ use crate::container::spec::bundle::SPEC_INPUT;
 use crate::container::spec::merge;
 use crate::container::spec::runtime_spec::with_home;
 use crate::engine::Engine;
-use crate::error::{EngineError, ErrorCode, Result};
+use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::proto::{Exec, ExecCreateRequest, ExecStartRequest, StreamReply};
 use crate::stream_socket::join;
@@ -27,77 +26,8 @@ use crate::stream_socket::join;
 const KEPT: Duration = Duration::from_secs(300);
 /// How long to wait for the last output after the process has exited.
 const LAST_OUTPUT: Duration = Duration::from_secs(5);
-const MAX_EXECS: usize = 4096;
-/// How long a resize waits for the exec to start. Clients may send it before that.
-const START_TIME: Duration = Duration::from_secs(10);
 /// The exit code of a command that cannot be executed.
 const CANNOT_RUN: i32 = 126;
-
-/// The execs of all containers.
-#[derive(Default)]
-pub struct Execs {
-    known: Mutex<HashMap<String, Exec>>,
-    changed: Notify,
-}
-
-impl Execs {
-    fn get(&self, id: &str) -> Result<Exec> {
-        let missing = || EngineError::new(ErrorCode::NoSuchExec, format!("No such exec instance: {id}"));
-        let known = self.known.lock().expect("no panic while locked");
-        if let Some(exec) = known.get(id) {
-            return Ok(exec.clone());
-        }
-        let mut matching = known.values().filter(|e| id.len() >= 4 && e.id.starts_with(id));
-        match (matching.next(), matching.next()) {
-            (Some(exec), None) => Ok(exec.clone()),
-            _ => Err(missing()),
-        }
-    }
-
-    fn change(&self, id: &str, change: impl FnOnce(&mut Exec)) {
-        if let Some(exec) = self.known.lock().expect("no panic while locked").get_mut(id) {
-            change(exec);
-        }
-        self.changed.notify_waiters();
-    }
-
-    /// Waits until the exec was started, or failed to.
-    async fn started(&self, id: &str) -> Result<Exec> {
-        let started = async {
-            loop {
-                let changed = self.changed.notified();
-                let exec = self.get(id)?;
-                if exec.pid != 0 || exec.exit_code != 0 {
-                    return Ok(exec);
-                }
-                changed.await;
-            }
-        };
-        let late = |_| EngineError::conflict(format!("exec {id} has not been started"));
-        tokio::time::timeout(START_TIME, started).await.map_err(late)?
-    }
-
-    fn remove(&self, id: &str) {
-        self.known.lock().expect("no panic while locked").remove(id);
-    }
-
-    /// The ids of the execs that run in a container.
-    pub fn of_container(&self, container_id: &str) -> Vec<String> {
-        let known = self.known.lock().expect("no panic while locked");
-        let of_it = known
-            .values()
-            .filter(|e| e.running && e.container_id == container_id);
-        of_it.map(|e| e.id.clone()).collect()
-    }
-
-    /// Removes the execs of a removed container.
-    pub fn forget_container(&self, container_id: &str) {
-        self.known
-            .lock()
-            .expect("no panic while locked")
-            .retain(|_, e| e.container_id != container_id);
-    }
-}
 
 impl Engine {
     /// Creates an exec and returns its id.
@@ -108,10 +38,6 @@ impl Engine {
             return Err(EngineError::invalid("No exec command specified"));
         }
         detach_keys(&request.detach_keys)?;
-        let mut known = self.execs.known.lock().expect("no panic while locked");
-        if known.len() >= MAX_EXECS {
-            return Err(EngineError::conflict("too many execs on this node"));
-        }
         let id = ids::new_id();
         let exec = Exec {
             id: id.clone(),
@@ -119,8 +45,7 @@ impl Engine {
             spec: Some(request.clone()),
             ..Exec::default()
         };
-        known.insert(id.clone(), exec);
-        drop(known);
+        self.execs.insert(exec)?;
         self.emit_container(
             &container,
             &format!("exec_create: {}", request.cmd.join(" ")),

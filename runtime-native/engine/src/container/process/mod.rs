@@ -2,6 +2,7 @@
 
 pub mod attach;
 pub mod exec;
+pub mod exec_store;
 pub mod forward_log;
 pub mod health;
 mod stats;
