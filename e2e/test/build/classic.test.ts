@@ -133,12 +133,13 @@ describe("POST /build", function () {
 
   it("ends the build when the client does", async () => {
     const cli = docker(fixture.lab);
+    const containers = await cli.ok("ps", "-aq");
     const input = "FROM busybox\nRUN echo started; sleep 987\n";
     await assert.rejects(classic.run(["build", "-"], { input, timeout: 5_000 }), /started/);
     const sleeping = async () => fixture.lab.exec("node1", ["pgrep", "-f", "^sleep 987"]).stdout;
     for (let i = 0; i < 50 && (await sleeping()) !== ""; i++)
       await new Promise((done) => setTimeout(done, 100));
     assert.equal(await sleeping(), "");
-    assert.equal(await cli.ok("ps", "-aq"), "");
+    assert.equal(await cli.ok("ps", "-aq"), containers);
   });
 });

@@ -66,7 +66,9 @@ describe("build clients that use BuildKit's API", function () {
     const env = { DOCKER_CONFIG: dockerPlugins(), BUILDKIT_PROGRESS: "plain", TOKEN: "s3cret" };
     cli = cliFor("docker", lab.socket("node1"), env);
     await lab.rest("node1").post("/images/load", await busyboxImage());
-    dir = mkdtempSync(join(lab.dir, "clients-"));
+  });
+  beforeEach(() => {
+    dir = mkdtempSync(join(fixture.lab.dir, "clients-"));
     for (const [path, text] of Object.entries(FILES)) {
       mkdirSync(dirname(join(dir, path)), { recursive: true });
       writeFileSync(join(dir, path), text.replace(/^\n/, "").replace(/^ {4}/gm, ""));
@@ -148,6 +150,8 @@ describe("build clients that use BuildKit's API", function () {
   });
 
   it("docker builder: the cache can be listed and pruned", async () => {
+    const { code, stderr } = await build("--build-arg", "GREETING=pruned", join(dir, "compose/web"));
+    assert.equal(code, 0, stderr);
     assert.match(await cli.ok("buildx", "du"), /\nTotal:/);
     assert.match(await cli.ok("builder", "prune", "-af"), /Total:\s+[1-9]/);
     assert.match(await cli.ok("buildx", "du"), /Total:\s+0B/);

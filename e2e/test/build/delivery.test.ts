@@ -65,29 +65,29 @@ describe("from a change to two clusters", function () {
     cli = cliFor("docker", test.lab.socket("node1"), { DOCKER_CONFIG: dockerPlugins() });
   });
 
-  it("an image is built, pushed, and deployed to the test cluster as a stack", async () => {
+  async function deployFirstVersion(): Promise<void> {
     assert.equal((await deliver("1", "version 1 works\n")).length, 3);
     const { code, stderr } = await deploy(test, registry.address, "1");
     assert.equal(code, 0, stderr);
     await until("its page", async () => (await page(test)) === "version 1 works\n");
-  });
+  }
 
-  it("a version whose health check fails is rolled back", async () => {
+  async function rollBackUnhealthyVersion(): Promise<void> {
     await deliver("2", "version 2 is broken\n");
     await deploy(test, registry.address, "2");
     const inspect = ["service", "inspect", "-f", "{{.UpdateStatus.State}}", "app_web"];
     await until("the rollback", async () => (await cli.ok(...inspect)) === "rollback_completed", 90_000);
     assert.equal(await page(test), "version 1 works\n");
-  });
+  }
 
-  it("the corrected version runs one step again, and replaces the old one", async () => {
+  async function deployFixWithCachedSteps(): Promise<void> {
     assert.deepEqual(await deliver("3", "version 3 works\n"), ["COPY page /www/page"]);
     const { code, stderr } = await deploy(test, registry.address, "3");
     assert.equal(code, 0, stderr);
     await until("its page", async () => (await page(test)) === "version 3 works\n");
-  });
+  }
 
-  it("the same image runs in the second cluster", async () => {
+  async function deploySameImageToProduction(): Promise<void> {
     const mirror = await TestRegistry.start(production.lab, { storage: registry.storage });
     const { code, stderr } = await deploy(production, mirror.address, "3");
     assert.equal(code, 0, stderr);
@@ -98,5 +98,12 @@ describe("from a change to two clusters", function () {
     };
     assert.match(String(await digest(production)), /^sha256:/);
     assert.equal(await digest(production), await digest(test));
+  }
+
+  it("an image is built and deployed, a broken version is rolled back, and its fix runs in both clusters", async () => {
+    await deployFirstVersion();
+    await rollBackUnhealthyVersion();
+    await deployFixWithCachedSteps();
+    await deploySameImageToProduction();
   });
 });

@@ -37,6 +37,9 @@ describe("builds with a session of the client", function () {
     const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
     builds.write("key.pem", privateKey.export({ type: "pkcs1", format: "pem" }).toString());
   });
+  afterEach(() => {
+    for (const name of [".dockerignore", "large"]) rmSync(join(builds.context, name), { force: true });
+  });
 
   testRows(SESSION, () => builds);
 
@@ -51,7 +54,6 @@ describe("builds with a session of the client", function () {
     builds.write(".dockerignore", "*\n!dir\ndir/sub\n");
     const { image } = await builds.ok(["COPY . /x"]);
     assert.equal(await builds.prints(image, "cd /x; find . -type f"), "./dir/c.txt");
-    builds.write(".dockerignore", "");
   });
 
   it("--no-cache-filter runs the steps of one stage again", async () => {
@@ -83,8 +85,11 @@ describe("builds with a session of the client", function () {
     const env = { ...process.env, DOCKER_CONFIG: config };
     const client = spawn("docker", args, { env, stdio: ["pipe", "ignore", "ignore"] });
     client.stdin.end("FROM busybox\nCOPY . /x\n");
-    await until("the file begins to arrive", async () => received().length > 0);
-    client.kill("SIGKILL");
+    try {
+      await until("the file begins to arrive", async () => received().length > 0);
+    } finally {
+      client.kill("SIGKILL");
+    }
     await once(client, "close");
     await until("the build has ended", async () => readdirSync(data("running")).length === 0);
     rmSync(join(builds.context, "large"));

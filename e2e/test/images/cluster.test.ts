@@ -9,8 +9,10 @@ import { creel, docker } from "../../src/cli.ts";
 import { note, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
 import { TestRegistry } from "../../src/registry.ts";
 import { until } from "../../src/wait.ts";
+import { removeServicesAndWait } from "../services/cleanup.ts";
 
 const MB = 1 << 20;
 const SIZE = 48 * MB;
@@ -31,7 +33,9 @@ function uniqueImage(tag: string, size: number): Promise<Buffer> {
 describe("images in a cluster", function () {
   this.timeout(240_000);
   const fixture = useLab({ nodes: 6, managers: 3, flags: ["--insecure-registry", "10.213.0.0/16"] });
+  before(() => takeOffline(fixture.lab));
   afterEach(() => audit(fixture.lab));
+  afterEach(() => removeServicesAndWait(fixture.lab));
   const cli = (node = "node1") => docker(fixture.lab, node);
   const names = () => fixture.lab.nodes.map(({ name }) => name);
   /** Bytes that a host has sent on its network. */
@@ -61,7 +65,7 @@ describe("images in a cluster", function () {
 
   it("a service keeps the image's digest when the tag changes", async () => {
     await fixture.lab.rest("node2").post("/images/load", await whoamiImage("web:1"));
-    // asked of another manager than the one that has it
+    // the request goes to a manager that does not have the image
     await creel(fixture.lab).ok("service", "create", "-d", "--name", "web", "--replicas", "2", "web:1");
     await until("both tasks", async () => (await tasks("web")).length === 2);
     const image = () =>
@@ -79,6 +83,9 @@ describe("images in a cluster", function () {
   });
 
   it("an update to an unavailable image keeps the old tasks, and reports where the image was looked for", async () => {
+    await fixture.lab.rest("node1").post("/images/load", await uniqueImage("web:old", 16));
+    await cli().ok("service", "create", "-d", "--name", "web", "--replicas", "6", "web:old");
+    await until("six tasks", async () => (await tasks("web")).length === 6);
     const before = (await tasks("web")).map(({ ID }) => ID).sort();
     const missing = `web@sha256:${"0".repeat(64)}`;
     const update = ["service", "update", "-d", "--no-resolve-image", "--image", missing, "web"];

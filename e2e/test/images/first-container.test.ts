@@ -38,7 +38,7 @@ describe("docker run -i -t ubuntu /bin/bash on an empty node", function () {
   const type = (words: string) => terminal.type(`docker -H unix://${fixture.lab.socket("node1")} ${words}`);
   const state = () => cli.ok("ps", "-a", "--format", "{{.Names}} {{.State}} {{.Status}}");
 
-  it("pulls the missing image", async () => {
+  async function runAndPullImage(): Promise<void> {
     assert.equal(await cli.ok("images", "-q"), "");
     type("run --name first -i -t ubuntu /bin/bash");
     const screen = await terminal.shows(PROMPT);
@@ -47,9 +47,9 @@ describe("docker run -i -t ubuntu /bin/bash on an empty node", function () {
     assert.match(screen, /: Pull complete/);
     assert.match(screen, /Status: Downloaded newer image for ubuntu:latest/);
     assert.equal(await cli.ok("images", "--format", "{{.Repository}}:{{.Tag}}"), "ubuntu:latest");
-  });
+  }
 
-  it("creates a container whose first process is bash on a terminal", async () => {
+  async function checkBashOnTerminal(): Promise<void> {
     assert.match(await state(), /^first running Up /);
     assert.equal(
       await cli.ok("inspect", "-f", "{{.Config.Image}} {{.Path}} {{.Config.Tty}}", "first"),
@@ -58,9 +58,9 @@ describe("docker run -i -t ubuntu /bin/bash on an empty node", function () {
     terminal.clear();
     terminal.type("tty; stty size; tr '\\0' ' ' < /proc/1/cmdline; echo; . /etc/os-release; echo $ID");
     await terminal.shows(/^\/dev\/pts\/0\n\d+ 120\n\/bin\/bash *\ndebian$/m);
-  });
+  }
 
-  it("gives the container its own writable layer", async () => {
+  async function checkWritableLayer(): Promise<void> {
     terminal.clear();
     terminal.type("echo mine > /root/written; rm /etc/issue; echo $?");
     await terminal.shows(/^0$/m);
@@ -70,24 +70,24 @@ describe("docker run -i -t ubuntu /bin/bash on an empty node", function () {
     // Another container of the image sees none of it.
     const other = ["run", "--rm", "ubuntu", "/bin/bash", "-c", "ls /etc/issue; ls /root/written"];
     assert.equal((await cli.run(other)).stdout, "/etc/issue\n");
-  });
+  }
 
-  it("gives the container an address and access to other hosts", async () => {
+  async function checkNetwork(): Promise<void> {
     const address = await cli.ok("inspect", "-f", "{{.NetworkSettings.Networks.bridge.IPAddress}}", "first");
     const [host, port] = outside.address.split(":");
     terminal.clear();
     terminal.type(`hostname -I; exec 3<>/dev/tcp/${host}/${port} && echo out; exec 3>&-`);
     await terminal.shows(new RegExp(`^${address.replaceAll(".", "\\.")} *\nout$`, "m"));
-  });
+  }
 
-  it("keeps the container after exit", async () => {
+  async function exitAndKeepContainer(): Promise<void> {
     terminal.clear();
     terminal.type("exit 3");
     await terminal.shows(/ready> *$/);
     assert.match(await state(), /^first exited Exited \(3\)/);
-  });
+  }
 
-  it("starts the container again with its files, and removes it only on request", async () => {
+  async function restartAndRemove(): Promise<void> {
     type("start -a -i first");
     await terminal.shows(PROMPT);
     terminal.type("cat /root/written; exit");
@@ -96,5 +96,14 @@ describe("docker run -i -t ubuntu /bin/bash on an empty node", function () {
     await cli.ok("rm", "first");
     assert.equal(await state(), "");
     assert.equal(await cli.ok("images", "--format", "{{.Repository}}"), "ubuntu");
+  }
+
+  it("pulls the image, and runs a shell in a container that is kept until it is removed", async () => {
+    await runAndPullImage();
+    await checkBashOnTerminal();
+    await checkWritableLayer();
+    await checkNetwork();
+    await exitAndKeepContainer();
+    await restartAndRemove();
   });
 });

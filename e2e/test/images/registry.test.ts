@@ -61,6 +61,16 @@ describe("pull, push and login", function () {
     assert.equal(code, 0, stderr);
   };
   const info = () => fixture.lab.rest("node1").get<Info>("/info");
+  /** Reloads the configuration with or without the lab's network as an insecure registry. */
+  const allowInsecure = async (allowed: boolean) => {
+    configure(allowed ? { "insecure-registries": ["10.213.0.0/16"] } : {});
+    reload();
+    await until(
+      "the configuration is read",
+      async () => (await info()).RegistryConfig.InsecureRegistryCIDRs.includes("10.213.0.0/16") === allowed,
+    );
+  };
+  afterEach(removeImages);
 
   it("pull uses the mirrors for short names, and shows digests", async () => {
     for (const [name, client] of clients) {
@@ -161,7 +171,6 @@ describe("pull, push and login", function () {
   });
 
   it("pull and push create events", async () => {
-    await removeImages();
     const since = String(Date.now() / 1000);
     await cli.ok("pull", "busybox");
     await cli.ok("tag", "busybox", `${OPEN}/event:1`);
@@ -223,24 +232,19 @@ describe("pull, push and login", function () {
       (await cli.fails("pull", `${open.address}/team/app:1`)).stderr,
       /TLS|https|certificate|SSL/i,
     );
-    configure({ "insecure-registries": ["10.213.0.0/16"] });
-    reload();
-    await until("the configuration is read", async () =>
-      (await info()).RegistryConfig.InsecureRegistryCIDRs.includes("10.213.0.0/16"),
-    );
-    assert.deepEqual(
-      (await info()).RegistryConfig.Mirrors,
-      mirrors.map((url) => `${url}/`),
-    );
-    await cli.ok("pull", `${open.address}/team/app:1`);
+    try {
+      await allowInsecure(true);
+      assert.deepEqual(
+        (await info()).RegistryConfig.Mirrors,
+        mirrors.map((url) => `${url}/`),
+      );
+      await cli.ok("pull", `${open.address}/team/app:1`);
+    } finally {
+      await allowInsecure(false);
+    }
   });
 
   it("a registry's certificate can be trusted by certs.d", async () => {
-    configure({});
-    reload();
-    await until("the configuration is read", async () =>
-      (await info()).RegistryConfig.InsecureRegistryCIDRs.every((each) => each !== "10.213.0.0/16"),
-    );
     const registry = await TestRegistry.start(fixture.lab, { port: 5003, tls: true });
     registry.put(`docker-archive:${archive}`, "app:1");
     const name = `${registry.address}/app:1`;
@@ -258,7 +262,6 @@ describe("pull, push and login", function () {
   });
 
   it("progress is shown for each layer on a terminal, and as plain text otherwise", async () => {
-    await removeImages();
     const terminal = new Terminal(120, { PATH: process.env.PATH!, HOME: dir });
     try {
       for (const [name] of clients) {

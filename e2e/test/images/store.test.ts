@@ -10,7 +10,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
-/** What a program makes of its input. */
+/** Compresses the input with a program. */
 function through(program: string, input: Uint8Array): Buffer {
   const { status, stdout, stderr } = spawnSync(program, ["-c"], { input, maxBuffer: 1 << 30 });
   assert.equal(status, 0, `${program}: ${stderr}`);
@@ -38,6 +38,7 @@ describe("the image store", function () {
     busybox = await busyboxImage();
   });
   after(() => dir && rmSync(dir, { recursive: true, force: true }));
+  afterEach(() => cli.ok("system", "prune", "-af"));
   const load = async (archive: Uint8Array) => {
     const { code, stdout, stderr } = await cli.run(["load"], { input: archive });
     assert.equal(code, 0, stderr);
@@ -72,6 +73,7 @@ describe("the image store", function () {
   });
 
   it("detects damaged content, and repairs it with the next load", async () => {
+    await load(busybox);
     assert.match(await own.ok("image", "verify"), /^1 image verified, .* nothing is damaged$/);
     const id = await cli.ok("image", "inspect", "-f", "{{.Id}}", "busybox");
     const blobs = join(fixture.lab.dir, "node1/data/content/sha256");
@@ -91,6 +93,7 @@ describe("the image store", function () {
   });
 
   it("reports the space that prune frees, with shared layers counted once", async () => {
+    await load(busybox);
     await cli.ok("run", "--name", "user", "busybox", "true");
     const text = "x".repeat(3_000_000);
     const commit = async (name: string) => {

@@ -9,11 +9,11 @@ import { Recorder } from "../../src/recorder.ts";
 const stack = (name: string) => join(root, "e2e/stacks/keys", name);
 const ENV = { FROM_OUTSIDE: "yes", TAG: "2", COMPOSE_FILE: undefined };
 
-/** Without what says nothing: docker writes empty parts out, creel leaves them away. */
+/** Removes empty values: docker sends them, creel omits them. */
 function stripped(value: unknown): unknown {
   if (Array.isArray(value)) {
     const items = value.map(stripped).filter((item) => item !== undefined) as { Target?: string }[];
-    // where files are laid over each other, docker sorts mounts and creel keeps their order
+    // when files are merged, docker sorts mounts and creel keeps their order
     if (items.every((item) => item.Target !== undefined))
       items.sort((a, b) => (a.Target! < b.Target! ? -1 : 1));
     return filled(items);
@@ -39,6 +39,7 @@ describe("docker stack and creel with compose files", function () {
     docker = cliFor("docker", recorder.socket, ENV);
     creel = cliFor("creel", recorder.socket, ENV);
   });
+  afterEach(() => void recorder.take());
   after(() => {
     recorder?.close();
     rmSync(dir, { recursive: true, force: true });
@@ -52,7 +53,7 @@ describe("docker stack and creel with compose files", function () {
       await creel.ok("stack", "deploy", "--detach=true", ...given, "shop");
       const found = recorder.take();
       for (const { body } of found) {
-        // docker 28.2 drops it without a word
+        // docker 28.2 drops it silently
         const task = body.TaskTemplate as { ContainerSpec: Record<string, unknown> } | undefined;
         delete task?.ContainerSpec.OomScoreAdj;
       }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { docker } from "../../src/cli.ts";
-import { pidOf } from "../../src/faults.ts";
+import { nodeState, pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
@@ -27,19 +27,21 @@ describe("docker events", function () {
   after(() => rmSync(dir, { recursive: true, force: true }));
   const on = () => docker(fixture.lab);
   let began = 0;
-  before(() => {
+  beforeEach(() => {
     began = Date.now() / 1000;
   });
 
-  /** Past events from the tests' begin to now, by docker's own filters. */
-  const past = async (...filters: string[]): Promise<Event[]> => {
-    const range = ["--since", began.toFixed(3), "--until", (Date.now() / 1000).toFixed(3)];
+  /** The events from `since`, in seconds, until now that match docker's filters. */
+  const eventsSince = async (since: number, ...filters: string[]): Promise<Event[]> => {
+    const range = ["--since", since.toFixed(3), "--until", (Date.now() / 1000).toFixed(3)];
     const options = filters.flatMap((filter) => ["--filter", filter]);
     const text = await on().ok("events", ...range, ...options, "--format", "{{json .}}");
     return text.split("\n").flatMap((line) => (line === "" ? [] : (JSON.parse(line) as Event)));
   };
+  /** The events since the current test began. */
+  const past = (...filters: string[]) => eventsSince(began, ...filters);
   const words = (events: Event[]) => events.map(({ Type, Action }) => `${Type} ${Action}`);
-  /** Waits until the events by these filters are at least those, in this order. */
+  /** Waits until the events that match the filters include `wanted`, in this order. */
   const reported = (wanted: string[], ...filters: string[]) =>
     until(`${filters}: ${wanted}`, async () => {
       const events = await past(...filters);
@@ -154,7 +156,12 @@ describe("docker events", function () {
   });
 
   it("arrive in order and without delay, and end at --until", async () => {
-    const events = await past();
+    for (const name of ["first", "second"]) {
+      await on().ok("volume", "create", name);
+      assert.equal((await on().run(["config", "create", name, "-"], { input: "value" })).code, 0);
+    }
+    await reported(["volume create", "config create", "volume create", "config create"]);
+    const events = await eventsSince(began - 3600);
     const times = events.map(({ timeNano }) => timeNano);
     assert.deepEqual(
       times,
@@ -195,5 +202,6 @@ describe("docker events", function () {
     const next = await on().ok("node", "inspect", "-f", "{{.ID}}", "node2");
     assert.notEqual(next, id);
     await reported(["node create", "node update"], "type=node", `node=${next}`);
+    await nodeState(fixture.lab, "node1", "node2", "ready");
   });
 });

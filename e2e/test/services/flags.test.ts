@@ -2,20 +2,22 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Cli, docker } from "../../src/cli.ts";
+import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { removeAll, removeServicesAndWait } from "./cleanup.ts";
 import { CREATE, USER } from "./flags/create.ts";
 import { check, flagsOf, lines, type Seen } from "./flags/row.ts";
 import { UPDATE } from "./flags/update.ts";
 
-/** Driven by other files of this folder: secrets and configs, placement, jobs. */
+/** Tested by other files of this folder: secrets and configs, placement, jobs. */
 const ELSEWHERE = [
   ...["--config", "--config-add", "--config-rm", "--secret", "--secret-add", "--secret-rm"],
   ...["--generic-resource", "--generic-resource-add", "--generic-resource-rm"],
   ...["--max-concurrent", "--credential-spec"],
 ];
-/** Of `service update`, that do not go together with the rest. */
+/** Flags of `service update` that cannot be combined with the others. */
 const ONE_BY_ONE = [
   ...["--detach", "--isolation", "--no-healthcheck", "--no-resolve-image", "--quiet", "--rollback"],
   ...["--with-registry-auth"],
@@ -48,18 +50,42 @@ describe("docker's flags for services", function () {
     return { cli, spec, container, sh: (script) => cli.ok("exec", id, "sh", "-c", script) };
   }
 
+  async function createWithAllFlags(): Promise<void> {
+    const args = CREATE.flatMap(({ args }) =>
+      args.map((word) => word.replace("ENV_FILE", join(dir, "env")).replace("GIVEN", dir)),
+    );
+    const tmp = ["--mount", "type=tmpfs,target=/tmp"];
+    const script = "trap 'echo stopped > /data/end; exit 0' USR1; touch /tmp/ok; while :; do sleep 0.1; done";
+    await cli.ok("service", "create", ...args, ...tmp, "busybox", script);
+  }
+
+  async function updateWithAllFlags(): Promise<void> {
+    const script = "'touch /tmp/ok; SECOND=1; while :; do sleep 0.1; done'";
+    const args = UPDATE.flatMap(({ args }) =>
+      args.map((word) => word.replace("UPDATED", script).replace("GIVEN", dir)),
+    );
+    await cli.ok("service", "update", "--quiet", ...args, "all");
+  }
+
+  /** Creates a service that starts, updates and stops quickly. */
+  const createSmall = (name: string, ...flags: string[]) =>
+    cli.ok(
+      ...["service", "create", "--quiet", "--name", name, "--stop-signal", "KILL", ...flags],
+      ...["--update-monitor", "100ms", "--rollback-monitor", "100ms", "busybox", "sleep", "1000"],
+    );
+
+  async function cleanUp(): Promise<void> {
+    await removeServicesAndWait(fixture.lab);
+    await cli.ok("volume", "prune", "-af");
+  }
+
   describe("service create", () => {
     let seen: Seen;
     before(async () => {
-      const args = CREATE.flatMap(({ args }) =>
-        args.map((word) => word.replace("ENV_FILE", join(dir, "env")).replace("GIVEN", dir)),
-      );
-      const tmp = ["--mount", "type=tmpfs,target=/tmp"];
-      const script =
-        "trap 'echo stopped > /data/end; exit 0' USR1; touch /tmp/ok; while :; do sleep 0.1; done";
-      await cli.ok("service", "create", ...args, ...tmp, "busybox", script);
+      await createWithAllFlags();
       seen = await look("all");
     });
+    after(cleanUp);
     check(CREATE, () => seen);
   });
 
@@ -80,23 +106,24 @@ describe("docker's flags for services", function () {
       );
       seen = await look("user");
     });
+    after(cleanUp);
     check(USER, () => seen);
-    it("service rm removes the service", async () => {
-      assert.equal(await cli.ok("service", "rm", "user"), "user");
-      await until("no container", async () => (await cli.ok("ps", "-aq", "--filter", "name=user.")) === "");
-    });
+  });
+
+  it("service rm removes the service", async () => {
+    await createSmall("removed", "--mode", "global");
+    assert.equal(await cli.ok("service", "rm", "removed"), "removed");
+    await until("no container", async () => (await cli.ok("ps", "-aq", "--filter", "name=removed.")) === "");
   });
 
   describe("service update", () => {
     let seen: Seen;
     before(async () => {
-      const script = "'touch /tmp/ok; SECOND=1; while :; do sleep 0.1; done'";
-      const args = UPDATE.flatMap(({ args }) =>
-        args.map((word) => word.replace("UPDATED", script).replace("GIVEN", dir)),
-      );
-      await cli.ok("service", "update", "--quiet", ...args, "all");
+      await createWithAllFlags();
+      await updateWithAllFlags();
       seen = await look("all");
     });
+    after(cleanUp);
     check(UPDATE, () => seen);
     it("reports that the update is complete", () =>
       assert.equal(seen.spec.UpdateStatus.Message, "update completed"));
@@ -105,9 +132,12 @@ describe("docker's flags for services", function () {
   describe("service rollback", () => {
     let seen: Seen;
     before(async () => {
+      await createWithAllFlags();
+      await updateWithAllFlags();
       await cli.ok("service", "rollback", "--quiet", "all");
       seen = await look("all");
     });
+    after(cleanUp);
     check(
       CREATE.filter(({ flags }) => !flags.startsWith("--mount type=volume")),
       () => seen,
@@ -131,7 +161,11 @@ describe("docker's flags for services", function () {
   });
 
   describe("service update, flags for an update of their own", () => {
-    const update = (...args: string[]) => cli.ok("service", "update", "--quiet", ...args, "all");
+    beforeEach(() =>
+      createSmall("checked", "--health-cmd", "true", "--health-interval", "200ms", "--health-retries", "7"),
+    );
+    afterEach(cleanUp);
+    const update = (...args: string[]) => cli.ok("service", "update", "--quiet", ...args, "checked");
     it("--no-healthcheck, --no-resolve-image, --with-registry-auth, --isolation, --detach", async () => {
       await update(
         "--no-healthcheck",
@@ -142,16 +176,24 @@ describe("docker's flags for services", function () {
         "--detach",
       );
       await until("the new task", async () => {
-        const { container } = await look("all");
+        const { container } = await look("checked");
         return container.Config.Healthcheck.Test[0] === "NONE";
       });
     });
     it("--rollback", async () => {
+      await update("--no-healthcheck");
+      assert.deepEqual((await look("checked")).container.Config.Healthcheck.Test, ["NONE"]);
       await update("--rollback");
-      assert.deepEqual((await look("all")).container.Config.Healthcheck.Retries, 7);
+      assert.deepEqual((await look("checked")).container.Config.Healthcheck.Retries, 7);
     });
     it("--credential-spec is refused", async () => {
-      const { stderr } = await cli.fails("service", "update", "--credential-spec", "file://x.json", "all");
+      const { stderr } = await cli.fails(
+        "service",
+        "update",
+        "--credential-spec",
+        "file://x.json",
+        "checked",
+      );
       assert.match(stderr, /credential specs are only for Windows/);
     });
   });
@@ -163,6 +205,8 @@ describe("docker's flags for services", function () {
       "--detach",
       "--name",
       "on-host",
+      "--stop-signal",
+      "KILL",
       "--network",
       "host",
       "busybox",
@@ -184,7 +228,7 @@ describe("docker's flags for services", function () {
     const refused: [string, string[], RegExp][] = [
       ["--credential-spec", ["--credential-spec", "file://x.json"], /credential specs are only for Windows/],
       ["--isolation", ["--isolation", "hyperv"], /isolation hyperv is of Windows/],
-      ["--mode of no kind", ["--mode", "many"], /Unknown mode: many/],
+      ["--mode with an unknown value", ["--mode", "many"], /Unknown mode: many/],
       [
         "--update-* of a job",
         ["--mode", "replicated-job", "--update-delay", "1s"],
@@ -212,10 +256,13 @@ describe("docker's flags for services", function () {
         ["--endpoint-mode", "dnsrr", "-p", "1:80"],
         /can't be used with dnsrr mode/,
       ],
-      ["--update-order of no kind", ["--update-order", "at-once"], /unknown update-order at-once/],
+      ["--update-order with an unknown value", ["--update-order", "at-once"], /unknown update-order at-once/],
     ];
+    const services = async () => ids(await fixture.lab.rest("node1").get<{ ID: string }[]>("/services"));
+    afterEach(() => removeAll(fixture.lab, "service"));
     for (const [what, args, text] of refused) {
       it(what, async () => {
+        const before = await services();
         const { stderr } = await cli.fails(
           "service",
           "create",
@@ -226,10 +273,8 @@ describe("docker's flags for services", function () {
           "busybox",
         );
         assert.match(stderr, text);
+        assert.deepEqual(await services(), before, "no service is created");
       });
     }
-    it("leave no service", async () => {
-      assert.equal(await cli.ok("service", "ls", "--format", "{{.Name}}"), "all");
-    });
   });
 });

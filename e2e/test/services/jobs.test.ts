@@ -4,13 +4,14 @@ import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { removeServicesAndWait } from "./cleanup.ts";
 
 describe("jobs", function () {
   this.timeout(180_000);
   const fixture = useLab({ nodes: 2, managers: 1 });
-  afterEach(() => audit(fixture.lab));
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
+  afterEach(() => removeServicesAndWait(fixture.lab));
   const cli = () => docker(fixture.lab);
   const listed = (name: string) =>
     cli().ok("service", "ls", "--filter", `name=${name}`, "--format", "{{.Mode}} {{.Replicas}}");
@@ -33,6 +34,10 @@ describe("jobs", function () {
   });
 
   it("run more tasks when scaled, and all tasks again with --force", async () => {
+    await create(
+      ...["--name", "count", "--mode", "replicated-job", "--replicas", "5", "--max-concurrent", "2"],
+      ...["busybox", "true"],
+    );
     const first = await tasks("count", "{{.ID}}");
     await cli().ok("service", "scale", "count=6");
     assert.equal(await listed("count"), "replicated job 0/2 (6/6 completed)");
@@ -87,18 +92,17 @@ describe("jobs", function () {
       await creel(fixture.lab).ok("service", "ls"),
       /again +replicated job +0\/2 \(2\/2 completed\)/,
     );
+    await create("--name", "each", "--mode", "global-job", "busybox", "true");
     await creel(fixture.lab).ok("service", "update", "--force", "each");
   });
 
-  it("cannot have an update config or change their mode, and leave nothing when removed", async () => {
+  it("cannot have an update config or change their mode", async () => {
+    await create("--name", "count", "--mode", "replicated-job", "busybox", "true");
     const rest = fixture.lab.rest("node1");
     const [service] = JSON.parse(await cli().ok("service", "inspect", "count"));
     const change = (spec: object) =>
       rest.post(`/services/count/update?version=${service.Version.Index}`, { ...service.Spec, ...spec });
     await assert.rejects(change({ UpdateConfig: { Parallelism: 1 } }), /Jobs may not have an update config/);
     await assert.rejects(change({ Mode: { Global: {} } }), /service mode change is not allowed/);
-    await cli().ok("service", "rm", "count", "fails", "each", "again");
-    for (const { name } of fixture.lab.nodes)
-      await until("no container", async () => (await docker(fixture.lab, name).ok("ps", "-aq")) === "");
   });
 });

@@ -9,12 +9,17 @@ import { killNow, processIds, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { activateNodes, removeAll } from "./cleanup.ts";
 
-describe("services and what their nodes have", function () {
+describe("services and the resources of their nodes", function () {
   this.timeout(120_000);
   const fixture = useLab({ nodes: 2, managers: 1 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
+  afterEach(async () => {
+    await removeAll(fixture.lab, "service");
+    await activateNodes(fixture.lab);
+  });
   const cli = (node = "node1") => docker(fixture.lab, node);
   const create = (name: string, ...options: string[]) =>
     creel(fixture.lab).ok("service", "create", "-d", "--no-resolve-image", "--name", name, ...options);
@@ -261,13 +266,16 @@ describe("services and what their nodes have", function () {
   it("a program of a node that joins later keeps its port, and why says so", async () => {
     const { address } = fixture.lab.nodes[0]!;
     await cli("node2").ok("swarm", "leave");
-    await until("node2 is removed", async () => (await cli().run(["node", "rm", "node2"])).code === 0);
-    await create("early", "-p", "8600:8080", "whoami");
-    await running("early");
-    const listen = ["nc", "-ll", "-p", "8600", "-e", "echo", "program"];
-    await cli("node2").ok("run", "-d", "--name", "holder", "--network", "host", "busybox", ...listen);
-    const token = await cli().ok("swarm", "join-token", "-q", "worker");
-    await cli("node2").ok("swarm", "join", "--token", token, `${address}:2377`);
+    try {
+      await until("node2 is removed", async () => (await cli().run(["node", "rm", "node2"])).code === 0);
+      await create("early", "-p", "8600:8080", "whoami");
+      await running("early");
+      const listen = ["nc", "-ll", "-p", "8600", "-e", "echo", "program"];
+      await cli("node2").ok("run", "-d", "--name", "listener", "--network", "host", "busybox", ...listen);
+    } finally {
+      const token = await cli().ok("swarm", "join-token", "-q", "worker");
+      await cli("node2").ok("swarm", "join", "--token", token, `${address}:2377`);
+    }
     await until("why names the program", async () =>
       /node2 does not answer on port 8600\/tcp: nc listens there/.test(
         await creel(fixture.lab).ok("why", "service", "early"),
@@ -275,7 +283,7 @@ describe("services and what their nodes have", function () {
     );
     const ask = ["sh", "-c", `nc ${fixture.lab.node("node2").address} 8600 </dev/null`];
     assert.equal((await onHost("node1", ...ask)).stdout, "program\n");
-    await cli("node2").ok("rm", "-f", "holder");
+    await cli("node2").ok("rm", "-f", "listener");
     await cli().ok("service", "rm", "early");
   });
 });

@@ -38,7 +38,7 @@ describe("placement, drain and rebalance", function () {
   const create = (name: string, ...options: string[]) =>
     cli().ok("service", "create", "-d", "--no-resolve-image", "--name", name, ...options, "whoami");
   const tasks = (name: string) => runningTasks(fixture.lab, "node1", name) as Promise<Placed[]>;
-  /** Names of the nodes of the running tasks, once these are as many. */
+  /** Names of the nodes of the running tasks, once there are `count` of them. */
   async function placed(name: string, count: number): Promise<string[]> {
     const found = await until(`${count} of ${name}`, async () => {
       const running = await tasks(name);
@@ -46,7 +46,7 @@ describe("placement, drain and rebalance", function () {
     });
     return found.map(({ NodeID }) => names.get(NodeID)!).sort();
   }
-  /** The word of the tasks that have no place, once there are so many. */
+  /** The errors of the pending tasks, once there are `count` of them. */
   async function refused(name: string, count: number): Promise<string> {
     const filters = JSON.stringify({ service: [name], "desired-state": ["running"] });
     const path = `/tasks?filters=${encodeURIComponent(filters)}`;
@@ -251,7 +251,7 @@ describe("placement, drain and rebalance", function () {
     assert.match(stderr, /Max|max/);
   });
 
-  /** Of the service's container on the first node. */
+  /** Inspects the service's container on the first node. */
   async function inspected(service: string, format: string): Promise<string> {
     const filter = `label=com.docker.swarm.service.name=${service}`;
     const [container] = (await cli().ok("ps", "-q", "--filter", filter)).split("\n");

@@ -8,6 +8,7 @@ import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { activateNodes, removeServicesAndWait } from "./cleanup.ts";
 
 interface Plan {
   Services: {
@@ -25,6 +26,10 @@ describe("the plan of a change", function () {
   const fixture = useLab({ nodes: 3 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
+  afterEach(async () => {
+    await removeServicesAndWait(fixture.lab);
+    await activateNodes(fixture.lab);
+  });
   const on = (node = "node1") => docker(fixture.lab, node);
 
   /** The plan as JSON, asked of a manager that need not be the leader. */
@@ -45,7 +50,7 @@ describe("the plan of a change", function () {
       .Tasks.filter(({ Node }) => Node !== undefined)
       .map(({ Slot, Node }) => `${Slot} ${Node!.ID}`)
       .sort();
-  /** Slot and node of the running tasks, once these are as many as are wanted. */
+  /** Slot and node of the running tasks. */
   const running = async (name: string): Promise<string[]> => {
     const filters = JSON.stringify({ service: [name], "desired-state": ["running"] });
     const path = `/tasks?filters=${encodeURIComponent(filters)}`;
@@ -56,7 +61,7 @@ describe("the plan of a change", function () {
       .map(({ Slot, NodeID }) => `${Slot} ${NodeID}`)
       .sort();
   };
-  const comesToPass = async (made: Plan, name: string) => {
+  const runsAsPlanned = async (made: Plan, name: string) => {
     const wanted = planned(made, name);
     await until("the plan's places", async () => {
       assert.deepEqual(await running(name), wanted);
@@ -70,23 +75,23 @@ describe("the plan of a change", function () {
     assert.equal((await on().ok("service", "ls", "-q")).trim(), "", "a plan makes nothing");
     assert.deepEqual([made.Services[0]!.Counts.create, made.Fits, made.WithoutANode.Fits], [5, true, true]);
     await on().ok("service", "create", "-q", ...create, "whoami");
-    await comesToPass(made, "web");
+    await runsAsPlanned(made, "web");
 
     made = await plan("service", "scale", "web=8");
     assert.deepEqual([made.Services[0]!.Counts.create, made.Services[0]!.Counts.keep], [3, 5]);
     await on().ok("service", "scale", "-d", "web=8");
-    await comesToPass(made, "web");
+    await runsAsPlanned(made, "web");
 
     made = await plan("service", "scale", "web=4");
     assert.deepEqual([made.Services[0]!.Counts.stop, made.Services[0]!.Counts.keep], [4, 4]);
     await on().ok("service", "scale", "-d", "web=4");
-    await comesToPass(made, "web");
+    await runsAsPlanned(made, "web");
 
     const constraint = ["--constraint-add", "node.hostname!=node3"];
     made = await plan("service", "update", ...constraint, "web");
     assert.ok(planned(made, "web").length === 4 && (made.Services[0]!.Counts.move ?? 0) > 0);
     await on().ok("service", "update", "-q", ...constraint, "web");
-    await comesToPass(made, "web");
+    await runsAsPlanned(made, "web");
 
     made = await plan("node", "drain", "node2");
     assert.ok((made.Services[0]!.Counts.move ?? 0) > 0 && made.Fits);
@@ -96,7 +101,7 @@ describe("the plan of a change", function () {
       "node1 alone is left for it",
     );
     await on().ok("node", "update", "--availability", "drain", "node2");
-    await comesToPass(made, "web");
+    await runsAsPlanned(made, "web");
     await on().ok("node", "update", "--availability", "active", "node2");
 
     made = await plan("service", "rm", "web");
@@ -112,7 +117,7 @@ describe("the plan of a change", function () {
       [false, 1, 3],
     );
     await on().ok("service", "create", "-d", ...options, "whoami");
-    await comesToPass(made, "few");
+    await runsAsPlanned(made, "few");
     const { code, stdout } = await creel(fixture.lab).run(["plan", "service", "scale", "few=3"]);
     assert.equal(code, 0);
     assert.match(stdout, /Service few is updated: 3 kept, 1 stopped/);
@@ -156,7 +161,7 @@ ${more}networks: { inner: { driver: overlay } }
         ["shop_front", "create"],
       ]);
       await creel(fixture.lab).ok("up", "-q", "-f", file, "-p", "shop");
-      // Which slot is on which of the nodes hangs on what of the stack is there first.
+      // The node of each slot depends on which service of the stack is created first.
       const nodes = (places: string[]) => places.map((place) => place.split(" ")[1]).sort();
       for (const name of ["shop_front", "shop_back"])
         await until("the plan's nodes", async () => {

@@ -7,10 +7,11 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { type SteadyReport, steadyTraffic } from "../../src/steady-traffic.ts";
 import { until } from "../../src/wait.ts";
+import { activateNodes } from "./cleanup.ts";
 
 const PORT = 8080;
 const REPLICAS = 6;
-/** Of each of the two clients. */
+/** The load of each of the two clients. */
 const LOAD = process.env.CREEL_TEST_LONG ? { rate: 250, standing: 100 } : { rate: 40, standing: 20 };
 const SLOW_MS = 5000;
 const ALL = ["node1", "node2", "node3"];
@@ -25,6 +26,7 @@ describe("requests to a service", function () {
       return tasks.length === replicas;
     });
   const published = () => fixture.lab.nodes.map(({ address }) => `${address}:${PORT}`);
+  let stopClients: (() => Promise<SteadyReport[]>) | undefined;
 
   /** Clients at the published port of all nodes, and in a container at the virtual address. */
   async function clients(options: {
@@ -42,7 +44,11 @@ describe("requests to a service", function () {
       steadyTraffic({ ...LOAD, ...options, targets: published() }),
       steadyTraffic({ ...LOAD, ...options, targets: [`${vip}:${PORT}`] }, inside),
     ];
-    return () => Promise.all(ends.map((end) => end()));
+    stopClients = () => {
+      stopClients = undefined;
+      return Promise.all(ends.map((end) => end()));
+    };
+    return stopClients;
   }
 
   before(async () => {
@@ -53,9 +59,15 @@ describe("requests to a service", function () {
     await on().ok(...create, "--name", "web", ...replicas, "--update-parallelism", "2", "whoami");
     await on().ok(...create, "--name", "client", "--mode", "global", "busybox", "sleep", "10000");
   });
+  afterEach(async () => {
+    await stopClients?.();
+    await activateNodes(fixture.lab);
+    await on().ok("service", "scale", "-d", `web=${REPLICAS}`);
+    await ready(REPLICAS);
+  });
   afterEach(() => audit(fixture.lab));
 
-  it("names lead to the virtual address or the tasks, and an explanation shows the way", async () => {
+  it("names resolve to the virtual IP or the tasks, and creel why shows the route", async () => {
     const { lab } = fixture;
     const create = ["service", "create", "-q", "--replicas", "3", "--network", "name=app,alias=other"];
     await on().ok(...create, "--name", "turns", "--endpoint-mode", "dnsrr", "whoami");
@@ -160,19 +172,23 @@ describe("requests to a service", function () {
   it("none fails two seconds after a node has fallen silent, nor when it answers again", async () => {
     const { lab } = fixture;
     const silent = "node2";
-    // distributes the tasks again: after the other tests, this node may have none
+    // spreads the tasks, so that this node has some
     await on().ok("service", "update", "-q", "--force", "web");
     await ready(REPLICAS);
     const stop = await clients({ slowMs: 100, timeoutMs: 1000 });
     await delay(2000);
     const cut = Date.now();
     lab.cut(silent);
-    // less than the time after which the managers mark it as down
-    const said = await creel(lab).ok("why", "endpoint", "web");
-    assert.match(said, /→ node2 → no counters: its node does not answer$/m);
-    await delay(9000 - (Date.now() - cut));
-    const healed = Date.now();
-    lab.heal(silent);
+    let healed: number;
+    try {
+      // less than the time after which the managers mark it as down
+      const said = await creel(lab).ok("why", "endpoint", "web");
+      assert.match(said, /→ node2 → no counters: its node does not answer$/m);
+      await delay(9000 - (Date.now() - cut));
+    } finally {
+      healed = Date.now();
+      lab.heal(silent);
+    }
     await nodeState(lab, "node1", silent, "ready");
     await ready(REPLICAS);
     await delay(2000);

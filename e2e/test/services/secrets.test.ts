@@ -8,12 +8,16 @@ import { killProgram, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { removeAll } from "./cleanup.ts";
 
 /** In every secret value of this file, and nowhere outside of memory. */
 const MARKER = `marker${randomBytes(12).toString("hex")}`;
+const ENCODED = Buffer.from(MARKER).toString("base64").slice(4, 20);
+const SNAPSHOT_INTERVAL = 20;
 const SLEEP = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
 const QUICK = ["--update-monitor", "300ms", "--restart-delay", "100ms", "--stop-grace-period", "1s"];
 const ON_NODE2 = ["--constraint", "node.hostname==node2"];
+const now = () => (Date.now() / 1000).toFixed(3);
 
 describe("secrets and configs", function () {
   this.timeout(180_000);
@@ -33,6 +37,7 @@ describe("secrets and configs", function () {
     assert.equal(code, 0, stderr);
     return stdout.trim();
   };
+  const createKey = () => create("secret", "key", `${MARKER}-1`);
   const refused = async (text: RegExp, args: string[], input = "") => {
     const { code, stderr } = await client().run(args, { input });
     assert.notEqual(code, 0, args.join(" "));
@@ -51,9 +56,48 @@ describe("secrets and configs", function () {
   const inside = async (container: string, command: string) =>
     await client("node2").ok("exec", container, "sh", "-c", command);
 
+  /** Starts the service `app` with the secret `key` and the configs `conf` and `templ`; returns its container. */
+  async function startApp(): Promise<string> {
+    await createKey();
+    await create("config", "conf", "level=debug");
+    const text = '{{.Service.Name}}/{{.Node.Hostname}}/{{.Task.Slot}}/{{env "LEVEL"}}/{{secret "pass"}}';
+    await create("config", "templ", text, "--template-driver", "golang");
+    await client().ok(
+      ...["service", "create", "-d", "--name", "app", ...QUICK, ...ON_NODE2, "--env", "LEVEL=high"],
+      ...["--secret", "source=key,target=pass,uid=1000,gid=2000,mode=0400", "--config", "conf"],
+      ...["--secret", "source=key,target=/etc/keys/own", "--config", "source=templ,target=/etc/app.conf"],
+      ...["busybox", "sh", "-c", SLEEP],
+    );
+    return await containerOf("app");
+  }
+
+  const assertNoValue = (text: string) => assert.ok(!text.includes(MARKER) && !text.includes(ENCODED), text);
+  const grepDisks = () =>
+    program("grep", [
+      "-rlaE",
+      "--exclude=conf",
+      `${MARKER}|${ENCODED}`,
+      fixture.lab.dir,
+      fixture.lab.execRoots,
+    ]);
+  /** Asserts that no secret's value is in events, in the API's lists, or on a disk. */
+  async function assertNoTrace(): Promise<void> {
+    for (const node of ["node1", "node2"])
+      assertNoValue(await client(node).ok("events", "--since", "1h", "--until", now()));
+    for (const path of ["/secrets", "/services", "/tasks"])
+      assertNoValue(JSON.stringify(await fixture.lab.rest("node1").get(path)));
+    assert.equal(grepDisks().stdout, "");
+  }
+
   before(async () => {
     await loadTestImages(fixture.lab);
-    await client().ok("swarm", "update", "--snapshot-interval", "20");
+    await client().ok("swarm", "update", "--snapshot-interval", String(SNAPSHOT_INTERVAL));
+  });
+  afterEach(async () => {
+    await assertNoTrace();
+    await removeAll(fixture.lab, "service");
+    await until("nothing is mounted", async () => tmpfs("node2").length === 0);
+    await removeAll(fixture.lab, "secret", "config");
   });
 
   it("are created, listed, changed and removed by docker and creel; only a config's value is shown", async () => {
@@ -76,6 +120,7 @@ describe("secrets and configs", function () {
   });
 
   it("are refused with the cause if they are invalid", async () => {
+    await createKey();
     const value = `${MARKER}-refused`;
     await refused(/secret key already exists/, ["secret", "create", "key", "-"], value);
     await refused(/only 64 \[a-zA-Z0-9-_\.\] characters/, ["secret", "create", "b@d", "-"], value);
@@ -112,15 +157,7 @@ describe("secrets and configs", function () {
   });
 
   it("are files in memory on the task's node only, with owner, mode and expanded templates", async () => {
-    const text = '{{.Service.Name}}/{{.Node.Hostname}}/{{.Task.Slot}}/{{env "LEVEL"}}/{{secret "pass"}}';
-    await create("config", "templ", text, "--template-driver", "golang");
-    await client().ok(
-      ...["service", "create", "-q", "--name", "app", ...QUICK, ...ON_NODE2, "--env", "LEVEL=high"],
-      ...["--secret", "source=key,target=pass,uid=1000,gid=2000,mode=0400", "--config", "conf"],
-      ...["--secret", "source=key,target=/etc/keys/own", "--config", "source=templ,target=/etc/app.conf"],
-      ...["busybox", "sh", "-c", SLEEP],
-    );
-    const container = await containerOf("app");
+    const container = await startApp();
     assert.equal(
       await inside(container, "stat -c '%u %g %a' /run/secrets/pass /etc/keys/own; cat /conf"),
       "1000 2000 400\n0 0 444\nlevel=debug",
@@ -144,7 +181,7 @@ describe("secrets and configs", function () {
   });
 
   it("are kept when daemon and engine restart, and disappear when they are removed from a service", async () => {
-    const before = await containerOf("app");
+    const before = await startApp();
     await killProgram(fixture.lab, "node2", "creeld");
     await killProgram(fixture.lab, "node2", "engine");
     assert.equal(await containerOf("app"), before);
@@ -167,6 +204,12 @@ describe("secrets and configs", function () {
   });
 
   it("are available to the replacement of a killed task", async () => {
+    await createKey();
+    await client().ok(
+      ...["service", "create", "-d", "--name", "app", ...QUICK, ...ON_NODE2],
+      ...["busybox", "sh", "-c", SLEEP],
+    );
+    await containerOf("app");
     await client().ok("service", "update", "-q", "--secret-add", "key", "app");
     const before = await containerOf("app");
     await client("node2").ok("kill", before);
@@ -177,7 +220,8 @@ describe("secrets and configs", function () {
 
   it("are rotated by an update of all services, which removes the old revision", async () => {
     const own = creel(fixture.lab);
-    const before = await containerOf("app");
+    const since = now();
+    const before = await startApp();
     const { code, stdout, stderr } = await own.run(["secret", "rotate", "key", "--from", "-"], {
       input: `${MARKER}-2`,
     });
@@ -185,12 +229,12 @@ describe("secrets and configs", function () {
     assert.match(stdout, /^secret key: revision 1 to 2/m);
     assert.match(stdout, /^secret key is at revision 2$/m);
     const after = await containerOf("app", before);
-    assert.equal(await inside(after, "cat /run/secrets/key"), `${MARKER}-2`);
+    assert.equal(await inside(after, "cat /run/secrets/pass"), `${MARKER}-2`);
     assert.equal(
       await client().ok("service", "inspect", "-f", "{{.UpdateStatus.State}}", "app"),
       "completed",
     );
-    const events = ["events", "--since", "1h", "--until", "0s", "--filter", "secret=key"];
+    const events = ["events", "--since", since, "--until", "0s", "--filter", "secret=key"];
     const reported = () =>
       client().ok(...events, "--format", "{{.Type}} {{.Action}} {{json .Actor.Attributes}}");
     // docker asks for whole seconds: what happened in this one is reported in the next
@@ -230,6 +274,7 @@ describe("secrets and configs", function () {
   });
 
   it("with an invalid template reject the task without showing a value", async () => {
+    await createKey();
     await create("config", "wrong", '{{range secret "key"}}{{end}}', "--template-driver", "golang");
     await client().ok(
       ...["service", "create", "-q", "-d", "--name", "wrong", "--secret", "key", ...ON_NODE2],
@@ -245,30 +290,35 @@ describe("secrets and configs", function () {
   });
 
   it("leave no trace of a secret's value outside of memory", async () => {
-    const answers = ["/secrets", "/secrets/key", "/services", "/tasks", "/creel/secrets/key/rotation"];
-    const encoded = Buffer.from(MARKER).toString("base64").slice(4, 20);
-    const container = await containerOf("app");
-    for (const node of ["node1", "node2"]) {
-      const texts = [await client(node).ok("events", "--since", "1h", "--until", "0s")];
-      if (node === "node2") texts.push(await client(node).ok("inspect", container));
-      else for (const path of answers) texts.push(JSON.stringify(await fixture.lab.rest(node).get(path)));
-      for (const text of texts) assert.ok(!text.includes(MARKER) && !text.includes(encoded), text);
-    }
-    const snapshots = program("find", [fixture.lab.dir, "-name", "*.snapshot"]);
-    assert.notEqual(snapshots.stdout, "", "a snapshot is among what is looked through");
-    const places = [fixture.lab.dir, fixture.lab.execRoots];
-    const found = program("grep", ["-rlaE", "--exclude=conf", `${MARKER}|${encoded}`, ...places]);
+    const rest = fixture.lab.rest("node1");
+    const first = await startApp();
+    const rotated = await creel(fixture.lab).run(["secret", "rotate", "key", "--from", "-"], {
+      input: `${MARKER}-2`,
+    });
+    assert.equal(rotated.code, 0, rotated.stderr);
+    assertNoValue(await client("node2").ok("inspect", await containerOf("app", first)));
+    for (const path of ["/secrets/key", "/creel/secrets/key/rotation"])
+      assertNoValue(JSON.stringify(await rest.get(path)));
+    const snapshots = () => program("find", [fixture.lab.dir, "-name", "*.snapshot"]).stdout;
+    const earlier = snapshots();
+    for (let i = 0; i < SNAPSHOT_INTERVAL; i++)
+      await rest.post("/configs/create", { Name: `filler${i}`, Data: btoa("x") });
+    await until("a snapshot that includes the secret", async () => ![earlier, ""].includes(snapshots()));
+    await assertNoTrace();
+    const found = grepDisks();
     assert.equal(found.stdout, "");
     assert.equal(found.code, 1, found.stderr);
     const { code, stdout } = program("grep", ["-rla", "com.docker.swarm.service.name", fixture.lab.dir]);
-    assert.ok(code === 0 && stdout !== "", "what is on the disks is found by it");
+    assert.ok(code === 0 && stdout !== "", "grep finds other text on the disks");
   });
 
   it("are deleted from a node with the last task that uses them", async () => {
+    await startApp();
+    assert.equal(tmpfs("node2").length, 1);
     await client().ok("service", "rm", "app");
     await until("nothing is mounted", async () => tmpfs("node2").length === 0);
     await client().ok("secret", "rm", "key");
-    await client().ok("config", "rm", "conf", "rules", "wrong");
+    await client().ok("config", "rm", "conf", "templ");
     assert.equal(await client().ok("secret", "ls", "-q"), "");
   });
 });

@@ -9,6 +9,7 @@ import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
+import { removeAll } from "./cleanup.ts";
 
 const stack = (name: string) => join(root, "e2e/stacks", name);
 const WAIT = ["--timeout", "20s", "-q"];
@@ -25,6 +26,7 @@ describe("stacks", function () {
     cli = creel(fixture.lab);
   });
   afterEach(() => audit(fixture.lab));
+  afterEach(() => removeAll(fixture.lab, "service"));
   after(() => rmSync(dir, { recursive: true, force: true }));
 
   const address = (node: number) => fixture.lab.nodes[node]!.address;
@@ -34,7 +36,7 @@ describe("stacks", function () {
     const answer = await fetch(`http://${address(node)}:${port}/${path}`, { signal });
     return (await answer.text()).trim();
   }
-  /** Everything of a stack's that the cluster still has. */
+  /** The objects of a stack that the cluster still has. */
   async function leftOf(name: string): Promise<string[]> {
     const rest = fixture.lab.rest("node1");
     const of = encodeURIComponent(JSON.stringify({ label: [`com.docker.stack.namespace=${name}`] }));
@@ -54,7 +56,7 @@ describe("stacks", function () {
     const visit = (node: number) => get(node, 8080, "shop");
     let visits = 0;
 
-    it("is deployed and reachable on any node", async () => {
+    async function deployAndVisitEachNode(): Promise<void> {
       const said = await on().ok("stack", "deploy", "-d", "-c", compose, "shop");
       for (const made of ["network shop_back", "config shop_store", "service shop_web"])
         assert.match(said, new RegExp(`Creating ${made}`));
@@ -67,9 +69,9 @@ describe("stacks", function () {
         tasks.add(task!);
       }
       assert.equal(tasks.size, 2, "both take their turn");
-    });
+    }
 
-    it("is listed by docker and creel in the same way", async () => {
+    async function listWithBothClients(): Promise<void> {
       assert.match(
         await cli.ok("__complete", "--", "-H", `unix://${fixture.lab.socket("node1")}`, "stack", "ps", "sh"),
         /^shop/,
@@ -102,9 +104,9 @@ describe("stacks", function () {
         assert.equal(tasks.split("\n").length, 5);
         assert.match(tasks, /^shop_store\.1 node1$/m);
       }
-    });
+    }
 
-    it("is changed by a second file, which updates only the services that differ", async () => {
+    async function updateWithSecondFile(): Promise<void> {
       const store = async () => on().ok("stack", "ps", "-q", "--filter", "name=shop_store", "shop");
       const before = await store();
       const said = await cli.ok("stack", "deploy", ...WAIT, "-c", compose, "-c", more, "shop");
@@ -118,9 +120,9 @@ describe("stacks", function () {
         await on().ok("stack", "services", "--format", "{{.Name}} {{.Replicas}}", "shop"),
         /^shop_app 3\/3$/m,
       );
-    });
+    }
 
-    it("is restored to the file after manual changes, and pruned", async () => {
+    async function restoreAndPrune(): Promise<void> {
       await cli.ok("service", "scale", "-d", "shop_app=1");
       const said = await cli.ok("up", "-p", "shop", "-f", compose, "--prune", ...WAIT);
       assert.match(said, /^Removing service shop_extra$/m);
@@ -129,9 +131,9 @@ describe("stacks", function () {
         await on().ok("stack", "services", "--format", "{{.Name}} {{.Replicas}}", "shop"),
         /^shop_app 2\/2$/m,
       );
-    });
+    }
 
-    it("is removed, except for its volumes", async () => {
+    async function removeExceptVolumes(): Promise<void> {
       const said = await on().ok("stack", "rm", "--detach=false", "shop");
       for (const kind of ["service", "config", "network"])
         assert.match(said, new RegExp(`Removing ${kind} shop_`));
@@ -148,13 +150,24 @@ describe("stacks", function () {
         /nothing found in stack: shop/.test((await on().run(["stack", "ps", "shop"])).stderr);
       await until("all tasks are forgotten", gone);
       await docker(fixture.lab, "node1").ok("volume", "rm", "shop_data");
+    }
+
+    it("is deployed, listed, changed by a second file, restored, and removed except for its volumes", async () => {
+      await deployAndVisitEachNode();
+      await audit(fixture.lab);
+      await listWithBothClients();
+      await updateWithSecondFile();
+      await audit(fixture.lab);
+      await restoreAndPrune();
+      await audit(fixture.lab);
+      await removeExceptVolumes();
     });
   });
 
   describe("a global agent with bind mounts, with creel", () => {
     const compose = join(stack("agent"), "compose.yaml");
 
-    it("is planned, and runs on every node", async () => {
+    async function planAndDeploy(): Promise<void> {
       assert.match(await cli.ok("plan", "up", "-f", compose), /Service agent_agent is created: 3 created/);
       assert.deepEqual(await leftOf("agent"), []);
       await cli.ok("up", "-f", compose, ...WAIT);
@@ -163,27 +176,33 @@ describe("stacks", function () {
         assert.match(answer, new RegExp(`^node=${name}\nhost=agent-${name}\nMemTotal: +\\d+ kB\n`));
         assert.match(answer, /scratch=writable\netc=read-only\nroot=read-only$/);
       }
-    });
+    }
 
-    it("does not change when it is deployed again, and is removed", async () => {
+    async function redeployAndRemove(): Promise<void> {
       assert.match(await cli.ok("up", "-f", compose, ...WAIT), /^Nothing to change in stack agent/);
       await cli.ok("down", "-f", compose);
       assert.deepEqual(await leftOf("agent"), []);
       assert.match((await cli.run(["down", "-p", "agent"])).stderr, /Nothing found in stack: agent/);
+    }
+
+    it("is planned, runs on every node, does not change when it is deployed again, and is removed", async () => {
+      await planAndDeploy();
+      await audit(fixture.lab);
+      await redeployAndRemove();
     });
   });
 
   describe("jobs with secrets", () => {
     const compose = join(stack("jobs"), "compose.yaml");
 
-    it("run to completion, which creel waits for", async () => {
+    async function runToCompletion(): Promise<void> {
       const said = await cli.run(["up", "-f", compose, "--timeout", "30s"]);
       assert.equal(said.code, 0, said.stderr + said.stdout);
       assert.doesNotMatch(said.stdout + said.stderr, /open-sesame/);
       const parts = (await get(1, 8090, "report")).split("\n");
       const nodes = ["survey-node1", "survey-node2", "survey-node3"];
       assert.deepEqual(parts.slice(-3), nodes);
-      // the first slot has a node's name; a task that is tried again elsewhere hands in twice
+      // the first slot has a node's name; a task that is retried on another node reports twice
       assert.ok(
         parts.length >= 6 && parts.slice(0, -3).every((part) => /^import-\w+$/.test(part)),
         String(parts),
@@ -192,9 +211,9 @@ describe("stacks", function () {
         await docker(fixture.lab).ok("stack", "services", "--format", "{{.Name}} {{.Replicas}}", "jobs"),
         /^jobs_import 0\/3 \(3\/3 completed\)$/m,
       );
-    });
+    }
 
-    it("do not run again without changes", async () => {
+    async function redeployAndRemove(): Promise<void> {
       assert.match(await cli.ok("up", "-f", compose, "-d"), /^Nothing to change in stack jobs/);
       assert.match(
         await cli.ok("stack", "services", "jobs"),
@@ -202,6 +221,12 @@ describe("stacks", function () {
       );
       await docker(fixture.lab).ok("stack", "rm", "jobs");
       await until("the stack is gone", async () => (await leftOf("jobs")).length === 0);
+    }
+
+    it("run to completion, which creel waits for, and do not run again without changes", async () => {
+      await runToCompletion();
+      await audit(fixture.lab);
+      await redeployAndRemove();
     });
   });
 
@@ -263,7 +288,7 @@ describe("stacks", function () {
       assert.equal((await on.run(["secret", "create", "external-file", "-"], { input: "x" })).code, 0);
       const given = ["-c", join(stack("keys"), "every-key.yaml"), "-c", file("none.yaml", NOTHING_RUNS)];
       await on.ok("stack", "deploy", ...given, "keys");
-      // docker drops this one key without a word
+      // docker drops this one key silently
       const once = await cli.ok("stack", "deploy", "-d", ...given, "keys");
       assert.match(once, /^Updating service keys_long \(id: \w+\): TaskTemplate.ContainerSpec.OomScoreAdj$/);
       assert.match(
@@ -331,7 +356,7 @@ describe("stacks", function () {
   });
 });
 
-/** Laid over every-key.yaml: no node is like this. */
+/** Overrides every-key.yaml with a constraint that no node satisfies. */
 const NOTHING_RUNS = `version: "3.13"
 services:
 ${["long", "short", "bare", "job", "everywhere"].map((name) => `  ${name}: {deploy: {placement: {constraints: [node.labels.kind == none]}}}`).join("\n")}

@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { audit } from "../../src/audit.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
+import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { removeAll, removeServicesAndWait } from "./cleanup.ts";
 
 describe("tasks of services", function () {
   this.timeout(180_000);
@@ -25,7 +27,7 @@ describe("tasks of services", function () {
 
   describe("with a health check", () => {
     const inside = async (script: string) => cli.ok("exec", await container("checked"), "sh", "-c", script);
-    before(() =>
+    beforeEach(() =>
       cli.ok(
         ...["service", "create", "--detach", "--name", "checked", "--publish", "8090:8080"],
         ...["--health-cmd", "cat /tmp/well || { echo not well; exit 1; }", "--health-interval", "200ms"],
@@ -54,6 +56,8 @@ describe("tasks of services", function () {
     });
 
     it("fail when they become unhealthy, and are replaced", async () => {
+      await until("its process", () => inside("touch /tmp/well").then(() => true));
+      await until("an answer", () => requestWhoami(address(), 8090));
       const first = await container("checked");
       await inside("rm /tmp/well");
       await until("the failure", async () =>
@@ -64,7 +68,10 @@ describe("tasks of services", function () {
       await until("another", async () => ![first, ""].includes(await container("checked")));
       await assert.rejects(requestWhoami(address(), 8090, 500));
     });
-    after(() => cli.ok("service", "rm", "checked"));
+    afterEach(async () => {
+      await audit(fixture.lab);
+      await removeServicesAndWait(fixture.lab);
+    });
   });
 
   describe("that exit", () => {
@@ -96,19 +103,28 @@ describe("tasks of services", function () {
     });
 
     it("are kept as history up to the limit", async () => {
-      await cli.ok("swarm", "update", "--task-history-limit", "2");
-      await ends("often", "exit 5");
-      await until(
-        "history",
-        async () => (await ps("often")).filter((line) => /^Failed/.test(line)).length >= 2,
+      const limit = await cli.ok(
+        "info",
+        "-f",
+        "{{.Swarm.Cluster.Spec.Orchestration.TaskHistoryRetentionLimit}}",
       );
-      const seen = new Set<number>();
-      for (let i = 0; i < 10; i++)
-        seen.add((await ps("often")).filter((line) => /^Failed/.test(line)).length);
-      assert.ok(Math.max(...seen) <= 3, `${[...seen]} failed tasks kept`);
+      await cli.ok("swarm", "update", "--task-history-limit", "2");
+      try {
+        await ends("often", "exit 5");
+        await until(
+          "history",
+          async () => (await ps("often")).filter((line) => /^Failed/.test(line)).length >= 2,
+        );
+        const seen = new Set<number>();
+        for (let i = 0; i < 10; i++)
+          seen.add((await ps("often")).filter((line) => /^Failed/.test(line)).length);
+        assert.ok(Math.max(...seen) <= 3, `${[...seen]} failed tasks kept`);
+      } finally {
+        await cli.ok("swarm", "update", "--task-history-limit", limit);
+      }
     });
 
-    after(() => cli.ok("service", "rm", "never", "good", "thrice", "often"));
+    after(() => removeAll(fixture.lab, "service"));
   });
 
   describe("in lists and logs", () => {
@@ -150,6 +166,10 @@ describe("tasks of services", function () {
         "-c",
         script,
       );
+    });
+    after(async () => {
+      assert.equal(await cli.ok("service", "rm", "talks", "talks-too"), "talks\ntalks-too");
+      await removeServicesAndWait(fixture.lab);
     });
     const logs = async (...args: string[]) => {
       const { code, stdout, stderr } = await cli.run(["service", "logs", ...args]);
@@ -194,7 +214,7 @@ describe("tasks of services", function () {
       );
       await until("its process", async () => /^(Running|Complete)/.test((await ps("short"))[0]!));
       assert.deepEqual((await logs("--follow", "--raw", short)).out, ["first", "last"]);
-      await cli.ok("service", "rm", "talks", "short");
+      await cli.ok("service", "rm", "short");
       assert.deepEqual(
         (await logs("--raw", "talks-too")).out.map((line) => line.trim()),
         ["one", "two", "three"],
@@ -202,22 +222,6 @@ describe("tasks of services", function () {
     });
 
     it("service ls and ps support each of their filters", async () => {
-      await cli.ok(
-        "service",
-        "create",
-        "-q",
-        "--update-monitor",
-        "100ms",
-        "--name",
-        "talks",
-        "--label",
-        "team=a",
-        "--stop-grace-period",
-        "1s",
-        "busybox",
-        "sleep",
-        "1000",
-      );
       const id = await cli.ok("service", "inspect", "--format", "{{.ID}}", "talks");
       const ls = async (...filters: string[]) =>
         (
@@ -246,9 +250,10 @@ describe("tasks of services", function () {
         /invalid filter 'colour'/,
       );
 
-      const [task] = JSON.parse(
-        await cli.ok("inspect", (await cli.ok("service", "ps", "-q", "talks")).split("\n")[0]!),
+      const tasks: { ID: string; Slot: number }[] = JSON.parse(
+        await cli.ok("inspect", ...(await cli.ok("service", "ps", "-q", "talks")).split("\n")),
       );
+      const task = tasks.find(({ Slot }) => Slot === 1)!;
       const found = (...filters: string[]) =>
         cli.ok(
           "service",
@@ -260,20 +265,18 @@ describe("tasks of services", function () {
         );
       assert.equal(await found(`id=${task.ID}`), task.ID);
       assert.equal(await found("name=talks.1"), task.ID);
-      assert.equal(await found("node=node1", "desired-state=running"), task.ID);
+      assert.deepEqual((await found("node=node1", "desired-state=running")).split("\n").sort(), ids(tasks));
       assert.equal(await found("desired-state=shutdown"), "");
       assert.match((await cli.fails("service", "ps", "talks", "nothing")).stderr, /no such service: nothing/);
       assert.match(
         await cli.ok("service", "ps", "--no-resolve", "--format", "{{.Node}}", "talks"),
-        /^[0-9a-z]{25}$/,
+        /^([0-9a-z]{25})\n\1$/,
       );
       assert.match(await cli.ok("service", "inspect", "--pretty", "talks"), /Service Mode:\s+Replicated/);
     });
 
     it("creel lists jobs and services like docker", async () => {
       assert.match(await creel(fixture.lab).ok("service", "ls"), /talks-too +global +1\/1/);
-      assert.equal(await cli.ok("service", "rm", "talks", "talks-too"), "talks\ntalks-too");
-      await until("no container", async () => (await cli.ok("ps", "-aq")) === "");
     });
   });
 });

@@ -7,6 +7,7 @@ import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
+import { activateNodes, removeAll } from "./cleanup.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 /** Requests to the virtual address $VIP from within the overlay, each failure a line. */
@@ -20,16 +21,16 @@ const CLIENT = `
 describe("updates", function () {
   this.timeout(180_000);
   const fixture = useLab({ nodes: 3 });
-  afterEach(() => audit(fixture.lab));
   before(async () => {
     takeOffline(fixture.lab);
     await loadTestImages(fixture.lab);
   });
   afterEach(() => audit(fixture.lab));
+  afterEach(() => activateNodes(fixture.lab));
   const cli = () => docker(fixture.lab);
   const hosts = () => fixture.lab.nodes.map(({ name, address }) => ({ name, address }));
   const inspect = async (name: string) => JSON.parse(await cli().ok("service", "inspect", name))[0];
-  /** Of web, on the network app. */
+  /** The virtual IP of web on the network app. */
   async function vip(): Promise<string> {
     const network = await cli().ok("network", "inspect", "--format", "{{.ID}}", "app");
     const { Endpoint } = await inspect("web");
@@ -59,6 +60,8 @@ describe("updates", function () {
 
   describe("under constant requests", () => {
     let traffic: Traffic;
+    const replicas = (count: number) =>
+      until(`${count} replicas`, async () => (await ids("web")).length === count);
     before(async () => {
       await cli().ok("network", "create", "-d", "overlay", "app");
       await cli().ok(
@@ -93,7 +96,12 @@ describe("updates", function () {
       );
       await until("requests", async () => /asked/.test(await cli().ok("service", "logs", "client")));
     });
-    beforeEach(() => {
+    beforeEach(async () => {
+      await cli().ok(
+        ...["service", "update", "-d", "--replicas", "6", "--update-order", "stop-first"],
+        ...["--update-delay", "0s", "--constraint-rm", "node.platform.os==linux", "web"],
+      );
+      await replicas(6);
       traffic = new Traffic(hosts(), 8080, 4, 3000);
     });
     afterEach(async () => {
@@ -134,26 +142,35 @@ describe("updates", function () {
       await cli().ok("service", "scale", "web=3");
       assert.equal((await ids("web")).length, 3);
       await until("the others are gone", async () => {
-        const tasks = await fixture.lab.rest("node1").get<TaskView[]>("/tasks");
+        const filters = encodeURIComponent(JSON.stringify({ service: ["web", "client"] }));
+        const tasks = await fixture.lab.rest("node1").get<TaskView[]>(`/tasks?filters=${filters}`);
         return tasks.filter(({ Status }) => Status.State === "running").length === 4;
       });
     });
 
     it("draining a node causes no failed request, and its tasks run on other nodes", async () => {
-      const node = [...(await nodesBy(fixture.lab, "node1"))].find(([name]) => name === "node3")![1];
-      await cli().ok("node", "update", "--availability", "drain", "node3");
+      const [client] = await runningTasks(fixture.lab, "node1", "client");
+      const task = (await runningTasks(fixture.lab, "node1", "web")).find(
+        ({ NodeID }) => NodeID !== client!.NodeID,
+      );
+      const [name, node] = [...(await nodesBy(fixture.lab, "node1"))].find(
+        ([, { ID }]) => ID === task!.NodeID,
+      )!;
+      await cli().ok("node", "update", "--availability", "drain", name);
       await until("moved", async () => {
         const tasks = await runningTasks(fixture.lab, "node1", "web");
-        return tasks.length === 3 && tasks.every(({ NodeID }) => NodeID !== node.ID);
+        return tasks.length === 6 && tasks.every(({ NodeID }) => NodeID !== node.ID);
       });
       await until(
         "nothing is left there",
-        async () => (await docker(fixture.lab, "node3").ok("ps", "-q")) === "",
+        async () => (await docker(fixture.lab, name).ok("ps", "-q")) === "",
       );
-      await cli().ok("node", "update", "--availability", "active", "node3");
+      await cli().ok("node", "update", "--availability", "active", name);
     });
 
     it("a rollback causes no failed request", async () => {
+      await cli().ok("service", "scale", "-d", "web=3");
+      await replicas(3);
       await cli().ok("service", "rollback", "-q", "web");
       await until("the end", async () => (await inspect("web")).UpdateStatus.State === "rollback_completed");
       assert.equal((await ids("web")).length, 6, "the spec before the scaling");
@@ -176,7 +193,7 @@ describe("updates", function () {
     const create = (name: string, ...more: string[]) =>
       cli().ok(
         ...["service", "create", "-q", "--name", name, "--replicas", "3", "--restart-delay", "100ms"],
-        // The delay: what runs for a moment before it fails must not let the next one begin.
+        // With the delay, a task that runs briefly before it fails does not start the update of the next one.
         ...["--update-monitor", "2s", "--update-delay", "2s", "--rollback-monitor", "100ms", ...more],
         ...["--stop-grace-period", "1s", "busybox", "sleep", "1000"],
       );
@@ -237,6 +254,6 @@ describe("updates", function () {
       await until("the pause", async () => (await inspect("stays")).UpdateStatus?.State === "paused");
       assert.deepEqual(await ids("stays"), before);
     });
-    after(() => cli().ok("service", "rm", "pauses", "returns", "goes-on", "stays"));
+    after(() => removeAll(fixture.lab, "service"));
   });
 });

@@ -5,6 +5,7 @@ import { nodeState, prepare } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
+import { activateNodes, removeAll } from "./cleanup.ts";
 
 interface Why {
   Summary: string;
@@ -15,6 +16,18 @@ describe("creel why", function () {
   this.timeout(180_000);
   const fixture = useLab({ nodes: 3 });
   afterEach(() => audit(fixture.lab));
+  let killed: string | undefined;
+  afterEach(async () => {
+    if (killed === undefined) return;
+    await fixture.lab.restart(killed);
+    takeOffline(fixture.lab);
+    await nodeState(fixture.lab, "node1", killed, "ready");
+    killed = undefined;
+  });
+  afterEach(async () => {
+    await removeAll(fixture.lab, "service");
+    await activateNodes(fixture.lab);
+  });
   before(async () => {
     takeOffline(fixture.lab);
     await prepare(fixture.lab);
@@ -65,7 +78,6 @@ describe("creel why", function () {
       /^big: 0 of 2 tasks run\n {2}.* ago {2}big\.1, big\.2: 2 of 3 nodes: not enough memory: /,
     );
     await on().ok("service", "rm", "big");
-    await on().ok("node", "update", "--availability", "active", "node3");
   });
 
   it("explains restarts by a lack of memory, an exit code or a failed health check", async () => {
@@ -167,6 +179,7 @@ describe("creel why", function () {
       "whoami",
     );
     const node = await on().ok("service", "ps", "--format", "{{.Node}}", "one");
+    killed = node;
     await fixture.lab.kill(node);
     await nodeState(fixture.lab, "node1", node, "down");
     const text = new RegExp(`^moved to node\\d: ${node} missed 3 heartbeats$`);

@@ -5,9 +5,14 @@ import { CHOWN, hasCapability, type Json, lines, NET_ADMIN, ofFirst, type Row, r
 export const UPDATE: Row[] = [
   row("--init", ["--init"], ({ sh }) => sh("tr '\\0' ' ' < /proc/1/cmdline"), /^\/sbin\/creel-init -- /),
   row("--args", ["--args", "UPDATED"], ({ sh }) => sh("tr '\\0' ' ' < /proc/1/cmdline"), /SECOND=1/),
-  row("--cap-add, of what is dropped", ["--cap-add", "CHOWN"], (seen) => hasCapability(seen, CHOWN), true),
   row(
-    "--cap-drop, of what is added",
+    "--cap-add, of a dropped capability",
+    ["--cap-add", "CHOWN"],
+    (seen) => hasCapability(seen, CHOWN),
+    true,
+  ),
+  row(
+    "--cap-drop, of an added capability",
     ["--cap-drop", "NET_ADMIN"],
     (seen) => hasCapability(seen, NET_ADMIN),
     false,
@@ -49,7 +54,7 @@ export const UPDATE: Row[] = [
     true,
   ),
   row(
-    "--health-cmd -interval -retries -start-period -timeout (and -start-interval, which docker keeps to itself)",
+    "--health-cmd -interval -retries -start-period -timeout (and -start-interval, which docker does not send)",
     [
       ...["--health-cmd", "test -d /tmp", "--health-interval", "700ms", "--health-retries", "8"],
       ...["--health-start-interval", "100ms", "--health-start-period", "10s", "--health-timeout", "3s"],
@@ -130,7 +135,7 @@ export const UPDATE: Row[] = [
     ({ container }) => container.Config.StopTimeout,
     5,
   ),
-  row("the old one had its --stop-signal", [], ({ sh }) => sh("cat /data/end"), "stopped"),
+  row("the old task received its --stop-signal", [], ({ sh }) => sh("cat /data/end"), "stopped"),
   row(
     "--sysctl-add -rm",
     ["--sysctl-add", "net.ipv4.ip_forward=0", "--sysctl-rm", "net.ipv4.ip_unprivileged_port_start"],
