@@ -16,25 +16,44 @@ describe("single containers on cluster networks", function () {
     on(node).run(["exec", from, "timeout", "5", "wget", "-qO-", url]);
   const reaches = (node: string, from: string, url: string, what: RegExp) =>
     until(`${from} reaches ${url}`, async () => what.test((await fetch(node, from, url)).stdout));
+  const createService = (name: string, network: string) =>
+    on("node1").ok(
+      "service",
+      "create",
+      "-d",
+      "--name",
+      name,
+      "--replicas",
+      "2",
+      "--network",
+      network,
+      "whoami",
+    );
+  const runOneAndTwo = async (network: string) => {
+    await on("node1").ok("run", "-d", "--name", "one", "--network", network, "busybox", "sleep", "1000");
+    await on("node2").ok(
+      "run",
+      "-d",
+      "--name",
+      "two",
+      "--network",
+      network,
+      "--network-alias",
+      "second",
+      "whoami",
+    );
+  };
 
   before(async () => {
     await loadTestImages(fixture.lab);
     await on("node1").ok("network", "create", "-d", "overlay", "--attachable", "mesh");
     await on("node1").ok("network", "create", "-d", "overlay", "closed");
-    await on("node1").ok(
-      "service",
-      "create",
-      "-d",
-      "--name",
-      "web",
-      "--replicas",
-      "2",
-      "--network",
-      "mesh",
-      "whoami",
-    );
+    await createService("web", "mesh");
   });
-  afterEach(() => audit(fixture.lab));
+  afterEach(async () => {
+    await audit(fixture.lab);
+    await Promise.all([on("node1").ok("rm", "-f", "one"), on("node2").ok("rm", "-f", "two", "three")]);
+  });
 
   it("are refused on missing or unattachable networks, and leave nothing", async () => {
     for (const node of ["node1", "node2"]) {
@@ -58,18 +77,7 @@ describe("single containers on cluster networks", function () {
   });
 
   it("reach services by name, and each other on all nodes by name and alias", async () => {
-    await on("node1").ok("run", "-d", "--name", "one", "--network", "mesh", "busybox", "sleep", "1000");
-    await on("node2").ok(
-      "run",
-      "-d",
-      "--name",
-      "two",
-      "--network",
-      "mesh",
-      "--network-alias",
-      "second",
-      "whoami",
-    );
+    await runOneAndTwo("mesh");
     await reaches("node1", "one", "http://web:8080/", /./);
     await reaches("node1", "one", "http://two:8080/", /./);
     await reaches("node1", "one", "http://second:8080/", /./);
@@ -83,6 +91,8 @@ describe("single containers on cluster networks", function () {
   });
 
   it("keep their address while they are stopped and after crashes; the name is released at removal", async () => {
+    await runOneAndTwo("mesh");
+    await reaches("node1", "one", "http://second:8080/", /./);
     const two = await addressOf("node2", "two");
     await on("node2").ok("stop", "-t", "1", "two");
     await until(
@@ -116,18 +126,22 @@ describe("single containers on cluster networks", function () {
   });
 
   it("prevent the removal of the network until they are removed", async () => {
-    await on("node1").ok("service", "rm", "web");
+    await on("node1").ok("network", "create", "-d", "overlay", "--attachable", "held");
+    await createService("holder", "held");
+    await runOneAndTwo("held");
+    await reaches("node1", "one", "http://holder:8080/", /./);
+    await on("node1").ok("service", "rm", "holder");
     await until("only containers hold it", async () =>
       /in use by container (one|two) on node node[12]/.test(
-        (await on("node1").run(["network", "rm", "mesh"])).stderr,
+        (await on("node1").run(["network", "rm", "held"])).stderr,
       ),
     );
     await on("node1").ok("rm", "-f", "one");
     await on("node2").ok("rm", "-f", "two");
-    await on("node1").ok("network", "rm", "mesh");
+    await on("node1").ok("network", "rm", "held");
     await until(
       "it has left the worker",
-      async () => !(await on("node2").ok("network", "ls")).includes("mesh"),
+      async () => !(await on("node2").ok("network", "ls")).includes("held"),
     );
   });
 });

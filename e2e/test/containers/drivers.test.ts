@@ -27,37 +27,46 @@ for (const [driver, kind, megabytes] of DRIVERS) {
     const fixture = useLab({ nodes: 1, join: false, disk: { kind, megabytes }, flags });
     const own = new Own(driver, fixture);
     after(() => rmSync(configFile, { force: true }));
+    before(() => {
+      const ids = join(own.lab.dir, "ids");
+      writeFileSync(ids, `tester:${FIRST}:65536\n`);
+      for (const file of ["/etc/subuid", "/etc/subgid"])
+        own.lab.exec("node1", ["mount", "--bind", ids, file]);
+    });
+
+    const isRemapped = async () =>
+      (await own.cli.ok("info", "-f", "{{.SecurityOptions}}")).includes("name=userns");
+
+    /** Turns userns-remap on or off if necessary, and loads the images. */
+    async function prepare({ remap }: { remap: boolean }): Promise<void> {
+      if ((await isRemapped()) !== remap) {
+        const config = { "storage-driver": driver, "userns-remap": remap ? "tester" : undefined };
+        writeFileSync(configFile, JSON.stringify(config));
+        await killProgram(own.lab, "node1", "creeld");
+        await killProgram(own.lab, "node1", "engine");
+        await until("userns-remap has changed", async () => (await isRemapped()) === remap);
+        await own.cli.ok("image", "prune", "-a", "-f");
+      }
+      await loadTestImages(own.lab);
+    }
 
     describe("files of containers", () => {
-      before(() => loadTestImages(own.lab));
+      before(() => prepare({ remap: false }));
       filesCases(own);
     });
 
     describe("archive bombs", () => {
-      before(() => loadTestImages(own.lab));
+      before(() => prepare({ remap: false }));
       bombCases(own);
     });
 
     describe("a full disk", () => {
-      before(() => loadTestImages(own.lab));
+      before(() => prepare({ remap: false }));
       fullCases(own);
     });
 
     describe("files of containers with user namespaces", () => {
-      before(async () => {
-        const ids = join(own.lab.dir, "ids");
-        writeFileSync(ids, `tester:${FIRST}:65536\n`);
-        for (const file of ["/etc/subuid", "/etc/subgid"])
-          own.lab.exec("node1", ["mount", "--bind", ids, file]);
-        writeFileSync(configFile, JSON.stringify({ "storage-driver": driver, "userns-remap": "tester" }));
-        await killProgram(own.lab, "node1", "creeld");
-        await killProgram(own.lab, "node1", "engine");
-        await until("containers have users of their own", async () =>
-          (await own.cli.ok("info", "-f", "{{.SecurityOptions}}")).includes("name=userns"),
-        );
-        await own.cli.ok("image", "prune", "-a", "-f");
-        await loadTestImages(own.lab);
-      });
+      before(() => prepare({ remap: true }));
       filesCases(own, FIRST);
     });
   });

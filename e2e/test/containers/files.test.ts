@@ -27,13 +27,9 @@ describe("a container's files", function () {
   let other: Cli;
   let dir: string;
 
-  before(async () => {
-    cli = docker(fixture.lab);
-    other = docker(fixture.lab, "node2");
-    dir = mkdtempSync(join(tmpdir(), "ce-files-"));
-    await loadTestImages(fixture.lab);
+  async function runWithFiles(name: string, volume: string): Promise<void> {
     await cli.ok(
-      ...["run", "-d", "--name", "made", "-v", "kept:/data", "--tmpfs", "/mem", "busybox", "sh", "-c"],
+      ...["run", "-d", "--name", name, "-v", `${volume}:/data`, "--tmpfs", "/mem", "busybox", "sh", "-c"],
       [
         "mkdir /made /made/dir && echo text > /made/text && chown 1000:2000 /made/text && chmod 4751 /made/text",
         "busybox ln -s text /made/link && busybox ln /made/text /made/hard && busybox mknod /made/fifo p",
@@ -42,8 +38,19 @@ describe("a container's files", function () {
     );
     await until(
       "the files are made",
-      async () => (await cli.run(["exec", "made", "cat", "/mem/mem"])).code === 0,
+      async () => (await cli.run(["exec", name, "cat", "/mem/mem"])).code === 0,
     );
+  }
+
+  before(async () => {
+    cli = docker(fixture.lab);
+    other = docker(fixture.lab, "node2");
+    dir = mkdtempSync(join(tmpdir(), "ce-files-"));
+    await loadTestImages(fixture.lab);
+    writeFileSync(join(dir, "in"), "from outside\n");
+    mkdirSync(join(dir, "tree/a"), { recursive: true });
+    writeFileSync(join(dir, "tree/a/b"), "deep\n");
+    await runWithFiles("made", "kept");
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
 
@@ -81,23 +88,20 @@ describe("a container's files", function () {
   });
 
   it("are copied in both directions while the container runs, including volumes and tmpfs", async () => {
-    await cli.ok("cp", "made:/made", join(dir, "out"));
+    await runWithFiles("copied", "copied");
+    await cli.ok("cp", "copied:/made", join(dir, "out"));
     assert.equal(readFileSync(join(dir, "out/text"), "utf8"), "text\n");
     assert.equal(statSync(join(dir, "out/text")).mode & 0o777, 0o751);
-    await cli.ok("cp", "made:/mem/mem", dir);
+    await cli.ok("cp", "copied:/mem/mem", dir);
     assert.equal(readFileSync(join(dir, "mem"), "utf8"), "mem\n");
-    writeFileSync(join(dir, "in"), "from outside\n");
     for (const place of ["/data/in", "/mem/in", "/made/dir/", "/in"])
-      await cli.ok("cp", join(dir, "in"), `made:${place}`);
+      await cli.ok("cp", join(dir, "in"), `copied:${place}`);
     assert.equal(
-      await cli.ok("exec", "made", "cat", "/data/in", "/mem/in", "/made/dir/in", "/in"),
+      await cli.ok("exec", "copied", "cat", "/data/in", "/mem/in", "/made/dir/in", "/in"),
       "from outside\nfrom outside\nfrom outside\nfrom outside",
     );
-    mkdirSync(join(dir, "tree/a"), { recursive: true });
-    writeFileSync(join(dir, "tree/a/b"), "deep\n");
-    await cli.ok("cp", `${join(dir, "tree")}/.`, "made:/mem");
-    assert.equal(await cli.ok("exec", "made", "cat", "/mem/a/b"), "deep");
-    await cli.ok("exec", "made", "rm", "-r", "/mem/a", "/made/dir/in", "/in");
+    await cli.ok("cp", `${join(dir, "tree")}/.`, "copied:/mem");
+    assert.equal(await cli.ok("exec", "copied", "cat", "/mem/a/b"), "deep");
   });
 
   it("are copied as archives, with owners, and through links with --follow-link", async () => {
@@ -129,14 +133,13 @@ describe("a container's files", function () {
       ["dir/", "fifo", "hard", "link", "text", ""].map((name) => `made/${name}`).sort(),
     );
     const archive = execFileSync("tar", ["-C", dir, "--owner=7", "--group=8", "-c", "owned"]);
-    for (const name of ["made", "stopped"]) {
-      if (name === "stopped")
-        await cli.ok("create", "--name", name, "busybox", "stat", "-c", "%u:%g", "/tmp/owned");
+    await cli.ok("run", "-d", "--name", "running", "busybox", "sleep", "1000");
+    await cli.ok("create", "--name", "stopped", "busybox", "stat", "-c", "%u:%g", "/tmp/owned");
+    for (const name of ["running", "stopped"]) {
       assert.equal((await cli.run(["cp", "-", `${name}:/tmp`], { input: archive })).code, 0);
     }
-    assert.equal(await cli.ok("exec", "made", "stat", "-c", "%u:%g", "/tmp/owned"), "7:8");
+    assert.equal(await cli.ok("exec", "running", "stat", "-c", "%u:%g", "/tmp/owned"), "7:8");
     assert.equal(await cli.ok("start", "-a", "stopped"), "7:8");
-    await cli.ok("exec", "made", "rm", "/tmp/owned");
   });
 
   it("are deleted by prune only with containers that match its filters", async () => {

@@ -10,11 +10,11 @@ import { check, flagsOf, type Json, type Row, type Seen } from "../services/flag
 import { REFUSED } from "./flags/refused.ts";
 import { ALL, BFQ, OTHERS } from "./flags/rows.ts";
 
-/** The client's own, or driven by other tests of this folder. */
+/** Flags that the client handles, or that other files of this folder test. */
 const ELSEWHERE = ["--help", "--rm", "--use-api-socket", "--kernel-memory"];
-const LOOP = "trap 'exit 9' USR1; while :; do sleep 0.1; done";
+const LOOP = "trap 'exit 9' USR1; echo ready; while :; do sleep 0.1; done";
 
-/** A disk of a file of its own, which bfq schedules where the kernel has it. */
+/** Creates a loop device, with the bfq scheduler if the kernel has it. */
 function loopDisk(file: string): string {
   writeFileSync(file, "");
   truncateSync(file, 1 << 20);
@@ -58,6 +58,9 @@ describe("docker's flags for containers", function () {
     await cli.ok("network", "create", "--subnet", "10.91.0.0/24", "mine");
     await cli.ok("run", "-d", "--name", "closed", "busybox", "sleep", "1000");
     await cli.ok("create", "--name", "idle", "busybox", "sleep", "1000");
+    const args = ALL.flatMap(({ args }) => args);
+    const id = await cli.ok("run", ...words(args), "busybox", "sh", "-c", LOOP);
+    assert.equal(readFileSync(join(dir, "cid"), "utf8"), id);
   });
 
   after(() => {
@@ -67,15 +70,12 @@ describe("docker's flags for containers", function () {
   describe("docker run", () => {
     let seen: Seen;
     before(async () => {
-      const args = ALL.flatMap(({ args }) => args);
-      const id = await cli.ok("run", ...words(args), "busybox", "sh", "-c", LOOP);
-      assert.equal(readFileSync(join(dir, "cid"), "utf8"), id);
       seen = await look("all");
     });
     check(ALL, () => seen);
 
     it("creel create supports the same flags and sends the same request", async () => {
-      // of `run` alone, or of the client
+      // without the flags that only `run` or the docker client has
       const rows = ALL.filter(({ flags }) => !/^--(detach|sig-proxy)/.test(flags));
       const args = words(rows.flatMap(({ args }) => args)).filter(
         (word) => !/^--(quiet|disable-content-trust)$/.test(word),
@@ -111,13 +111,19 @@ describe("docker's flags for containers", function () {
       }
       const read =
         "cat /sys/fs/cgroup/blkio/blkio.bfq.weight 2>/dev/null || cat /sys/fs/cgroup/io.bfq.weight";
-      assert.match(await cli.ok("exec", "all", "sh", "-c", read), /^(default )?300$/m);
-      assert.equal((await inspect("all")).HostConfig.BlkioWeight, 300);
+      try {
+        assert.match(await cli.ok("exec", "all", "sh", "-c", read), /^(default )?300$/m);
+        assert.equal((await inspect("all")).HostConfig.BlkioWeight, 300);
+      } finally {
+        await cli.ok("update", "--blkio-weight", "500", "all");
+      }
     });
   });
 
   describe("docker run, flags for a container of their own", () => {
     const seen = new Map<Row, Seen>();
+    // the file that --volumes-from expects
+    before(() => cli.ok("exec", "all", "touch", "/named/x"));
     for (const one of OTHERS) {
       const name = `other-${OTHERS.indexOf(one)}`;
       check([one], () => seen.get(one)!);
@@ -132,20 +138,23 @@ describe("docker's flags for containers", function () {
   });
 
   describe("refused flags", () => {
+    const names = async () => (await cli.ok("ps", "-a", "--format", "{{.Names}}")).split("\n").sort();
+    let existing: string[];
+    before(async () => {
+      existing = await names();
+    });
+    after("leave no container", async () => assert.deepEqual(await names(), existing));
+
     for (const [what, args, text] of REFUSED) {
       it(what, async () => {
         const result = await cli.run(["run", "--rm", ...words(args), "busybox", "true"]);
         assert.match(result.stderr, text);
-        // the client itself knows what is of Windows, and takes a file that is missing for the command's
+        // the client refuses Windows flags itself, and takes any missing file for a missing command
         const own = /running on windows/.test(result.stderr) && 1;
         const missing = /no such file or directory/.test(result.stderr) && 127;
         assert.equal(result.code, own || missing || 125, result.stderr);
       });
     }
-    it("leave no container", async () => {
-      const names = await cli.ok("ps", "-a", "--format", "{{.Names}}");
-      assert.deepEqual(names.split("\n").sort(), ["all", "closed", "idle"]);
-    });
   });
 
   describe("docker run, with checks while the container runs", () => {
@@ -172,7 +181,7 @@ describe("docker's flags for containers", function () {
         [none.code, none.stderr.trim()],
         [127, "creel-init: exec: nothing: executable file not found"],
       );
-      // none of them is lost on its way, however early it comes: the command has not begun to take it
+      // no signal is lost, even if it arrives before the command has installed its handler
       const rest = fixture.lab.rest("node1");
       const body = { Image: "whoami", HostConfig: { Init: true } };
       for (let i = 0; i < 20; i++) {
@@ -185,8 +194,12 @@ describe("docker's flags for containers", function () {
     });
 
     it("--stop-signal is sent by stop", async () => {
-      await cli.ok("stop", "all");
-      await until("its end", async () => (await inspect("all")).State.ExitCode === 9);
+      const flags = ["--init", "--restart", "on-failure:3", "--stop-signal", "USR1", "--stop-timeout", "20"];
+      const id = await cli.ok("run", "-d", ...flags, "busybox", "sh", "-c", LOOP);
+      await until("the signal handler", async () => (await cli.ok("logs", id)) === "ready");
+      await cli.ok("stop", id);
+      await until("its exit", async () => (await inspect(id)).State.ExitCode === 9);
+      await cli.ok("rm", id);
     });
   });
 

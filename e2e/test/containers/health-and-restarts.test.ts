@@ -26,8 +26,9 @@ interface Inspected {
   };
 }
 
-/** Often, and with little patience. */
+/** A short interval and few retries. */
 const OFTEN = ["--health-interval", "100ms", "--health-retries", "2"];
+const START_PERIOD = ["--health-start-period", "1h", "--health-start-interval", "100ms"];
 
 describe("health checks, restarts and wait", function () {
   this.timeout(180_000);
@@ -43,6 +44,10 @@ describe("health checks, restarts and wait", function () {
   before(async () => {
     cli = docker(fixture.lab);
     await fixture.lab.rest("node1").post("/images/load", await busyboxImage());
+  });
+  afterEach(async () => {
+    const all = (await cli.ok("ps", "-aq")).split("\n").filter(Boolean);
+    if (all.length > 0) await cli.ok("rm", "-f", ...all);
   });
 
   it("the image's health check runs with and without a shell, unless the container disables it", async () => {
@@ -84,18 +89,17 @@ describe("health checks, restarts and wait", function () {
     const { Log } = await health("slow");
     assert.equal(Log[0]!.ExitCode, -1);
     assert.equal(Log[0]!.Output, "Health check exceeded timeout (200ms): tired\n");
-    await until("no check is left of", async () => {
+    await until("the timed-out checks are killed", async () => {
       const count = (await cli.ok("exec", "slow", "ps"))
         .split("\n")
         .filter((line) => line.includes("sleep 500"));
-      // the one under way
+      // the check that is running
       return count.length <= 1;
     });
   });
 
   it("failures in the start period do not count; the first success ends the period", async () => {
-    const period = ["--health-start-period", "1h", "--health-start-interval", "100ms"];
-    await run("starting", ...OFTEN, ...period, "--health-cmd", "test -e /tmp/ok");
+    await run("starting", ...OFTEN, ...START_PERIOD, "--health-cmd", "test -e /tmp/ok");
     await until("it was checked", async () => (await health("starting")).Log.length === 5);
     assert.deepEqual(
       [(await health("starting")).Status, (await health("starting")).FailingStreak],
@@ -109,6 +113,13 @@ describe("health checks, restarts and wait", function () {
 
   it("containers, exit codes and health are kept when the engine restarts", async () => {
     await run("ends");
+    await cli.ok("commit", "-c", "HEALTHCHECK --interval=100ms --retries=2 CMD true", "ends", "checked");
+    await cli.ok("run", "-d", "--name", "passing", "checked");
+    await becomes("passing", "healthy");
+    await run("failing", ...OFTEN, ...START_PERIOD, "--health-cmd", "test ! -e /tmp/fail");
+    await becomes("failing", "healthy");
+    await cli.ok("exec", "failing", "touch", "/tmp/fail");
+    await becomes("failing", "unhealthy");
     await run("always", "--restart", "always");
     await run("paused");
     await cli.ok("pause", "paused");
@@ -119,7 +130,7 @@ describe("health checks, restarts and wait", function () {
     const was = await inspect("always");
     const ends = (await inspect("ends")).State.Pid;
     await killProgram(fixture.lab, "node1", "engine", ends);
-    assert.equal((await health("starting")).Status, "unhealthy");
+    assert.equal((await health("failing")).Status, "unhealthy");
     assert.deepEqual(
       [(await inspect("always")).State.Pid, (await inspect("paused")).State.Status],
       [was.State.Pid, "paused"],
@@ -127,9 +138,9 @@ describe("health checks, restarts and wait", function () {
     const { State } = await inspect("ends");
     assert.deepEqual([State.Status, State.ExitCode], ["exited", 137]);
     assert.equal((await health("gone")).Log.at(-1)!.Output, "bye\n");
-    const [last] = (await health("shell")).Log.slice(-1);
-    await until("it is checked again", async () => (await health("shell")).Log.at(-1)!.Start > last!.Start);
-    assert.equal((await health("shell")).Status, "healthy");
+    const [last] = (await health("passing")).Log.slice(-1);
+    await until("it is checked again", async () => (await health("passing")).Log.at(-1)!.Start > last!.Start);
+    assert.equal((await health("passing")).Status, "healthy");
     await cli.ok("unpause", "paused");
   });
 
@@ -188,7 +199,7 @@ describe("health checks, restarts and wait", function () {
     assert.deepEqual([State.Status, State.ExitCode], ["exited", 3]);
     if (RestartCount === before.RestartCount) assert.equal(State.FinishedAt, before.State.FinishedAt);
     await cli.ok("start", "loop");
-    // with the waits of before it would take twice as long
+    // with the previous delays it would take twice as long
     await until("it starts over", async () => (await inspect("loop")).RestartCount >= 3, 5_000);
     await cli.ok("update", "--restart", "no", "loop");
     await until("it is left alone", async () => (await inspect("loop")).State.Status === "exited");
@@ -276,6 +287,7 @@ describe("health checks, restarts and wait", function () {
     });
 
     it("returns at the next exit, even if the container has not started yet", async () => {
+      await create("idle");
       for (const _ of ["created", "exited"]) {
         const { answer } = await begin("idle", "next-exit");
         assert.equal(await has(answer), false);
@@ -303,11 +315,14 @@ describe("health checks, restarts and wait", function () {
     });
 
     it("fails without such a container or condition", async () => {
+      await create("removed");
+      await cli.ok("rm", "removed");
       for (const condition of ["not-running", "next-exit", "removed"]) {
-        const { status, answer } = await begin("kept", condition);
-        assert.deepEqual([status, await answer], [404, { message: "No such container: kept" }]);
+        const { status, answer } = await begin("removed", condition);
+        assert.deepEqual([status, await answer], [404, { message: "No such container: removed" }]);
       }
-      const { status, answer } = await begin("busy", "never");
+      await create("idle");
+      const { status, answer } = await begin("idle", "never");
       assert.equal(status, 400);
       assert.match(String((await answer).message), /^invalid condition: "never"/);
     });

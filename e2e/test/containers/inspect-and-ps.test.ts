@@ -13,14 +13,19 @@ describe("information about containers", function () {
   let cli: Cli;
   const inspect = async (name: string): Promise<Json> => JSON.parse(await cli.ok("inspect", name))[0];
 
+  /** Creates the shared objects that `system prune` removes. */
+  async function createUnused(): Promise<void> {
+    await cli.ok("network", "create", "mine");
+    await cli.ok("create", "--name", "web-2", "--network", "mine", "busybox", "true");
+    await cli.ok("run", "--name", "done", "busybox", "true");
+  }
+
   before(async () => {
     cli = docker(fixture.lab);
     await loadTestImages(fixture.lab);
-    await cli.ok("network", "create", "mine");
     const given = ["--tmpfs", "/t", "-v", "kept:/v", "-e", "A=1", "--memory", "64m", "-p", "127.0.0.1::80"];
     await cli.ok("run", "-d", "-t", "--name", "web-1", ...given, "busybox", "sleep", "1000");
-    await cli.ok("create", "--name", "web-2", "--network", "mine", "busybox", "true");
-    await cli.ok("run", "--name", "done", "busybox", "true");
+    await createUnused();
     await cli.ok("run", "-d", "--name", "alone", "--network", "none", "busybox", "sleep", "1000");
     await cli.ok("run", "-d", "--name", "near", "--network", "container:web-1", "busybox", "sleep", "1000");
   });
@@ -182,7 +187,7 @@ describe("information about containers", function () {
       assert.deepEqual(await names("name=web-[0-9]"), ["web-1", "web-2"]);
       assert.deepEqual(await names("name=^/(web|do).*[1e]$"), ["done", "web-1"]);
       assert.deepEqual(await names("name=(", "name=^alone$"), ["alone"]);
-      // of a time that grows with the name's length
+      // a pattern that takes exponential time with backtracking
       assert.deepEqual(await names("name=^/([a-z]+)+!"), [""]);
     });
     it("publish matches the port of the host", async () => {
@@ -208,6 +213,8 @@ describe("information about containers", function () {
   });
 
   describe("system prune", () => {
+    after(createUnused);
+
     it("removes unused containers, images, networks and volumes", async () => {
       await cli.ok("run", "--name", "large", "busybox", "sh", "-c", "head -c 3000000 /dev/zero > /large");
       const unnamed = await cli.ok("volume", "create");

@@ -79,7 +79,7 @@ describe("standard streams and terminals of containers", function () {
       client.stdout.on("data", (part) => (output += part));
       await until("it is ready", async () => /ready/.test(output));
       const closed = once(client, "close") as Promise<[number | null]>;
-      // a client that keeps the signals for itself takes three of them for its end
+      // a client that does not forward signals exits after the third
       const repeat = setInterval(() => client.kill("SIGTERM"), 100);
       client.kill("SIGTERM");
       const [code] = await closed.finally(() => clearInterval(repeat));
@@ -133,7 +133,7 @@ describe("standard streams and terminals of containers", function () {
   });
 
   describe("exec", () => {
-    before(() =>
+    beforeEach(() =>
       cli.ok(
         "run",
         "-d",
@@ -147,7 +147,7 @@ describe("standard streams and terminals of containers", function () {
         "sleep 1000 & wait",
       ),
     );
-    after(() => cli.run(["rm", "-f", "host"]));
+    afterEach(() => cli.run(["rm", "-f", "host"]));
 
     it("supports all flags", async () => {
       const dir = mkdtempSync(join(tmpdir(), "ce-exec-"));
@@ -322,7 +322,7 @@ describe("standard streams and terminals of containers", function () {
         terminal.press("C-d");
         await terminal.shows(/ready>$/);
         assert.match((await terminal.run("echo back")).output, /^back$/m);
-        assert.equal(await cli.ok("ps", "-q"), "");
+        assert.equal(await cli.ok("ps", "-q", "--filter", "name=shell"), "");
       });
     });
   }

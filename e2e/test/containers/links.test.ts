@@ -22,11 +22,19 @@ describe("links between containers", function () {
     cli = docker(fixture.lab);
     await loadTestImages(fixture.lab);
   });
+  afterEach(async () => {
+    const all = (await cli.ok("ps", "-aq")).split("\n").filter(Boolean);
+    if (all.length > 0) await cli.ok("rm", "-f", ...all);
+  });
 
-  it("give names and variables on the default network", async () => {
+  async function runWebAndDb(): Promise<void> {
     const exposed = ["--expose", "53/udp", "--expose", "8001", "--expose", "8000"];
     await cli.ok("run", "-d", "--name", "db", "-h", "store", "-e", "USER=me", ...exposed, ...SLEEP);
     await cli.ok("run", "-d", "--name", "web", "--link", "db:my-db", "--link", "db", ...SLEEP);
+  }
+
+  it("give names and variables on the default network", async () => {
+    await runWebAndDb();
     const address = await addressOf("db");
     assert.ok((await hosts("web")).includes(`${address}\tmy-db store db\n${address}\tdb store\n`));
     for (const env of [
@@ -50,6 +58,7 @@ describe("links between containers", function () {
   });
 
   it("follow a container that gets another address or name", async () => {
+    await runWebAndDb();
     const before = await addressOf("db");
     await cli.ok("stop", "-t", "0", "db");
     const { stderr } = await cli.fails("restart", "-t", "0", "web");
@@ -67,12 +76,13 @@ describe("links between containers", function () {
   });
 
   it("docker rm --link removes only the link", async () => {
+    await runWebAndDb();
+    await cli.ok("rename", "db", "db2");
     await cli.ok("rm", "--link", "web/db");
     assert.deepEqual((await inspect("web")).HostConfig.Links, ["/db2:/web/my-db"]);
     assert.doesNotMatch(await hosts("web"), /\tdb /);
     assert.equal((await inspect("db2")).State.Running, true);
     assert.match((await cli.fails("rm", "--link", "web/db")).stderr, /No such container: web\/db/);
-    await cli.ok("rm", "-f", "web", "db2", "other");
   });
 
   it("are refused where they can have no effect", async () => {
@@ -87,7 +97,6 @@ describe("links between containers", function () {
       ],
     ] as [string[], RegExp][])
       assert.match((await cli.fails("run", "--rm", ...args, "busybox", "true")).stderr, message);
-    await cli.ok("rm", "-f", "on-host");
   });
 
   it("are names for one container alone on a user-defined network", async () => {

@@ -63,12 +63,15 @@ describe("log drivers that send to another program", function () {
     const ended = run("steady", script, ...given);
     await syslog.find("number 10.");
     await syslog.kill();
-    assert.equal((await ended).code, 0);
-    assert.equal((await cli.ok("logs", "steady")).split("\n").length, 100);
-    const refused = await run("late", "true", ...given);
-    assert.equal(refused.code, 125);
-    assert.match(refused.stderr, REFUSED);
-    await syslog.start();
+    try {
+      assert.equal((await ended).code, 0);
+      assert.equal((await cli.ok("logs", "steady")).split("\n").length, 100);
+      const refused = await run("late", "true", ...given);
+      assert.equal(refused.code, 125);
+      assert.match(refused.stderr, REFUSED);
+    } finally {
+      await syslog.start();
+    }
     await syslog.find("number 100.");
     const missing = Array.from({ length: 100 }, (_, i) => `number ${i + 1}.`).filter(
       (text) => !syslog.lines().some((line) => line.endsWith(text)),

@@ -10,7 +10,7 @@ import { until } from "../../src/wait.ts";
 
 const AT_ONCE = 200;
 const TOGETHER = 500;
-/** Requests under way while the rest is added and all is taken away. */
+/** The number of concurrent requests after the first `AT_ONCE` containers. */
 const STREAMS = 20;
 
 interface Listed {
@@ -44,8 +44,7 @@ describe("many containers on one node", function () {
     empty = inventory(fixture.lab, "node1");
   });
 
-  it(`${AT_ONCE} that are started at once all run`, async () => {
-    const rest = fixture.lab.rest("node1");
+  async function startAtOnce(rest: Rest): Promise<void> {
     const took = await timed(() =>
       Promise.all(
         numbers(0, AT_ONCE).map(async (i) => rest.post(`/containers/${await create(rest, `c${i}`)}/start`)),
@@ -54,10 +53,9 @@ describe("many containers on one node", function () {
     note(`all run after ${seconds(took)}`);
     const running = await rest.get<Listed[]>("/containers/json");
     assert.equal(running.length, AT_ONCE);
-  });
+  }
 
-  it(`${TOGETHER} run at the same time, each with its own process and address, and answer`, async () => {
-    const rest = fixture.lab.rest("node1");
+  async function startMoreAndInspect(rest: Rest): Promise<void> {
     const took = await timed(() =>
       each(numbers(AT_ONCE, TOGETHER), STREAMS, async (i) =>
         rest.post(`/containers/${await create(rest, `c${i}`)}/start`),
@@ -84,10 +82,9 @@ describe("many containers on one node", function () {
       (await cli.ok("ps", "-qf", "name=^/c499$")).trim(),
     );
     assert.deepEqual(await findLeaks(fixture.lab, "node1"), []);
-  });
+  }
 
-  it("can be stopped and removed, which leaves nothing", async () => {
-    const rest = fixture.lab.rest("node1");
+  async function stopAndRemove(rest: Rest): Promise<void> {
     await each(numbers(0, 50), STREAMS, (i) => rest.post(`/containers/c${i}/stop?t=0`));
     assert.equal((await rest.get<Listed[]>("/containers/json")).length, TOGETHER - 50);
     const took = await timed(() =>
@@ -99,5 +96,12 @@ describe("many containers on one node", function () {
       now = inventory(fixture.lab, "node1");
       return now.join() === empty.join();
     }).catch(() => assert.deepEqual(now, empty));
+  }
+
+  it(`${AT_ONCE} start at once, ${TOGETHER} run with their own process and address, and their removal leaves nothing`, async () => {
+    const rest = fixture.lab.rest("node1");
+    await startAtOnce(rest);
+    await startMoreAndInspect(rest);
+    await stopAndRemove(rest);
   });
 });

@@ -30,10 +30,7 @@ describe("moving a container's files to a node with another storage driver", fun
     }
   };
 
-  before(async () => {
-    [from, to] = [docker(overlay.lab), docker(btrfs.lab)];
-    dir = mkdtempSync(join(tmpdir(), "ce-moving-"));
-    await Promise.all([loadTestImages(overlay.lab), loadTestImages(btrfs.lab)]);
+  async function runWithFiles(): Promise<void> {
     await from.ok(
       "run",
       "-d",
@@ -54,6 +51,21 @@ describe("moving a container's files to a node with another storage driver", fun
     set("security.capability", CAPABILITY, "capable");
     set("user.note", "0x6f6e650a74776f00", "noted");
     set("user.note", '"of a directory"', "dir");
+  }
+
+  /** Removes the containers of the first node, and restarts it with a storage driver. */
+  async function restartWith(driver: string): Promise<void> {
+    const all = (await from.ok("ps", "-aq")).split("\n").filter(Boolean);
+    if (all.length > 0) await from.ok("rm", "-f", ...all);
+    writeFileSync(config, JSON.stringify({ "storage-driver": driver }));
+    await overlay.lab.restart("node1");
+  }
+
+  before(async () => {
+    [from, to] = [docker(overlay.lab), docker(btrfs.lab)];
+    dir = mkdtempSync(join(tmpdir(), "ce-moving-"));
+    await Promise.all([loadTestImages(overlay.lab), loadTestImages(btrfs.lab)]);
+    await runWithFiles();
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
 
@@ -120,11 +132,14 @@ describe("moving a container's files to a node with another storage driver", fun
 
   it("after a change of the storage driver, the images on the node are unpacked when they are used", async () => {
     const here = treeOf(`${await rootOf(overlay.lab, from, "made")}/made`);
-    await from.ok("commit", "made", "moved:1");
-    await from.ok("rm", "-f", ...(await from.ok("ps", "-aq")).split("\n"));
-    writeFileSync(config, JSON.stringify({ "storage-driver": "vfs" }));
-    await overlay.lab.restart("node1");
-    assert.equal(await from.ok("info", "-f", "{{.Driver}}"), "vfs");
-    assert.deepEqual(await treeIn(from, "moved:1"), here);
+    await from.ok("commit", "made", "unpacked:1");
+    try {
+      await restartWith("vfs");
+      assert.equal(await from.ok("info", "-f", "{{.Driver}}"), "vfs");
+      assert.deepEqual(await treeIn(from, "unpacked:1"), here);
+    } finally {
+      await restartWith("overlay2");
+      await runWithFiles();
+    }
   });
 });

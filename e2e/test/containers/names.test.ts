@@ -4,6 +4,8 @@ import { setResolvConf, startDnsServer } from "../../src/dns.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 
+const RESOLV_CONF = "nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch lan\n";
+
 /** The addresses in the output of nslookup, without the server's. */
 function addressesOf(output: string): string[] {
   return [...output.matchAll(/^Name:.*\nAddress: (\S+)/gm)].map(([, address]) => address!);
@@ -30,7 +32,7 @@ describe("names in containers", function () {
     // like a host with systemd-resolved
     startDnsServer(lab, "node1", "127.0.0.53", "203.0.113.53");
     startDnsServer(lab, "node1", "127.0.0.54", "203.0.113.54");
-    setResolvConf(lab, "node1", "nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch lan\n");
+    setResolvConf(lab, "node1", RESOLV_CONF);
     cli = docker(lab);
     await loadTestImages(lab);
     await cli.ok("network", "create", "shop");
@@ -48,6 +50,7 @@ describe("names in containers", function () {
       "1000",
     );
   });
+  afterEach(() => setResolvConf(fixture.lab, "node1", RESOLV_CONF));
 
   it("are also the container's host name, and all names with the network's", async () => {
     const address = await cli.ok("inspect", "-f", "{{.NetworkSettings.Networks.shop.IPAddress}}", "db");
@@ -56,7 +59,7 @@ describe("names in containers", function () {
     assert.deepEqual(await resolve("db.shop"), [], "from another network");
   });
 
-  it("outside are asked of the host's servers, also on loopback, and after a change", async () => {
+  it("of external hosts are resolved by the host's DNS servers, also on loopback, and after a change", async () => {
     for (const network of ["bridge", "shop"])
       assert.deepEqual(await resolve("www.example.org", "--network", network), ["203.0.113.53"], network);
     const search = await cli.ok("run", "--rm", "busybox", "cat", "/etc/resolv.conf");
@@ -65,7 +68,7 @@ describe("names in containers", function () {
     assert.deepEqual(await lookUp("exec", "db"), ["203.0.113.54"]);
   });
 
-  it("outside are asked of the container's own servers", async () => {
+  it("of external hosts are resolved by the servers of --dns", async () => {
     const gateway = "{{(index .IPAM.Config 0).Gateway}}";
     const address = await cli.ok("network", "inspect", "-f", gateway, "shop");
     startDnsServer(fixture.lab, "node1", address, "203.0.113.1");

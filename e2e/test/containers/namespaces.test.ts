@@ -28,11 +28,15 @@ describe("namespaces of containers", function () {
   before(async () => {
     cli = docker(fixture.lab);
     await loadTestImages(fixture.lab);
+  });
+  afterEach(() => cli.ok("rm", "-f", "giver", "taker"));
+
+  async function runGiverAndTaker(): Promise<void> {
     const shares = ["--ipc", "shareable", "--shm-size", "1m", "--restart", "always"];
     await cli.ok("run", "-d", "--name", "giver", ...shares, "busybox", "sleep", "1000");
     const joins = ["--pid", "container:giver", "--ipc", "container:giver", "--network", "container:giver"];
     await cli.ok("run", "-d", "--name", "taker", ...joins, "--restart", "always", "busybox", "sleep", "2000");
-  });
+  }
 
   const kinds = async (name: string) => {
     const pid = await field(name, ".State.Pid");
@@ -51,7 +55,10 @@ describe("namespaces of containers", function () {
     assert.match(await cli.ok("exec", "taker", "ps"), /sleep 1000[\s\S]*sleep 2000/);
   }
 
-  it("can be those of another container", joined);
+  it("can be those of another container", async () => {
+    await runGiverAndTaker();
+    await joined();
+  });
 
   it("can be the host's", async () => {
     const script =
@@ -73,10 +80,11 @@ describe("namespaces of containers", function () {
   });
 
   it("of type IPC are shared only by containers that allow it", async () => {
+    await runGiverAndTaker();
     assert.equal(await run("--ipc", "none", "busybox", "sh", "-c", "ls -d /dev/shm || true"), "");
     const held = "dd if=/dev/zero of=/dev/shm/f bs=1M count=2 2>&1; rm -f /dev/shm/f";
     assert.match(await run("--ipc", "container:giver", "busybox", "sh", "-c", held), /No space left/);
-    // who joins what was joined has it from the one that gave it
+    // joining a container that has joined another gives the namespace of that other container
     const chain = ["--ipc", "container:taker", "busybox", "sh", "-c"];
     await cli.ok("exec", "giver", "sh", "-c", "echo shared > /dev/shm/chain");
     assert.equal(await run(...chain, "cat /dev/shm/chain; rm /dev/shm/chain"), "shared");
@@ -142,12 +150,15 @@ describe("namespaces of containers", function () {
   });
 
   it("are joined again after a restart of the machine", async () => {
+    await runGiverAndTaker();
     await cli.ok("restart", "-t", "0", "taker");
     await fixture.lab.kill("node1");
     await fixture.lab.restart("node1");
-    await until("both run", async () => (await cli.ok("ps", "-q")).split("\n").length === 2);
+    await until(
+      "both run",
+      async () => (await cli.ok("ps", "-qf", "name=giver|taker")).split("\n").length === 2,
+    );
     await joined();
-    await cli.ok("rm", "-f", "giver", "taker");
   });
 
   describe("of type user", () => {
@@ -186,6 +197,7 @@ describe("namespaces of containers", function () {
         async () => (await cli.run(["exec", "mapped", "test", "-e", "/own"])).code === 0,
       );
     });
+    after(() => cli.ok("rm", "-f", "mapped"));
 
     it("map all users, including root", async () => {
       const pid = await field("mapped", ".State.Pid");
@@ -265,7 +277,6 @@ describe("namespaces of containers", function () {
     it("are kept by a restart", async () => {
       await cli.ok("restart", "-t", "0", "mapped");
       assert.equal(await cli.ok("exec", "mapped", "stat", "-c", "%u", "/own"), "1000");
-      await cli.ok("rm", "-f", "mapped");
     });
 
     it("are refused together with the options that Docker refuses", async () => {

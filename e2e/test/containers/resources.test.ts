@@ -12,26 +12,16 @@ describe("resource limits and statistics", function () {
   let cli: Cli;
   const host = async (name: string) =>
     JSON.parse(await cli.ok("inspect", "-f", "{{json .HostConfig}}", name)) as Record<string, unknown>;
+  const runLimited = (name: string) =>
+    cli.ok("run", "-d", "--name", name, "--memory", "64m", "--memory-swap", "-1", "busybox", "sleep", "1000");
 
   before(async () => {
     cli = docker(fixture.lab);
     await loadTestImages(fixture.lab);
-    await cli.ok(
-      "run",
-      "-d",
-      "--name",
-      "one",
-      "--memory",
-      "64m",
-      "--memory-swap",
-      "-1",
-      "busybox",
-      "sleep",
-      "1000",
-    );
   });
 
   it("update changes the limits of a running container", async () => {
+    await runLimited("one");
     const spawn = "for i in 1 2 3 4 5 6 7 8 9; do sleep 5 & done; echo done";
     assert.equal(await cli.ok("exec", "one", "sh", "-c", spawn), "done");
     await cli.ok("update", "--pids-limit", "4", "--memory", "32m", "--cpus", "0.5", "one");
@@ -43,7 +33,7 @@ describe("resource limits and statistics", function () {
       "the limit is wide again",
       async () => (await cli.ok("exec", "one", "sh", "-c", spawn)) === "done",
     );
-    // below what 48 MB take: the kernel ends it
+    // 48 MB exceed the limit, so the kernel kills the process
     const fill = "dd if=/dev/zero of=/dev/null bs=48M count=1";
     assert.notEqual((await cli.run(["exec", "one", "sh", "-c", fill])).code, 0);
     await cli.ok("update", "--memory", "96m", "one");
@@ -61,11 +51,13 @@ describe("resource limits and statistics", function () {
   });
 
   it("update is kept after a restart, and changes the restart policy", async () => {
-    await cli.ok("update", "--restart", "on-failure:2", "one");
-    assert.deepEqual((await host("one")).RestartPolicy, { Name: "on-failure", MaximumRetryCount: 2 });
-    await cli.ok("stop", "-t", "0", "one");
-    await cli.ok("start", "one");
-    assert.equal((await host("one")).Memory, 96 << 20);
+    await runLimited("restarted");
+    await cli.ok("update", "--memory", "96m", "restarted");
+    await cli.ok("update", "--restart", "on-failure:2", "restarted");
+    assert.deepEqual((await host("restarted")).RestartPolicy, { Name: "on-failure", MaximumRetryCount: 2 });
+    await cli.ok("stop", "-t", "0", "restarted");
+    await cli.ok("start", "restarted");
+    assert.equal((await host("restarted")).Memory, 96 << 20);
     await cli.ok("create", "--name", "idle", "busybox", "true");
     await cli.ok("update", "--cpu-shares", "512", "idle");
     assert.equal((await host("idle")).CpuShares, 512);
@@ -114,19 +106,24 @@ describe("resource limits and statistics", function () {
   });
 
   it("update refuses invalid limits", async () => {
+    await runLimited("refusing");
+    await cli.ok("update", "--cpus", "0.5", "refusing");
     assert.match(
       (await cli.fails("update", "--memory", "64m", "nobody")).stderr,
       /No such container: nobody/,
     );
     assert.match(
-      (await cli.fails("update", "--restart", "sometimes", "one")).stderr,
+      (await cli.fails("update", "--restart", "sometimes", "refusing")).stderr,
       /unknown policy|invalid restart policy/,
     );
     assert.match(
-      (await cli.fails("update", "--memory", "1m", "one")).stderr,
+      (await cli.fails("update", "--memory", "1m", "refusing")).stderr,
       /Minimum memory limit allowed is 6MB/,
     );
-    assert.match((await cli.fails("update", "--cpu-quota", "50000", "one")).stderr, /Conflicting options/);
+    assert.match(
+      (await cli.fails("update", "--cpu-quota", "50000", "refusing")).stderr,
+      /Conflicting options/,
+    );
     await cli.ok("create", "--name", "passing", "--rm", "busybox");
     assert.match((await cli.fails("update", "--restart", "always", "passing")).stderr, /AutoRemove/);
   });

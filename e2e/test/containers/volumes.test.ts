@@ -200,6 +200,11 @@ describe("volumes", function () {
   });
 
   it("are listed, measured and pruned", async () => {
+    const host = join(dir, "device");
+    mkdirSync(host);
+    writeFileSync(join(host, "there"), "of the host\n");
+    await cli.ok("volume", "create", "-o", "type=none", "-o", `device=${host}`, "-o", "o=bind", "device");
+    await cli.ok("create", "--name", "holder", "-v", "used:/v", "-v", "/own", "busybox");
     await cli.ok("volume", "create", "--label", "team=red", "red");
     await sh(["-v", "red:/v"], "dd if=/dev/zero of=/v/f bs=1024 count=64 2>&-");
     const df = await cli.ok("system", "df", "-v", "--format", "{{json .Volumes}}");
@@ -211,16 +216,16 @@ describe("volumes", function () {
       cli.ok("volume", "ls", "-q", ...filters.flatMap((filter) => ["-f", filter]));
     assert.equal(await list("label=team=red"), "red");
     assert.equal(await list("name=red", "dangling=true"), "red");
-    assert.ok(!(await list("dangling=true")).split("\n").includes("given"));
-    assert.match((await cli.fails("volume", "rm", "given")).stderr, /volume is in use/);
+    assert.ok(!(await list("dangling=true")).split("\n").includes("used"));
+    assert.match((await cli.fails("volume", "rm", "used")).stderr, /volume is in use/);
     assert.match((await cli.fails("volume", "rm", "nothing")).stderr, /no such volume/);
-    assert.doesNotMatch(await cli.ok("volume", "prune", "-f"), /red/, "only those without a name go");
+    assert.doesNotMatch(await cli.ok("volume", "prune", "-f"), /red/, "only anonymous volumes are pruned");
     const pruned = await cli.ok("volume", "prune", "-f", "-a", "--filter", "label!=keep");
     assert.match(pruned, /red/);
     assert.match(pruned, /Total reclaimed space: [1-9]/);
-    assert.ok((await list()).split("\n").includes("given"));
-    await cli.ok("rm", "-v", "giver");
-    assert.equal(await cli.ok("volume", "rm", "given"), "given");
-    assert.equal(readFileSync(join(dir, "host/there"), "utf8"), "of the host\n");
+    assert.ok((await list()).split("\n").includes("used"));
+    await cli.ok("rm", "-v", "holder");
+    assert.equal(await cli.ok("volume", "rm", "used"), "used");
+    assert.equal(readFileSync(join(host, "there"), "utf8"), "of the host\n");
   });
 });

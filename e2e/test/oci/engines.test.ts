@@ -61,13 +61,17 @@ describe("creel-runtime with other engines", function () {
   const archive = at("busybox.tar");
 
   before(async () => writeFileSync(archive, await busyboxImage()));
-  after(() => {
-    const mounts = readFileSync("/proc/self/mounts", "utf8")
-      .split("\n")
-      .map((line) => line.split(" ")[1] ?? "")
-      .filter((at) => at.startsWith(dir));
-    for (const at of mounts.reverse()) spawnSync("umount", ["-l", at]);
-    rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
+  after("leave no process", async () => {
+    try {
+      await until("no process is left", async () => strays().length === 0);
+    } finally {
+      const mounts = readFileSync("/proc/self/mounts", "utf8")
+        .split("\n")
+        .map((line) => line.split(" ")[1] ?? "")
+        .filter((at) => at.startsWith(dir));
+      for (const at of mounts.reverse()) spawnSync("umount", ["-l", at]);
+      rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
+    }
   });
 
   describe("dockerd", () => {
@@ -166,7 +170,7 @@ describe("creel-runtime with other engines", function () {
       assert.match(stats, /\/ 48MiB 1$/);
       const socket = `unix://${at("docker.sock")}`;
       const flags = ["--name", "hungry", "-m", "24m", "--memory-swap", "24m"];
-      // containerd begins to listen for a want of memory once the container runs.
+      // containerd begins to listen for OOM events once the container runs.
       const late = ["sh", "-c", "sleep 1; exec dd if=/dev/zero of=/dev/null bs=128M"];
       assert.equal(call("docker", ["-H", socket, "run", ...flags, "busybox", ...late]).status, 137);
       assert.equal(docker("inspect", "-f", "{{.State.OOMKilled}}", "hungry"), "true");
@@ -195,17 +199,17 @@ describe("creel-runtime with other engines", function () {
       );
     const run = (...args: string[]) => podman("run", "--network", "none", ...args);
 
-    before(() =>
-      // More than the machine's own limits may allow would be asked for otherwise.
+    before(() => {
+      // podman's default ulimits may exceed the machine's limits.
       writeFileSync(
         at("containers.conf"),
         '[containers]\ndefault_ulimits = ["nofile=1024:2048", "nproc=1024:2048"]\nlog_driver = "k8s-file"\n',
-      ),
-    );
-
-    it("runs containers, executes commands in them, and returns their exit status", () => {
+      );
       const loaded = podman("load", "-i", archive);
       assert.equal(loaded.status, 0, loaded.err);
+    });
+
+    it("runs containers, executes commands in them, and returns their exit status", () => {
       const first = run("--rm", "busybox", "echo", "by creel");
       assert.deepEqual([first.status, first.out], [0, "by creel"], first.err);
       assert.equal(run("--rm", "busybox", "sh", "-c", "exit 42").status, 42);
@@ -224,7 +228,7 @@ describe("creel-runtime with other engines", function () {
         assert.equal(status, 0, `${args.join(" ")}: ${err}`);
         return out;
       };
-      // What holds the pod's namespaces is a container, too: of an image that is here.
+      // The infra container needs a local image.
       const infra = ["--infra-image", "busybox", "--infra-command", "/bin/sleep 600"];
       done("pod", "create", "--name", "pair", "--network", "none", "--share", "ipc,net,uts", ...infra);
       try {
@@ -240,9 +244,5 @@ describe("creel-runtime with other engines", function () {
       }
       assert.equal(podman("ps", "-aq").out, "");
     });
-  });
-
-  it("leave nothing", async () => {
-    await until("no process is left", async () => strays().length === 0);
   });
 });

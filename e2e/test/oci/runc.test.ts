@@ -52,16 +52,30 @@ function keys(value: unknown): unknown {
 
 describe("creel-runtime compared with runc", function () {
   this.timeout(180_000);
-  const runc = new Runtime("runc", `${ID}-runc`, dir);
-  const creel = new Runtime(ociRuntime, `${ID}-creel`, dir);
-  const both = [runc, creel];
+  let creel: Runtime;
+  let both: Runtime[];
 
-  after(() => {
-    for (const runtime of both) runtime.end();
-    rmSync(dir, { recursive: true, force: true });
+  beforeEach(() => {
+    creel = new Runtime(ociRuntime, `${ID}-creel`, dir);
+    both = [new Runtime("runc", `${ID}-runc`, dir), creel];
   });
+  afterEach(() => {
+    for (const runtime of both) runtime.end();
+  });
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
-  /** Both end alike; with `output`, what they print has the same shape. */
+  /** Runs a command that must succeed with both runtimes. */
+  function ok(...args: string[]): void {
+    for (const runtime of both)
+      assert.equal(runtime.call(args, "ignore").status, 0, `${runtime.program} ${args.join(" ")}`);
+  }
+
+  function startContainers(): void {
+    ok("create", "-b", "BUNDLE", "ID");
+    ok("start", "ID");
+  }
+
+  /** Both exit with the same status; with `output`, what they print has the same shape. */
   function same(args: string[], output = false): void {
     const [theirs, ours] = both.map((runtime) => runtime.call(args));
     const text = `${args.join(" ")}: ${ours!.stderr}`;
@@ -107,8 +121,7 @@ describe("creel-runtime compared with runc", function () {
   });
 
   it("has the same container states and results", async () => {
-    for (const runtime of both)
-      assert.equal(runtime.call(["create", "-b", "BUNDLE", "ID"], "ignore").status, 0, runtime.program);
+    ok("create", "-b", "BUNDLE", "ID");
     same(["state", "ID"]);
     same(["kill", "ID", "0"]);
     same(["exec", "ID", "echo", "before its start"], true);
@@ -129,6 +142,7 @@ describe("creel-runtime compared with runc", function () {
   });
 
   it("executes further processes in the same way", () => {
+    startContainers();
     const file = (name: string, ...args: string[]) => {
       const path = join(dir, name);
       const user = { uid: 0, gid: 0 };
@@ -198,6 +212,7 @@ describe("creel-runtime compared with runc", function () {
   });
 
   it("starts a process in a cgroup below the container's", () => {
+    startContainers();
     const hierarchies = readFileSync("/proc/self/mounts", "utf8")
       .split("\n")
       .filter((line) => / cgroup2? /.test(line))
@@ -219,6 +234,7 @@ describe("creel-runtime compared with runc", function () {
   });
 
   it("updates limits and shows statistics in the same way", () => {
+    startContainers();
     const file = join(dir, "resources.json");
     writeFileSync(file, JSON.stringify({ memory: { limit: 48 << 20 }, pids: { limit: 40 } }));
     for (const args of [
@@ -259,6 +275,10 @@ describe("creel-runtime compared with runc", function () {
   });
 
   it("reports OOM events at once, and stops with the container", async () => {
+    startContainers();
+    ok("update", "--memory", "48M", "ID");
+    // a second process for `kill -a`
+    ok("exec", "-d", "ID", "sleep", "300");
     for (const runtime of both) {
       const events = spawn(runtime.program, runtime.args(["events", "--interval", "10m", "ID"]), {
         stdio: ["ignore", "pipe", "inherit"],

@@ -10,7 +10,7 @@ import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "creel-runtimes-"));
-/** While it is there, the runtime `moody` makes nothing. */
+/** While this file exists, the runtime `moody` fails to create containers. */
 const mood = join(dir, "mood");
 const moody = join(dir, "moody");
 writeFileSync(
@@ -46,10 +46,18 @@ describe("containers with other OCI runtimes", function () {
       ["creel", "moody", "own", "runc"],
     );
     assert.equal(info.DefaultRuntime, "creel");
-    const { code, stderr } = await cli.fails("run", "--runtime", "nothing", "busybox", "true");
+    const { code, stderr } = await cli.fails(
+      "run",
+      "--name",
+      "refused",
+      "--runtime",
+      "nothing",
+      "busybox",
+      "true",
+    );
     assert.equal(code, 125);
     assert.match(stderr, /unknown or invalid runtime name: nothing/);
-    assert.equal(await cli.ok("ps", "-aq"), "");
+    assert.equal(await cli.ok("ps", "-aq", "--filter", "name=refused"), "");
   });
 
   it("are started again after a failure if the restart policy says so", async () => {
@@ -71,7 +79,7 @@ describe("containers with other OCI runtimes", function () {
     await until("a start that failed", async () => (await inspect("{{.State.Error}}")).includes("moody"));
     assert.equal(await inspect("{{.State.Status}}"), "restarting");
     rmSync(mood);
-    await until("its next life", async () => (await inspect("{{.State.Status}}")) === "running");
+    await until("its restart", async () => (await inspect("{{.State.Status}}")) === "running");
     assert.equal(await inspect("{{.State.Error}}"), "");
     await cli.ok("rm", "-f", "again");
   });

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { creel } from "../../../src/cli.ts";
 import { killProgram, processIds } from "../../../src/faults.ts";
 import { findLeaks } from "../../../src/host-leaks.ts";
+import { busyboxImage, loadEverywhere } from "../../../src/images.ts";
 import { CAPABILITY, CREATE_FILES, CREATE_FILES_UNPRIVILEGED } from "../../../src/sample-files.ts";
 import { rootOf, treeOf } from "../../../src/tree.ts";
 import { until } from "../../../src/wait.ts";
@@ -15,11 +16,39 @@ const TAR = ["--xattrs", "--xattrs-include=*", "--sparse", "--numeric-owner"];
 /** What `treeOf` tells of a file: its owner, its extended attributes, whether it has holes. */
 const [OWNER, HOLES, ATTRIBUTES] = [2, 8, 10];
 
-/**
- * What happens to the files of a container, with any driver; `first`: what the container's root is outside, which is
- * another than 0 with `--userns-remap`.
- */
+/** Tests of a container's files, with any driver. `first` is the host's id of the container's root user. */
 export function filesCases(own: Own, first = 0): void {
+  // a container's network resources are released a moment after its removal
+  afterEach(() => until("nothing is left", async () => (await findLeaks(own.lab, "node1")).length === 0));
+
+  it("are deleted completely with their containers and images", async () => {
+    await own.cli.ok("run", "--name", "gone", "-v", "/own", "busybox", "touch", "/own/f", "/f");
+    await own.cli.ok("commit", "gone", "gone");
+    await own.cli.ok("volume", "create", "kept");
+    await assertPruneDeletesAll(own);
+  });
+
+  describe("of all kinds", () => sampleFilesCases(own, first));
+}
+
+/** Checks that pruning leaves only the named volume `kept`, and then removes it. */
+async function assertPruneDeletesAll(own: Own): Promise<void> {
+  await own.cli.ok("container", "prune", "-f");
+  await own.cli.ok("image", "prune", "-f", "-a");
+  await own.cli.ok("volume", "prune", "-f");
+  const { containers, images, volumes, ...kept } = await own.inventory();
+  assert.deepEqual([containers, images, volumes], [[""], [""], ["kept"]]);
+  assert.deepEqual(
+    Object.entries(kept).flatMap(([kind, names]) => names.map((name) => `${kind}: ${name}`)),
+    ["folders: kept"],
+  );
+  if (own.driver === "btrfs")
+    assert.equal(execFileSync("btrfs", ["subvolume", "list", own.lab.dir], { encoding: "utf8" }), "");
+  await own.cli.ok("volume", "rm", "kept");
+}
+
+/** Tests that share one container with the sample files. */
+function sampleFilesCases(own: Own, first: number): void {
   let made: string[];
   let dir: string;
   const tree = async (container: string, path = "made") =>
@@ -43,11 +72,13 @@ export function filesCases(own: Own, first = 0): void {
   };
 
   before(async () => {
+    await loadEverywhere(own.lab, [await busyboxImage()]);
     dir = join(own.lab.dir, `files-${first}`);
     mkdirSync(dir);
     const make = first === 0 ? CREATE_FILES : CREATE_FILES_UNPRIVILEGED;
     const volume = "echo 1 > /kept/f; chown app:more /kept/f; rm /etc/group; echo more >> /etc/passwd";
-    const script = `${make}\n${volume}\ntouch /done; sleep 1000`;
+    // a restart leaves the files unchanged
+    const script = `if [ ! -e /done ]; then\n${make}\n${volume}\ntouch /done; fi; sleep 1000`;
     await own.cli.ok("run", "-d", "--name", "one", "-v", "kept:/kept", "busybox", "sh", "-c", script);
     await until("the files are made", () => own.cli.ok("exec", "one", "ls", "/done"));
     const root = join(await rootOf(own.lab, own.cli, "one"), "made");
@@ -62,11 +93,9 @@ export function filesCases(own: Own, first = 0): void {
   });
   after(async () => {
     await own.cli.run(["rm", "-f", "one", "idle"]);
-    await own.cli.ok("volume", "rm", "kept");
     rmSync(dir, { recursive: true });
+    await assertPruneDeletesAll(own);
   });
-  // what a container had of the network goes a moment later
-  afterEach(() => until("nothing strays", async () => (await findLeaks(own.lab, "node1")).length === 0));
 
   it("are compared with the image by diff", async () => {
     const lines = (await own.cli.ok("diff", "one")).split("\n");
@@ -178,23 +207,7 @@ export function filesCases(own: Own, first = 0): void {
     assert.deepEqual(await tree("one"), made);
     assert.equal(await own.cli.ok("start", "-a", "idle"), "word");
     await own.cli.ok("restart", "-t", "0", "one");
-    assert.deepEqual((await tree("one")).filter((line) => !/^\.\|/.test(line)).length, made.length - 1);
-    await own.cli.ok("rm", "-f", "one", "idle");
-  });
-
-  it("are deleted completely with their containers and images", async () => {
-    await own.cli.ok("run", "--name", "gone", "-v", "/own", "busybox", "touch", "/own/f", "/f");
-    await own.cli.ok("commit", "gone", "gone");
-    await own.cli.ok("container", "prune", "-f");
-    await own.cli.ok("image", "prune", "-f", "-a");
-    await own.cli.ok("volume", "prune", "-f");
-    const { containers, images, volumes, ...kept } = await own.inventory();
-    assert.deepEqual([containers, images, volumes], [[""], [""], ["kept"]]);
-    assert.deepEqual(
-      Object.entries(kept).flatMap(([kind, names]) => names.map((name) => `${kind}: ${name}`)),
-      ["folders: kept"],
-    );
-    if (own.driver === "btrfs")
-      assert.equal(execFileSync("btrfs", ["subvolume", "list", own.lab.dir], { encoding: "utf8" }), "");
+    assert.deepEqual(await tree("one"), made);
+    await own.cli.ok("rm", "idle");
   });
 }

@@ -11,7 +11,7 @@ import type { Own } from "./own.ts";
 const FULL = /no space left on device/i;
 const BIG = 3 << 20;
 
-/** What needs room on a full disk: it is refused in words, makes nothing in part, and works once there is room. */
+/** Operations that need disk space, on a full disk. */
 export function fullCases(own: Own): void {
   let work: Record<string, string[]>;
   const filler = () => join(own.lab.dir, "filler");
@@ -64,7 +64,7 @@ export function fullCases(own: Own): void {
     await own.cli.ok("builder", "prune", "-a", "-f");
   });
 
-  it("makes operations fail with an error, and leaves nothing incomplete", async () => {
+  async function failOnFullDisk(): Promise<void> {
     const before = await own.inventory();
     fill();
     for (const [what, args] of Object.entries(work)) {
@@ -78,10 +78,10 @@ export function fullCases(own: Own): void {
       (error: RestError) => error.status === 500 && FULL.test(error.message),
     );
     assert.equal(await own.cli.ok("exec", "holder", "cat", "/here"), "before");
-    await until("nothing strays", async () => (await findLeaks(own.lab, "node1")).length === 0);
-  });
+    await until("nothing is left", async () => (await findLeaks(own.lab, "node1")).length === 0);
+  }
 
-  it("does not prevent the same operations once there is space again", async () => {
+  async function succeedWithSpace(): Promise<void> {
     rmSync(filler());
     for (const [what, args] of Object.entries(work)) assert.equal((await own.cli.run(args)).code, 0, what);
     const size = async (...args: string[]) =>
@@ -91,5 +91,10 @@ export function fullCases(own: Own): void {
     await own.cli.ok("rm", "-v", "new", "old", "unnamed", ...(own.driver === "btrfs" ? [] : ["plain"]));
     await own.cli.ok("volume", "rm", "fresh", "empty");
     await own.cli.ok("rmi", "half", "other", "imported", "built");
+  }
+
+  it("makes operations fail with an error and leave nothing incomplete, until there is space again", async () => {
+    await failOnFullDisk();
+    await succeedWithSpace();
   });
 }
