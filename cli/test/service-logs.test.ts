@@ -20,13 +20,16 @@ function framed(task: string, line: string): Buffer {
 describe("creel service logs", () => {
   const dir = mkdtempSync(join(tmpdir(), "creel-cli-"));
   const socket = join(dir, "api.sock");
-  /** What is asked for, and the answer: of anything else there is none. */
-  const answers: Record<string, object | Buffer> = {
-    "/services/web/logs": Buffer.concat([framed("gone", "early"), framed("here", "late")]),
-    "/services/s1": { Spec: { Name: "web" } },
-    "/tasks/here": { ServiceID: "s1", Slot: 1, NodeID: "n1" },
-    "/nodes/n1": { Description: { Hostname: "node1" } },
-  };
+  /** The responses by path. Other paths get status 404. */
+  let answers: Record<string, object | Buffer>;
+  beforeEach(() => {
+    answers = {
+      "/services/web/logs": Buffer.concat([framed("gone", "early"), framed("here", "late")]),
+      "/services/s1": { Spec: { Name: "web" } },
+      "/tasks/here": { ServiceID: "s1", Slot: 1, NodeID: "n1" },
+      "/nodes/n1": { Description: { Hostname: "node1" } },
+    };
+  });
   const server = createServer((request, response) => {
     const answer = answers[new URL(request.url!, "http://d").pathname.replace(/^\/v[\d.]+/, "")];
     if (answer === undefined) response.writeHead(404).end('{"message":"not found"}');

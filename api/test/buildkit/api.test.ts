@@ -56,6 +56,7 @@ describe("BuildKit's API", function () {
   const moby = (name: string) => ({ type: "moby", attributes: { name } });
 
   it("builds what a client describes, whatever the order of its calls", async () => {
+    const digest = `sha256:image${builder.exported.length + 1}`;
     const progress = readStatus("order");
     const solved = solve("order");
     await delay(50);
@@ -66,8 +67,8 @@ describe("BuildKit's API", function () {
     assert.deepEqual(JSON.parse(String(result?.metadata["containerimage.config"])), { os: "linux" });
     await end("order", { result });
     assert.deepEqual((await exported).exporterResponse, {
-      "containerimage.digest": "sha256:image1",
-      "containerimage.config.digest": "sha256:image1",
+      "containerimage.digest": digest,
+      "containerimage.config.digest": digest,
       "image.name": "docker.io/library/a:latest,docker.io/b/c:1",
     });
     assert.deepEqual(builder.exported.at(-1)?.names, ["a", "b/c:1"]);

@@ -114,6 +114,8 @@ describe("the specification of Docker's API", function () {
     const [method = "", route = ""] = name.split(" ");
     const path = route.replace(/\{(id|name)\}/, name.includes("/networks/") ? "y" : "x");
     const sent = body === undefined ? undefined : JSON.stringify(body);
+    // discards calls that this request did not cause
+    recorder.take();
     const { status, text } = await api.call(method, `${path}?${ALWAYS[name] ?? ""}&${query}`, sent);
     return `${status} ${text} ${recorder.take()}`;
   }

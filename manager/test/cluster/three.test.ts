@@ -12,9 +12,24 @@ describe("three managers", function () {
 
   before(async () => {
     cluster = await TestCluster.start(3);
-    for (const node of cluster.nodes) {
+  });
+  beforeEach(async () => {
+    for (const node of cluster.nodes) if (!node.running) await node.start();
+    for (const node of cluster.nodes.slice(agents.length)) {
       agents.push(new TestAgent(node.live.current(), cluster.addrs(), agents.length + 1));
     }
+    await until("three ready nodes without tasks", async () => {
+      const view = (await cluster.leader()).manager.view();
+      return (
+        view.tasks().length === 0 &&
+        view.nodes().every((node) => node.status?.state === NodeState.NODE_STATE_READY)
+      );
+    });
+  });
+  afterEach(async () => {
+    const { manager } = await cluster.leader();
+    const service = manager.view().serviceByName("web");
+    if (service) await manager.control({ kind: { $case: "removeService", value: service.id } });
   });
   after(async () => {
     for (const agent of agents) agent.stop();
@@ -31,6 +46,14 @@ describe("three managers", function () {
       const up = tasks.filter((task) => task.status?.state === TaskState.TASK_STATE_RUNNING);
       return tasks.length === count && up.length === count && up;
     });
+  };
+
+  const runService = async (replicas: number) => {
+    const { manager } = await cluster.leader();
+    const spec = replicated("web", replicas, [18_081, 80]);
+    const { id } = await manager.control({ kind: { $case: "createService", value: { spec } } });
+    await running(id, replicas);
+    return manager.view().service(id)!;
   };
 
   it("all have a vote, and one of them leads", async () => {
@@ -60,7 +83,7 @@ describe("three managers", function () {
 
   it("continue after the loss of their leader, without restarting tasks", async () => {
     const old = await cluster.leader();
-    const service = old.manager.view().serviceByName("web")!;
+    const service = await runService(6);
     const before = new Set((await running(service.id, 6)).map((task) => task.id));
     await old.stop();
     const next = await cluster.leader();
@@ -92,9 +115,10 @@ describe("three managers", function () {
 
   it("replace the tasks of a node that misses its heartbeats", async () => {
     const leader = await cluster.leader();
-    const service = leader.manager.view().serviceByName("web")!;
+    const service = await runService(8);
     const lost = agents.pop()!;
     lost.stop();
+    assert.notEqual(lost.running().length, 0);
     await until("the node to be down", () => {
       return leader.manager.view().node(lost.id)?.status?.state === NodeState.NODE_STATE_DOWN;
     });
@@ -124,9 +148,12 @@ describe("three managers", function () {
 
   it("remove a service from all nodes", async () => {
     const [follower] = cluster.followers();
-    const service = follower!.manager.view().serviceByName("web")!;
-    await follower!.manager.control({ kind: { $case: "removeService", value: service.id } });
+    const service = await runService(8);
     const ingress = follower!.manager.view().ingressNetwork()!;
+    await until("its balancer on all nodes", () =>
+      agents.every((agent) => agent.received.get(ingress.id)?.balancers.has(service.id)),
+    );
+    await follower!.manager.control({ kind: { $case: "removeService", value: service.id } });
     await until("no task and no balancer of it", () =>
       agents.every(
         (agent) => agent.running().length === 0 && !agent.received.get(ingress.id)?.balancers.has(service.id),

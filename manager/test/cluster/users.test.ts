@@ -8,7 +8,7 @@ import {
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
 import type { ServerWritableStream } from "@grpc/grpc-js";
-import type { ClusterEvent } from "../../src/mod.ts";
+import type { ClusterEvent, Manager } from "../../src/mod.ts";
 import { TestAgent } from "../harness/agent.ts";
 import { TestCluster, until } from "../harness/cluster.ts";
 import { replicated } from "../harness/specs.ts";
@@ -21,14 +21,6 @@ describe("what a manager reports to users", function () {
 
   before(async () => {
     cluster = await TestCluster.start(2);
-  });
-  after(async () => {
-    agent?.stop();
-    await server?.stop();
-    await cluster?.stop();
-  });
-
-  it("a task's log from its node, through any manager", async () => {
     const identity = await cluster.join("worker");
     server = new ClusterServer({ identity: new LiveIdentity(identity), clock: systemClock });
     server.add(
@@ -44,17 +36,39 @@ describe("what a manager reports to users", function () {
     );
     const port = await server.listen("127.0.0.1:0");
     agent = new TestAgent(identity, cluster.addrs(), 1, port);
-    const [follower] = cluster.followers();
-    const { manager } = follower!;
+    await until("the agent's session", () => agent!.batches.length > 0);
+  });
+  afterEach(async () => {
+    const { manager } = await cluster.leader();
+    const service = manager.view().serviceByName("talks");
+    if (service) await manager.control({ kind: { $case: "removeService", value: service.id } });
+    const { id, meta, spec } = manager.view().node(agent!.id)!;
+    const active = { id, version: meta!.version, spec: { ...spec!, availability: 0 as const } };
+    await manager.control({ kind: { $case: "updateNode", value: active } });
+  });
+  after(async () => {
+    agent?.stop();
+    await server?.stop();
+    await cluster?.stop();
+  });
+
+  /** Creates the service `talks`, and returns its task once it runs. */
+  async function runService(manager: Manager) {
     const { id } = await manager.control({
       kind: { $case: "createService", value: { spec: replicated("talks", 1) } },
     });
-    const task = await until("a running task", () =>
+    return await until("a running task", () =>
       manager
         .view()
         .tasksOfService(id)
         .find((known) => known.status?.state === 512),
     );
+  }
+
+  it("a task's log from its node, through any manager", async () => {
+    const [follower] = cluster.followers();
+    const { manager } = follower!;
+    const task = await runService(manager);
     const chunks: string[] = [];
     const request = { taskId: task.id, options: undefined };
     for await (const { data } of manager.taskLogs(request, new AbortController().signal)) {
@@ -74,6 +88,7 @@ describe("what a manager reports to users", function () {
 
   it("changes as events, with the old and new values", async () => {
     const { manager } = cluster.nodes[1]!;
+    await runService(manager);
     const events: ClusterEvent[] = [];
     const stop = manager.onEvent((event) => events.push(event));
     const known = manager.view().serviceByName("talks")!;

@@ -29,6 +29,12 @@ describe("dispatcher sessions", function () {
     for (const agent of agents) agent.stop();
     await cluster?.stop();
   });
+  afterEach(async () => {
+    for (const agent of agents) agent.stopAll();
+    for (const { id } of view().services())
+      await cluster.nodes[0]!.manager.control({ kind: { $case: "removeService", value: id } });
+    await until("no assigned tasks", () => agents.every((agent) => agent.tasks.size === 0));
+  });
 
   const view = () => cluster.nodes[0]!.manager.view();
 
@@ -54,7 +60,9 @@ describe("dispatcher sessions", function () {
     await until("three tasks on each node", () => agents.every((agent) => mine(agent).length === 3));
     const { spec } = view().service(service)!;
     for (const { batches } of agents) {
-      const { setTasks, specs, specOf } = batches.find((batch) => batch.setTasks.length > 0)!;
+      const { setTasks, specs, specOf } = batches.find((batch) =>
+        batch.setTasks.some((task) => task.serviceId === service),
+      )!;
       assert.deepEqual(
         setTasks.map((task, i) => [task.spec, specs[specOf[i]!]]),
         setTasks.map(() => [undefined, spec!.task]),
@@ -182,6 +190,8 @@ describe("dispatcher sessions", function () {
       newer.cancel();
     } finally {
       client.close();
+      const value = { id: live.current().nodeId, force: true };
+      await cluster.nodes[0]!.manager.control({ kind: { $case: "removeNode", value } });
     }
   });
 });

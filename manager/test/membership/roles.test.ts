@@ -13,11 +13,8 @@ describe("membership", function () {
   let cluster: TestCluster;
   const agents: TestAgent[] = [];
 
-  before(async () => {
-    cluster = await TestCluster.start(3);
-  });
-  after(async () => {
-    for (const agent of agents) agent.stop();
+  afterEach(async () => {
+    for (const agent of agents.splice(0)) agent.stop();
     await cluster?.stop();
   });
 
@@ -35,10 +32,14 @@ describe("membership", function () {
       .filter((node) => node.manager).length;
   };
 
-  it("a promoted worker gets a manager's certificate and joins the group", async () => {
+  async function addWorker(): Promise<TestAgent> {
     const agent = new TestAgent(await cluster.join("worker"), cluster.addrs(), 1);
     agents.push(agent);
     await until("the agent's tasks", () => agent.batches.length > 0);
+    return agent;
+  }
+
+  async function promote(agent: TestAgent): Promise<void> {
     await setRole(agent.id, MANAGER);
     await until("the manager role", () => agent.role === MANAGER);
     const identity = await renewIdentity(agent.live, cluster.addrs());
@@ -48,20 +49,27 @@ describe("membership", function () {
     await node.start({ join: cluster.addrs() });
     cluster.nodes.push(node);
     assert.equal(await voters(), 4);
-  });
+  }
 
-  it("a demoted manager leaves the group and becomes a worker", async () => {
+  async function demote(agent: TestAgent): Promise<void> {
     const node = cluster.nodes.pop()!;
-    const agent = agents[0]!;
     await setRole(node.id, WORKER);
     assert.equal(await node.manager.closed, undefined);
     await node.stop();
     await until("the worker role", () => agent.role === WORKER);
     assert.equal((await renewIdentity(node.live, cluster.addrs())).role, WORKER);
     assert.equal(await voters(), 3);
+  }
+
+  it("a worker joins the group with a manager's certificate when promoted, and leaves it when demoted", async () => {
+    cluster = await TestCluster.start(3);
+    const agent = await addWorker();
+    await promote(agent);
+    await demote(agent);
   });
 
   it("a leader that is demoted transfers leadership first", async () => {
+    cluster = await TestCluster.start(3);
     const old = await cluster.leader();
     await setRole(old.id, WORKER);
     assert.equal(await old.manager.closed, undefined);
@@ -77,6 +85,7 @@ describe("membership", function () {
   });
 
   it("neither a manager nor a node that is up can be removed", async () => {
+    cluster = await TestCluster.start(2);
     const [follower] = cluster.followers();
     const { manager } = await cluster.leader();
     const refused = async (id: string, code: "node_is_manager" | "node_not_down", force: boolean) =>
@@ -85,10 +94,11 @@ describe("membership", function () {
         (error) => isCreelError(error, code),
       );
     await refused(follower!.id, "node_is_manager", true);
-    await refused(agents[0]!.id, "node_not_down", false);
+    await refused((await addWorker()).id, "node_not_down", false);
   });
 
   it("a manager that restarts with another address remains reachable", async () => {
+    cluster = await TestCluster.start(2);
     for (const node of [...cluster.followers(), await cluster.leader()]) {
       await node.stop();
       node.port = 0;
@@ -106,6 +116,7 @@ describe("membership", function () {
   });
 
   it("a manager that leaves, even the leader, no longer counts for the quorum", async () => {
+    cluster = await TestCluster.start(2);
     const old = await cluster.leader();
     await old.manager.leave();
     await old.stop();
@@ -119,8 +130,9 @@ describe("membership", function () {
   });
 
   it("a worker that leaves is down at once and can be removed", async () => {
+    cluster = await TestCluster.start(1);
     const { manager } = await cluster.leader();
-    const agent = agents[0]!;
+    const agent = await addWorker();
     agent.goodbye();
     await until(
       "it to be down",
