@@ -7,6 +7,7 @@ import { docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { openConnection, raw, sendRaw } from "../src/raw.ts";
+import { joinCluster, nodesReady } from "./cluster/setup.ts";
 
 const MEBIBYTE = 1 << 20;
 
@@ -286,27 +287,36 @@ describe("invalid requests", function () {
     );
   });
 
-  it("rotated join tokens and those of another cluster are refused", async () => {
+  describe("to join the cluster", () => {
     const on = (node: string) => docker(fixture.lab, node);
-    const token = await on("node1").ok("swarm", "join-token", "-q", "worker");
-    await on("node1").ok("swarm", "join-token", "--rotate", "-q", "worker");
-    await on("node2").ok("swarm", "leave");
-    const to = `${fixture.lab.node("node1").address}:2377`;
-    const rotated = await on("node2").fails("swarm", "join", "--token", token, to);
-    assert.match(
-      rotated.stderr,
-      /the join token was refused: .*it has been rotated .*docker swarm join-token/,
-    );
-    await on("node2").ok("swarm", "init", "--advertise-addr", fixture.lab.node("node2").address);
-    const foreign = await on("node2").ok("swarm", "join-token", "-q", "worker");
-    assert.match(hello("node2", 1), /no valid certificate of this cluster|unable to verify|self-signed/);
-    await on("node2").ok("swarm", "leave", "--force");
-    const wrong = await on("node2").fails("swarm", "join", "--token", foreign, to);
-    assert.match(wrong.stderr, /remote CA does not match fingerprint/);
-    assert.equal(await on("node2").ok("info", "--format", "{{.Swarm.LocalNodeState}}"), "inactive");
+    afterEach(async () => {
+      await on("node2").run(["swarm", "leave", "--force"]);
+      await on("node1").ok("node", "rm", "--force", "node2");
+      await joinCluster(fixture.lab, "node2", "worker");
+      await nodesReady(fixture.lab);
+    });
+
+    it("rotated join tokens and those of another cluster are refused", async () => {
+      const token = await on("node1").ok("swarm", "join-token", "-q", "worker");
+      await on("node1").ok("swarm", "join-token", "--rotate", "-q", "worker");
+      await on("node2").ok("swarm", "leave");
+      const to = `${fixture.lab.node("node1").address}:2377`;
+      const rotated = await on("node2").fails("swarm", "join", "--token", token, to);
+      assert.match(
+        rotated.stderr,
+        /the join token was refused: .*it has been rotated .*docker swarm join-token/,
+      );
+      await on("node2").ok("swarm", "init", "--advertise-addr", fixture.lab.node("node2").address);
+      const foreign = await on("node2").ok("swarm", "join-token", "-q", "worker");
+      assert.match(hello("node2", 1), /no valid certificate of this cluster|unable to verify|self-signed/);
+      await on("node2").ok("swarm", "leave", "--force");
+      const wrong = await on("node2").fails("swarm", "join", "--token", foreign, to);
+      assert.match(wrong.stderr, /remote CA does not match fingerprint/);
+      assert.equal(await on("node2").ok("info", "--format", "{{.Swarm.LocalNodeState}}"), "inactive");
+    });
   });
 
-  /** Opens a dispatcher session with that node's certificate and says which protocol it speaks; how it was refused. */
+  /** Opens a dispatcher session with the node's certificate and this protocol version; returns the error message. */
   function hello(node: string, protocol: number): string {
     const { lab } = fixture;
     const identity = (of: string) => join(lab.dir, of, "data/swarm/identity.json");

@@ -8,6 +8,7 @@ import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { Terminal } from "../src/terminal.ts";
 import { until } from "../src/wait.ts";
+import { removeContainers, removeServices } from "./cluster/setup.ts";
 
 const bin = join(root, "bin/creel");
 
@@ -24,6 +25,10 @@ describe("creel on one node", function () {
     config = mkdtempSync(join(tmpdir(), "ce-config-"));
   });
   after(() => rmSync(config, { recursive: true, force: true }));
+  afterEach(async () => {
+    await removeServices(fixture.lab);
+    await removeContainers(fixture.lab);
+  });
 
   it("lists objects in all formats of docker", async () => {
     await cli.ok("run", "-d", "--name", "one", "--label", "a=b", "busybox", "sleep", "1000");
@@ -278,11 +283,11 @@ describe("creel on one node", function () {
 
   describe("in a terminal", () => {
     let terminal: Terminal;
-    before(() => {
+    beforeEach(() => {
       const env = { DOCKER_CONFIG: config, CREEL_HOST: `unix://${fixture.lab.socket("node1")}` };
       terminal = new Terminal(80, { ...env, PATH: `${join(root, "bin")}:${process.env.PATH}` });
     });
-    after(() => terminal?.close());
+    afterEach(() => terminal?.close());
 
     it("updates progress in place, and leaves only the last line", async () => {
       await cli.ok("service", "create", "-d", "--name", "stuck", "--reserve-memory", "900g", "whoami");
@@ -299,6 +304,8 @@ describe("creel on one node", function () {
     });
 
     it("fits tables into the terminal's width", async () => {
+      await cli.ok("service", "create", "-d", "--name", "fine", "--replicas", "2", "whoami");
+      await until("both replicas", async () => (await cli.ok("ps", "-q")).split("\n").length === 2);
       const long = "a-container-with-a-name-that-is-so-long-that-no-terminal-of-eighty-columns-holds-it";
       await cli.ok("run", "-d", "--name", long, "busybox", "sleep", "1000");
       const { output } = await terminal.run("creel ps");

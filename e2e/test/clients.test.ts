@@ -6,7 +6,7 @@ import { PROGRAMS, runClient, useClient } from "../src/clients.ts";
 import { useLab } from "../src/fixture.ts";
 import { bashImage, loadTestImages } from "../src/images.ts";
 
-/** Of what all programs in e2e/clients print. */
+/** The output that all programs in e2e/clients have in common. */
 const USED = { status: 200, byName: 0, failed: [3, "wrong"] };
 
 const COMPOSE_FILE = `
@@ -69,6 +69,8 @@ describe("Docker's other clients", function () {
     const file = join(mkdtempSync(join(fixture.lab.dir, "compose-")), "docker-compose.yml");
     const compose = (...args: string[]) => ok("compose1", "-f", file, "-p", "old", ...args);
     const idOf = (service: string) => compose("ps", "-q", service).trim();
+    const volumes = () => docker(fixture.lab).ok("volume", "ls", "-q");
+    const otherVolumes = await volumes();
     writeFileSync(file, COMPOSE_FILE);
     compose("up", "-d");
     const before = [idOf("db"), idOf("web")];
@@ -81,7 +83,7 @@ describe("Docker's other clients", function () {
     assert.notEqual(idOf("web"), before[1]);
     assert.match(compose("logs", "--no-color", "web"), /\| changed$/m);
     compose("down", "-v");
-    assert.equal(await docker(fixture.lab).ok("volume", "ls", "-q"), "");
+    assert.equal(await volumes(), otherVolumes);
   });
 
   // they are large, or are compiled for minutes

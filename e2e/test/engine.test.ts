@@ -5,6 +5,7 @@ import { type Cli, docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage, loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
+import { removeContainers } from "./cluster/setup.ts";
 
 describe("one node as a container engine", function () {
   this.timeout(180_000);
@@ -15,6 +16,7 @@ describe("one node as a container engine", function () {
     cli = docker(fixture.lab);
     await loadTestImages(fixture.lab);
   });
+  afterEach(() => removeContainers(fixture.lab));
 
   it("shows its version, negotiates the API version, and describes itself", async () => {
     const version = JSON.parse(await cli.ok("version", "--format", "{{json .Server}}")) as {

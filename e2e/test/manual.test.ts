@@ -4,36 +4,33 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
+import { program } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage } from "../src/images.ts";
 import { type Block, commandsOf } from "../src/manual.ts";
 import { TestRegistry } from "../src/registry.ts";
 import { writeSystemctl } from "../src/systemctl.ts";
+import { until } from "../src/wait.ts";
+import { createCluster, leaveCluster } from "./cluster/setup.ts";
 
-/** In the order in which a new user reads them. */
-const PAGES = [
-  ...[
-    "install.md",
-    "images.md",
-    "build.md",
-    "cluster.md",
-    "services.md",
-    "networks.md",
-    "stacks.md",
-    "secrets.md",
-  ],
-  ...[
-    "containers.md",
-    "volumes.md",
-    "why.md",
-    "plan.md",
-    "cli.md",
-    "api.md",
-    "debugging.md",
-    "managers.md",
-    "remote-access.md",
-    "upgrade.md",
-  ],
+/** Pages whose commands start on nodes that are not in a cluster. */
+const STANDALONE_PAGES = ["images.md", "build.md", "cluster.md"];
+/** Pages whose commands run in the cluster that cluster.md describes. */
+const CLUSTER_PAGES = [
+  "services.md",
+  "networks.md",
+  "stacks.md",
+  "secrets.md",
+  "containers.md",
+  "volumes.md",
+  "why.md",
+  "plan.md",
+  "cli.md",
+  "api.md",
+  "debugging.md",
+  "managers.md",
+  "remote-access.md",
+  "upgrade.md",
 ];
 
 describe("the manual", function () {
@@ -90,8 +87,9 @@ describe("the manual", function () {
       .replace("SWMTKN-1-...", token.stdout.trim());
   }
 
-  function type(block: Block, node = block.node): string {
-    const folder = join(dir, node);
+  /** Runs a block on a node. `home` holds the working directory and the client's configuration of each node. */
+  function type(block: Block, node = block.node, home = dir): string {
+    const folder = join(home, node);
     mkdirSync(folder, { recursive: true });
     writeSystemctl(fixture.lab, node, configFile, folder);
     const env = [
@@ -105,17 +103,57 @@ describe("the manual", function () {
     return stdout;
   }
 
-  for (const page of PAGES) {
-    it(`${page}: all commands succeed`, () => {
-      const blocks = commandsOf(page);
-      assert.notEqual(blocks.length, 0);
-      // Creel is installed on each machine; all other commands run on the node that the page says
-      const nodes = page === "install.md" ? fixture.lab.nodes.map(({ name }) => name) : [undefined];
-      for (const node of nodes) for (const block of blocks) type(block, node);
-    });
+  function typePage(page: string, node?: string, home?: string): void {
+    const blocks = commandsOf(page);
+    assert.notEqual(blocks.length, 0);
+    for (const block of blocks) type(block, node, home);
   }
 
-  it("backup.md: restores the services after the loss of all managers", () => {
+  async function newCluster(): Promise<void> {
+    await leaveCluster(fixture.lab);
+    await createCluster(fixture.lab, { node2: "manager", node3: "manager" });
+  }
+
+  // All pages assume the context that install.md creates.
+  before(() => {
+    for (const { name } of fixture.lab.nodes) {
+      const env = { ...process.env, DOCKER_CONFIG: join(dir, name, ".docker") };
+      const host = `host=unix://${fixture.lab.socket(name)}`;
+      for (const args of [
+        ["create", "creel", "--docker", host],
+        ["use", "creel"],
+      ]) {
+        const { code, stderr } = program("docker", ["context", ...args], { env });
+        assert.equal(code, 0, stderr);
+      }
+    }
+  });
+
+  describe("on new nodes", () => {
+    beforeEach(() => leaveCluster(fixture.lab));
+
+    it("install.md: all commands succeed", () => {
+      for (const { name } of fixture.lab.nodes) typePage("install.md", name, join(dir, "install"));
+    });
+
+    for (const page of STANDALONE_PAGES) it(`${page}: all commands succeed`, () => typePage(page));
+  });
+
+  describe("in a cluster", () => {
+    before(newCluster);
+    // managers.md starts a rotation and does not wait for it.
+    afterEach(() =>
+      until("no rotation of the root CA", async () => {
+        const swarm = await fixture.lab.rest("node1").get<{ RootRotationInProgress: boolean }>("/swarm");
+        return !swarm.RootRotationInProgress;
+      }),
+    );
+
+    for (const page of CLUSTER_PAGES) it(`${page}: all commands succeed`, () => typePage(page));
+  });
+
+  it("backup.md: restores the services after the loss of all managers", async () => {
+    await newCluster();
     const run = (commands: string, node = "node1") => type({ page: "backup.md", line: 0, node, commands });
     const [backup, restore, volume, ...more] = commandsOf("backup.md");
     assert.deepEqual(more, []);

@@ -9,6 +9,7 @@ import { docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
+import { nodesReady, removeContainers, removeServices, replicasAnswer } from "./cluster/setup.ts";
 
 interface Line {
   level: number;
@@ -32,16 +33,28 @@ describe("metrics, logs and signals", function () {
   const on = (node = "node1") => docker(fixture.lab, node);
   const names = ["node1", "node2", "node3"];
   before(() => loadTestImages(fixture.lab));
-  before(async () => {
-    await on().ok("service", "create", "--name", "web", "--replicas", "3", "-p", "8080:8080", "whoami");
+
+  /** The length of each log file at the start of the current test. */
+  const logStart = new Map<string, number>();
+  const read = (file: string) => readFileSync(join(fixture.lab.dir, file), "utf8");
+  beforeEach(() => {
+    for (const file of [...names.map((node) => `${node}/creeld.log`), "node2/data/engine.log"])
+      logStart.set(file, read(file).lastIndexOf("\n") + 1);
+  });
+  afterEach(async () => {
+    if (readFileSync(configFile, "utf8") !== "{}") await reload({});
+    await nodesReady(fixture.lab);
+    await removeServices(fixture.lab);
+    await removeContainers(fixture.lab);
   });
 
-  const engineLog = () => readFileSync(join(fixture.lab.dir, "node2/data/engine.log"), "utf8");
-  const log = (node: string) => readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8");
-  const lines = (node: string) =>
-    log(node)
+  const logOfTest = (file: string) => read(file).slice(logStart.get(file));
+  const engineLog = () => logOfTest("node2/data/engine.log");
+  const log = (node: string) => logOfTest(`${node}/creeld.log`);
+  const lines = (node: string, text = log(node)) =>
+    text
       .split("\n")
-      // the last one may just be being written
+      // the last line may be incomplete
       .slice(0, -1)
       .filter((line) => line.startsWith("{"))
       .map((line) => JSON.parse(line) as Line);
@@ -57,6 +70,29 @@ describe("metrics, logs and signals", function () {
     return pid;
   };
 
+  /** Writes the configuration file, and waits until all nodes have read it. */
+  async function reload(config: object): Promise<void> {
+    writeFileSync(configFile, JSON.stringify(config));
+    for (const node of names) {
+      const start = log(node).length;
+      signal(node, "HUP");
+      await until(`${node} has reloaded`, async () => log(node).includes("configuration reloaded", start));
+    }
+  }
+
+  async function createWeb(): Promise<void> {
+    const options = ["--replicas", "3", "-p", "8080:8080", "--update-monitor", "1s"];
+    await on().ok("service", "create", "--name", "web", ...options, "whoami");
+    await replicasAnswer(fixture.lab, 8080, 3);
+  }
+
+  /** A sample of the metrics on node1's socket; 0 if there is none yet. */
+  async function sample(name: string): Promise<number> {
+    const text = await fixture.lab.rest("node1").get<string>("/metrics");
+    const line = text.split("\n").find((each) => each.startsWith(`${name} `));
+    return Number(line?.slice(name.length) ?? 0);
+  }
+
   async function scrape(node: string): Promise<Map<string, number>> {
     const answer = await fetch(`http://${fixture.lab.node(node).address}:9323/metrics`);
     assert.equal(answer.status, 200);
@@ -71,6 +107,10 @@ describe("metrics, logs and signals", function () {
   }
 
   it("metrics are available on every node, at the configured address and on the socket", async () => {
+    const creations = (kind: "count" | "sum") =>
+      sample(`creel_api_request_seconds_${kind}{method="POST",route="/services/create",status="201"}`);
+    const [count, sum] = [await creations("count"), await creations("sum")];
+    await createWeb();
     const all = await Promise.all(names.map(scrape));
     for (const figures of all) {
       assert.equal(figures.get("creel_engine_up"), 1);
@@ -87,26 +127,19 @@ describe("metrics, logs and signals", function () {
     const leading = all.find((figures) => figures.get("swarm_manager_leader") === 1)!;
     assert.equal(leading.get("creel_dispatcher_sessions"), 3);
     assert.ok(leading.get("swarm_raft_transaction_latency_seconds_count")! > 0);
-    const text = await fixture.lab.rest("node1").get<string>("/metrics");
-    assert.match(
-      text,
-      /creel_api_request_seconds_count\{method="POST",route="\/services\/create",status="201"\} 1/,
-    );
-    const sum = /^creel_api_request_seconds_sum\{method="POST",route="\/services\/create".*\} (\S+)$/m.exec(
-      text,
-    );
-    assert.ok(Number(sum?.[1]) > 0);
+    assert.equal(await creations("count"), count + 1);
+    assert.ok((await creations("sum")) > sum);
     const { status } = await fetch(`http://${fixture.lab.node("node1").address}:9323/info`);
     assert.equal(status, 404);
   });
 
   it("requests are counted by route, not by path", async () => {
+    const notFound =
+      'creel_api_request_seconds_count{method="GET",route="/containers/:id/json",status="404"}';
+    const before = await sample(notFound);
     for (let i = 0; i < 5; i++) await on().fails("inspect", `nothing-${i}`);
     const text = await fixture.lab.rest("node1").get<string>("/metrics");
-    assert.match(
-      text,
-      /creel_api_request_seconds_count\{method="GET",route="\/containers\/:id\/json",status="404"\} 5/,
-    );
+    assert.equal(await sample(notFound), before + 5);
     assert.doesNotMatch(text, /nothing-/);
   });
 
@@ -161,9 +194,10 @@ describe("metrics, logs and signals", function () {
   });
 
   it("SIGHUP changes the log level, and requests are logged with ids at level debug", async () => {
+    await on("node2").ok("version");
     assert.ok(
       lines("node2").every((line) => line.msg !== "request"),
-      "requests are logged at level debug alone",
+      "requests are logged only at level debug",
     );
     writeFileSync(configFile, JSON.stringify({ debug: true }));
     signal("node2", "HUP");
@@ -172,10 +206,10 @@ describe("metrics, logs and signals", function () {
       return lines("node2").find((each) => each.msg === "request" && each.path?.endsWith("/version"));
     });
     assert.match(line.request!, /^[0-9a-f]{16}$/);
-    assert.ok(lines("node2").every(({ level }) => typeof level === "number"));
+    assert.ok(lines("node2", read("node2/creeld.log")).every(({ level }) => typeof level === "number"));
     await until("the engine's level", async () => engineLog().includes("log level changed"));
     await on("node2").ok("ps");
-    assert.doesNotMatch(engineLog(), /"target":"h2/, "what libraries tell of each frame");
+    assert.doesNotMatch(engineLog(), /"target":"h2/, "libraries do not log each frame");
     writeFileSync(configFile, JSON.stringify({ "log-level": "error" }));
     signal("node2", "HUP");
     await until("silence", async () => {
@@ -185,12 +219,7 @@ describe("metrics, logs and signals", function () {
     });
     writeFileSync(configFile, "{");
     signal("node2", "HUP");
-    await until("the refusal", async () =>
-      log("node2").includes("could not reload the configuration"),
-    ).finally(() => {
-      writeFileSync(configFile, "{}");
-      signal("node2", "HUP");
-    });
+    await until("the refusal", async () => log("node2").includes("could not reload the configuration"));
     assert.equal(await on("node2").ok("version", "--format", "{{.Server.Platform.Name}}"), "Creel");
   });
 
@@ -204,6 +233,7 @@ describe("metrics, logs and signals", function () {
   });
 
   it("a leader that is stopped transfers leadership, and no request to a service fails", async () => {
+    await createWeb();
     const old = (await leader("node1"))!;
     const other = names.find((name) => name !== old)!;
     const containers = await on(old).ok("ps", "-q", "--no-trunc");
@@ -245,6 +275,7 @@ describe("metrics, logs and signals", function () {
   });
 
   it("the log contains task names, but no secrets", async () => {
+    await reload({ debug: true });
     const rest = fixture.lab.rest("node1");
     await on().ok(
       "service",
@@ -300,8 +331,7 @@ describe("metrics, logs and signals", function () {
     signal("node3", "TERM");
     await until("the refusal", async () =>
       /format was written by a newer version of Creel \(format 7/.test(log("node3")),
-    );
-    writeFileSync(join(data, "format"), "1\n");
+    ).finally(() => writeFileSync(join(data, "format"), "1\n"));
     await fixture.lab.ready("node3");
     await until("node3 is a manager again", async () => (await on("node3").run(["node", "ls"])).code === 0);
   });

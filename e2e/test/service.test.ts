@@ -6,6 +6,7 @@ import { creel, docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
+import { nodesReady, removeServices, replicasAnswer, restartLostNodes } from "./cluster/setup.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 
@@ -14,10 +15,39 @@ describe("a service on three nodes", function () {
   const fixture = useLab({ nodes: 3 });
   const on = (node = "node1") => docker(fixture.lab, node);
   before(() => loadTestImages(fixture.lab));
-  afterEach(() => audit(fixture.lab));
+  afterEach(async () => {
+    await restartLostNodes(fixture.lab);
+    await nodesReady(fixture.lab);
+    await audit(fixture.lab);
+    await removeServices(fixture.lab);
+    await assertNodesClean();
+  });
 
-  const idOf = async (name: string) => on().ok("service", "inspect", "--format", "{{.ID}}", name);
+  const idOf = (name: string, via = "node1") => on(via).ok("service", "inspect", "--format", "{{.ID}}", name);
   const hosts = () => fixture.lab.nodes.map(({ name, address }) => ({ name, address }));
+
+  async function createWeb(replicas: number): Promise<void> {
+    const options = ["--replicas", String(replicas), "-p", "8080:8080", "--update-monitor", "2s", ...ENV];
+    const id = await on().ok("service", "create", "-d", "--name", "web", ...options, "whoami");
+    await converged(fixture.lab.rest("node1"), id, replicas);
+    await replicasAnswer(fixture.lab, 8080, replicas);
+  }
+
+  async function assertNodesClean(): Promise<void> {
+    await until("no container", async () => {
+      for (const { name } of fixture.lab.nodes)
+        if ((await docker(fixture.lab, name).ok("ps", "-aq")) !== "") return false;
+      return true;
+    });
+    for (const { name } of fixture.lab.nodes) {
+      await until(`${name} is clean`, async () => {
+        const mounts = fixture.lab.exec(name, ["cat", "/proc/self/mounts"]).stdout.split("\n");
+        return (
+          mounts.filter((line) => line.startsWith("overlay") && line.includes(fixture.lab.dir)).length === 0
+        );
+      });
+    }
+  }
 
   it("is distributed over the nodes, published on each, and answered by all replicas", async () => {
     await on().ok(
@@ -65,6 +95,7 @@ describe("a service on three nodes", function () {
   });
 
   it("is scaled from another manager, and docker's progress ends", async () => {
+    await createWeb(3);
     const said = await on("node2").ok("service", "scale", "web=6");
     assert.match(said, /web scaled to 6/);
     assert.match(said, /converged/);
@@ -76,6 +107,7 @@ describe("a service on three nodes", function () {
   });
 
   it("is shown by ls, inspect, ps and logs", async () => {
+    await createWeb(2);
     assert.match(
       await on().ok("service", "ls", "--format", "{{.Name}} {{.Mode}} {{.Replicas}} {{.Ports}}"),
       /^web replicated 2\/2 \*:8080->8080\/tcp$/m,
@@ -121,6 +153,7 @@ describe("a service on three nodes", function () {
       "-q",
       "--name",
       "front",
+      "--init",
       "--network",
       "app",
       "busybox",
@@ -142,6 +175,7 @@ describe("a service on three nodes", function () {
   });
 
   it("replaces a task that has exited", async () => {
+    await createWeb(2);
     const rest = fixture.lab.rest("node1");
     const id = await idOf("web");
     await requestWhoami(hosts()[0]!.address, 8080);
@@ -161,6 +195,7 @@ describe("a service on three nodes", function () {
   });
 
   it("is updated to another spec and rolled back", async () => {
+    await createWeb(2);
     await on().ok("service", "update", "-q", "--env-add", "ROUND=2", "web");
     const answer = async () => (await fetch(`http://${hosts()[1]!.address}:8080/env/ROUND`)).text();
     assert.equal(await answer(), "2");
@@ -170,7 +205,7 @@ describe("a service on three nodes", function () {
 
   it("runs on other nodes when a node is lost, and keeps answering", async () => {
     const rest = fixture.lab.rest("node1");
-    await on().ok("service", "scale", "web=6");
+    await createWeb(6);
     await fixture.lab.kill("node3");
     await until("replacement", async () => {
       const ids = await fixture.lab
@@ -195,6 +230,7 @@ describe("a service on three nodes", function () {
   });
 
   it("is kept when another manager becomes the leader", async () => {
+    await createWeb(6);
     const leader = async (via: string) => {
       const lines = (await on(via).ok("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")).split(
         "\n",
@@ -206,15 +242,13 @@ describe("a service on three nodes", function () {
     await fixture.lab.kill(old);
     await until("another leader", async () => (await leader(other)) !== old);
     await on(other).ok("service", "scale", "-d", "web=4");
-    await converged(fixture.lab.rest(other), await idOf2(other, "web"), 4);
+    await converged(fixture.lab.rest(other), await idOf("web", other), 4);
     await fixture.lab.restart(old);
   });
-  const idOf2 = async (node: string, name: string) =>
-    on(node).ok("service", "inspect", "--format", "{{.ID}}", name);
 
   it("refuses invalid input with Docker's errors, and leaves nothing", async () => {
+    await createWeb(1);
     const cli = on();
-    await until("the cluster", async () => (await cli.run(["node", "ls"])).code === 0);
     const said = async (...args: string[]) => (await cli.fails(...args)).stderr;
     assert.match(
       await said("service", "create", "--name", "web", "whoami"),
@@ -313,19 +347,8 @@ describe("a service on three nodes", function () {
   });
 
   it("leaves nothing on the nodes when it is removed", async () => {
+    await createWeb(4);
     await on().ok("service", "rm", "web");
-    await until("no container", async () => {
-      for (const { name } of fixture.lab.nodes)
-        if ((await docker(fixture.lab, name).ok("ps", "-aq")) !== "") return false;
-      return true;
-    });
-    for (const { name } of fixture.lab.nodes) {
-      await until(`${name} is clean`, async () => {
-        const mounts = fixture.lab.exec(name, ["cat", "/proc/self/mounts"]).stdout.split("\n");
-        return (
-          mounts.filter((line) => line.startsWith("overlay") && line.includes(fixture.lab.dir)).length === 0
-        );
-      });
-    }
+    await assertNodesClean();
   });
 });

@@ -4,6 +4,7 @@ import { nodeState, removeLeft } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
+import { createCluster, joinCluster, leaveCluster } from "./cluster/setup.ts";
 
 interface NodeLine {
   Hostname: string;
@@ -18,6 +19,7 @@ describe("docker swarm", function () {
   const fixture = useLab({ nodes: 3, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const address = (node: string) => fixture.lab.node(node).address;
+  beforeEach(() => leaveCluster(fixture.lab));
 
   async function nodes(via = "node1"): Promise<Map<string, NodeLine>> {
     const lines = await on(via).ok("node", "ls", "--format", "{{json .}}");
@@ -69,6 +71,7 @@ describe("docker swarm", function () {
   });
 
   it("wrong tokens are refused", async () => {
+    await createCluster(fixture.lab, { node3: "worker" });
     const worker = await on("node1").ok("swarm", "join-token", "-q", "worker");
     await on("node3").ok("swarm", "leave");
     const to = `${address("node1")}:2377`;
@@ -89,6 +92,7 @@ describe("docker swarm", function () {
   });
 
   it("expired tokens are refused, and new ones accepted", async () => {
+    await createCluster(fixture.lab, { node2: "manager" });
     const to = `${address("node1")}:2377`;
     const before = (await on("node1").ok("node", "ls", "-q")).split("\n").sort();
     const short = await creel(fixture.lab, "node2").ok(
@@ -135,6 +139,9 @@ describe("docker swarm", function () {
   });
 
   it("nodes that have left are removed, and availability and roles can be changed", async () => {
+    await createCluster(fixture.lab, { node2: "manager", node3: "worker" });
+    await on("node3").ok("swarm", "leave");
+    await joinCluster(fixture.lab, "node3", "worker");
     await removeLeft(fixture.lab, "node1", "node3");
     await nodeState(fixture.lab, "node1", "node3", "ready");
     const alive = await on("node1").ok("node", "inspect", "--format", "{{.ID}}", "node3");
@@ -157,6 +164,7 @@ describe("docker swarm", function () {
   });
 
   it("a manager leaves only with --force, and can create a new cluster", async () => {
+    await createCluster(fixture.lab, { node2: "manager", node3: "worker" });
     // the cluster knows that a node is a worker before the node itself does
     const leaves = (node: string) =>
       until(`${node} has left`, async () => (await on(node).run(["swarm", "leave"])).code === 0);

@@ -6,12 +6,15 @@ import { killProgram, nodesBy, processIds, runningTasks } from "../../src/faults
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { createCluster, leaveCluster } from "./setup.ts";
 
 const KEY = /SWMKEY-1-[A-Za-z0-9+/]{43}/;
+const MANAGERS = ["node1", "node2", "node3"];
+const ROLES = { node2: "manager", node3: "manager", node4: "worker" } as const;
 
 describe("autolock, and loss of the quorum", function () {
   this.timeout(180_000);
-  const fixture = useLab({ nodes: 4, managers: 3 });
+  const fixture = useLab({ nodes: 4, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const state = (node: string) => on(node).ok("info", "--format", "{{.Swarm.LocalNodeState}}");
   const unlock = (node: string, key: string) => on(node).run(["swarm", "unlock"], { input: `${key}\n` });
@@ -19,7 +22,7 @@ describe("autolock, and loss of the quorum", function () {
   const identity = (node: string) =>
     readFileSync(join(fixture.lab.dir, node, "data/swarm/identity.json"), "utf8");
 
-  /** All that the node has on its disk of the cluster, in one string. */
+  /** The content of all files in the node's swarm directory, as one string. */
   function disk(node: string): string {
     const dir = join(fixture.lab.dir, node, "data/swarm");
     const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((each) => each.isFile());
@@ -39,33 +42,47 @@ describe("autolock, and loss of the quorum", function () {
     await killProgram(fixture.lab, node, "creeld");
   }
 
-  let keys: string[];
-  before(async () => {
-    const secrets = (node: string) =>
-      (JSON.parse(identity(node)) as { keys: { tls: string; raft: string } }).keys;
-    keys = ["node1", "node2"].flatMap((node) => [secrets(node).raft, secrets(node).tls.split("\n")[1]!]);
-    await loadTestImages(fixture.lab);
-    const cli = on("node1");
-    await cli.ok("service", "create", "-q", "--name", "web", "--replicas", "4", "whoami");
-  });
+  /** The unencrypted Raft and TLS keys of a node. */
+  function keysOf(node: string): string[] {
+    const { keys } = JSON.parse(identity(node)) as { keys: { tls: string; raft: string } };
+    return [keys.raft, keys.tls.split("\n")[1]!];
+  }
+
+  async function enableAutolock(): Promise<void> {
+    await on("node1").ok("swarm", "update", "--autolock=true");
+    await until("the managers have encrypted their keys", async () =>
+      MANAGERS.every((node) => !identity(node).includes("PRIVATE KEY")),
+    );
+  }
+
+  async function createWeb(): Promise<void> {
+    await on("node1").ok("service", "create", "-d", "--name", "web", "--replicas", "4", "whoami");
+    await until("four replicas", async () => (await runningTasks(fixture.lab, "node1", "web")).length === 4);
+  }
+
+  before(() => loadTestImages(fixture.lab));
+  beforeEach(() => leaveCluster(fixture.lab));
 
   it("managers have no unlock key by default", async () => {
+    await createCluster(fixture.lab);
     assert.match((await unlock("node1", "SWMKEY-1-x")).stderr, /swarm is not locked/);
     assert.match((await on("node1").fails("swarm", "unlock-key")).stderr, /no unlock key is set/i);
     assert.match(
       (await on("node1").fails("swarm", "unlock-key", "--rotate")).stderr,
       /cannot rotate because autolock is not turned on/,
     );
-    for (const key of keys.slice(0, 2))
+    for (const key of keysOf("node1"))
       assert.ok(disk("node1").includes(key), "the search finds what is there");
   });
 
   it("autolock encrypts the keys of managers, but not of workers", async () => {
+    await createCluster(fixture.lab, ROLES);
+    const keys = ["node1", "node2"].flatMap(keysOf);
     const said = await on("node2").ok("swarm", "update", "--autolock=true");
     const [key] = KEY.exec(said)!;
     assert.equal(await on("node1").ok("swarm", "unlock-key", "-q"), key);
-    await until("all is sealed", async () =>
-      ["node1", "node2", "node3"].every((node) => {
+    await until("all keys are encrypted", async () =>
+      MANAGERS.every((node) => {
         const text = disk(node);
         return [...keys, key, "PRIVATE KEY"].every((secret) => !text.includes(secret));
       }),
@@ -74,6 +91,9 @@ describe("autolock, and loss of the quorum", function () {
   });
 
   it("a restarted manager stays locked until it is unlocked, while containers keep running", async () => {
+    await createCluster(fixture.lab, ROLES);
+    await createWeb();
+    await enableAutolock();
     const before = await processIds(fixture.lab, "node2");
     assert.ok(before.size > 0);
     await restart("node2");
@@ -104,11 +124,13 @@ describe("autolock, and loss of the quorum", function () {
   });
 
   it("the unlock key can be rotated, and autolock disabled", async () => {
+    await createCluster(fixture.lab, ROLES);
+    await enableAutolock();
     const old = await on("node1").ok("swarm", "unlock-key", "-q");
     const sealed = identity("node2");
     const [key] = KEY.exec(await on("node1").ok("swarm", "unlock-key", "--rotate"))!;
     assert.notEqual(key, old);
-    await until("node2 has sealed anew", async () => identity("node2") !== sealed);
+    await until("node2 has encrypted its keys again", async () => identity("node2") !== sealed);
     await restart("node2");
     assert.match((await unlock("node2", old)).stderr, /invalid key provided/);
     const words = creel(fixture.lab, "node2");
@@ -116,7 +138,7 @@ describe("autolock, and loss of the quorum", function () {
     assert.equal(await words.ok("swarm", "unlock-key", "-q"), key);
 
     await on("node1").ok("node", "promote", "node4");
-    await until("a new manager seals its keys", async () => !disk("node4").includes("PRIVATE KEY"));
+    await until("a new manager encrypts its keys", async () => !disk("node4").includes("PRIVATE KEY"));
     await on("node1").ok("node", "demote", "node4");
     await until("a worker does not", async () => disk("node4").includes("PRIVATE KEY"));
     await on("node1").ok("swarm", "update", "--autolock=false");
@@ -128,6 +150,8 @@ describe("autolock, and loss of the quorum", function () {
   });
 
   it("--force-new-cluster keeps the cluster's state when the other managers are lost", async () => {
+    await createCluster(fixture.lab, ROLES);
+    await createWeb();
     await on("node1").ok("node", "update", "--label-add", "zone=a", "node4");
     const services = await on("node2").ok("service", "ls", "--format", "{{.ID}} {{.Name}}");
     const before = await processIds(fixture.lab, "node4");
@@ -143,7 +167,7 @@ describe("autolock, and loss of the quorum", function () {
     );
     assert.equal(await on("node2").ok("service", "ls", "--format", "{{.ID}} {{.Name}}"), services);
     assert.equal(await on("node2").ok("node", "inspect", "node4", "--format", "{{.Spec.Labels.zone}}"), "a");
-    await until("the lost manager is none any more", async () => {
+    await until("the lost manager is demoted", async () => {
       const lost = (await nodesBy(fixture.lab, "node2")).get("node1");
       return lost?.Spec.Role === "worker" && !lost.ManagerStatus;
     });

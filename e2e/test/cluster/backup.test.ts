@@ -3,14 +3,15 @@ import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { creel, docker } from "../../src/cli.ts";
-import { nodesBy, processIds } from "../../src/faults.ts";
+import { nodesBy, processIds, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { createCluster, leaveCluster } from "./setup.ts";
 
 describe("backup, and the loss of all managers", function () {
   this.timeout(180_000);
-  const fixture = useLab({ nodes: 3, managers: 2 });
+  const fixture = useLab({ nodes: 3, join: false });
   const on = (node: string) => docker(fixture.lab, node);
   const file = (name: string) => join(fixture.lab.dir, name);
   const restore = (path: string, input = "") =>
@@ -23,9 +24,6 @@ describe("backup, and the loss of all managers", function () {
     await fixture.lab.restart(node);
   }
 
-  let key: string;
-  let token: string;
-  let containers: Map<string, number>;
   const about = (node: string) =>
     Promise.all([
       on(node).ok("service", "ls", "--format", "{{.ID}} {{.Name}} {{.Image}} {{.Ports}}"),
@@ -34,14 +32,15 @@ describe("backup, and the loss of all managers", function () {
       on(node).ok("node", "inspect", "node1", "node2", "node3", "--format", "{{.ID}} {{.Spec.Labels}}"),
     ]);
 
-  it("is a private file, encrypted if the managers are locked", async () => {
+  /** Creates a secret, a node label, a network, and a service with this number of replicas. */
+  async function createObjects(replicas: number): Promise<void> {
     await loadTestImages(fixture.lab);
     const cli = on("node1");
     assert.equal((await cli.run(["secret", "create", "token", "-"], { input: "open-sesame" })).code, 0);
     await cli.ok("node", "update", "--label-add", "zone=a", "node1");
     const options = [
       "--replicas",
-      "4",
+      String(replicas),
       "-p",
       "8080:8080",
       "--secret",
@@ -52,14 +51,31 @@ describe("backup, and the loss of all managers", function () {
       "TASK={{.Task.Name}}",
     ];
     await cli.ok("network", "create", "-d", "overlay", "app");
-    await cli.ok("service", "create", "-q", "--name", "web", ...options, "whoami");
+    await cli.ok("service", "create", "-d", "--name", "web", ...options, "whoami");
+    await until(
+      "all replicas",
+      async () => (await runningTasks(fixture.lab, "node1", "web")).length === replicas,
+    );
+  }
 
+  /** Enables autolock and writes the backup `locked`; returns the unlock key. */
+  async function backUpLocked(): Promise<string> {
+    await on("node1").ok("swarm", "update", "--autolock=true");
+    const key = await on("node1").ok("swarm", "unlock-key", "-q");
+    assert.match(await creel(fixture.lab, "node2").ok("cluster", "backup", file("locked")), /encrypted/);
+    return key;
+  }
+
+  beforeEach(async () => {
+    for (const name of ["plain", "locked"]) rmSync(file(name), { force: true });
+    await leaveCluster(fixture.lab);
+    await createCluster(fixture.lab, { node2: "manager", node3: "worker" });
+  });
+
+  it("is a private file, encrypted if the managers are locked", async () => {
     assert.equal(await creel(fixture.lab, "node2").ok("cluster", "backup", file("plain")), file("plain"));
     assert.equal(statSync(file("plain")).mode & 0o777, 0o600);
-    await cli.ok("swarm", "update", "--autolock=true");
-    key = await cli.ok("swarm", "unlock-key", "-q");
-    token = await cli.ok("swarm", "join-token", "-q", "manager");
-    assert.match(await creel(fixture.lab, "node2").ok("cluster", "backup", file("locked")), /encrypted/);
+    await backUpLocked();
     assert.match(
       (await creel(fixture.lab, "node3").fails("cluster", "backup", file("none"))).stderr,
       /not a swarm manager|Worker nodes can't be used/,
@@ -68,12 +84,13 @@ describe("backup, and the loss of all managers", function () {
   });
 
   it("a file that cannot be restored changes nothing", async () => {
+    await createObjects(0);
+    await creel(fixture.lab, "node2").ok("cluster", "backup", file("plain"));
+    const key = await backUpLocked();
     const before = await about("node1");
     assert.match((await restore(file("plain"))).stderr, /already part of a swarm/);
     assert.deepEqual(await about("node1"), before);
-    containers = await processIds(fixture.lab, "node3");
-    await fixture.lab.kill("node2");
-    await replace("node1");
+    await leaveCluster(fixture.lab);
 
     const plain = readFileSync(file("plain"));
     const start = plain.indexOf("\n") + 1;
@@ -95,9 +112,18 @@ describe("backup, and the loss of all managers", function () {
     assert.match((await restore(file("locked"), `SWMKEY-1-${"a".repeat(43)}\n`)).stderr, /invalid key/);
     assert.match((await restore(file("missing"))).stderr, /cannot read .*missing/);
     assert.equal(await on("node1").ok("info", "--format", "{{.Swarm.LocalNodeState}}"), "inactive");
+    const valid = await restore(file("locked"), `${key}\n`);
+    assert.equal(valid.code, 0, valid.stderr);
   });
 
-  it("a new machine becomes the manager, and the workers find it", async () => {
+  it("a new machine becomes the manager, the workers find it, and the old join token still works", async () => {
+    await createObjects(4);
+    const token = await on("node1").ok("swarm", "join-token", "-q", "manager");
+    const key = await backUpLocked();
+    const containers = await processIds(fixture.lab, "node3");
+    await fixture.lab.kill("node2");
+    await replace("node1");
+
     const result = await restore(file("locked"), `${key}\n`);
     assert.equal(result.code, 0, result.stderr);
     const nodes = () => nodesBy(fixture.lab, "node1");
@@ -115,9 +141,10 @@ describe("backup, and the loss of all managers", function () {
     for (const [name, pid] of containers) assert.equal(after.get(name), pid, `${name} was restarted`);
     assert.match((await requestWhoami(fixture.lab.node("node1").address, 8080)).task ?? "", /^web\./);
     assert.equal(await on("node1").ok("swarm", "unlock-key", "-q"), key);
+    await assertManagerJoins(token);
   });
 
-  it("the cluster accepts managers with its old join token", async () => {
+  async function assertManagerJoins(token: string): Promise<void> {
     const manager = `${fixture.lab.node("node1").address}:2377`;
     await replace("node2");
     await on("node2").ok("swarm", "join", "--token", token, manager);
@@ -125,5 +152,5 @@ describe("backup, and the loss of all managers", function () {
       const list = await on("node1").ok("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}");
       return list.includes("node2 Reachable");
     });
-  });
+  }
 });

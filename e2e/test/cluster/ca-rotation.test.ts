@@ -9,6 +9,7 @@ import { nodeState, processIds, removeLeft, Traffic } from "../../src/faults.ts"
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "./setup.ts";
 
 const ALL = ["node1", "node2", "node3", "node4"];
 const PORT = 8080;
@@ -33,14 +34,14 @@ describe("rotation of the root CA", function () {
   const token = () => cli().ok("swarm", "join-token", "-q", "worker");
   let dir = "";
 
-  /** What a node has on its disk: its certificate, and whom it trusts. */
+  /** The certificate and the trusted roots on a node's disk. */
   function identity(node: string): { certificate: X509Certificate; roots: string } {
     const text = readFileSync(join(fixture.lab.dir, node, "data/swarm/identity.json"), "utf8");
     const { certificate, root } = JSON.parse(text) as { certificate: string; root: string };
     return { certificate: new X509Certificate(certificate), roots: root.trim() };
   }
 
-  /** Every node has a certificate of this root; that they are to trust no other they hear a moment later. */
+  /** Asserts that every node has a certificate from this root, and soon trusts no other root. */
   async function assertOf(root: string): Promise<void> {
     const { publicKey } = new X509Certificate(root);
     for (const node of ALL) {
@@ -61,8 +62,14 @@ describe("rotation of the root CA", function () {
     await cli().ok("service", "create", "-q", ...service, "whoami");
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
+  beforeEach(async () => {
+    await restartLostNodes(fixture.lab);
+    await nodesReady(fixture.lab);
+    await until("no rotation is in progress", async () => !(await swarm()).RootRotationInProgress);
+  });
 
   it("to a generated root: replaces all certificates and tokens without a failed request", async () => {
+    await replicasAnswer(fixture.lab, PORT, ALL.length);
     const before = await cli().ok("swarm", "ca");
     assert.match(
       (await cli().fails("swarm", "ca", "--cert-expiry", "2h")).stderr,

@@ -19,6 +19,7 @@ import {
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+import { restartLostNodes } from "../cluster/setup.ts";
 
 const ALL = ["node1", "node2", "node3"];
 const REPLICAS = 3;
@@ -55,7 +56,7 @@ describe("managers that are killed or lose their disks", function () {
     });
   }
 
-  /** Changes node2's labels; again where its status changed at the same time. */
+  /** Changes node2's labels; retries if its status changed at the same time. */
   async function label(via: string, ...change: string[]): Promise<Result> {
     for (;;) {
       const result = await on(via).run(["node", "update", ...change, "node2"]);
@@ -79,6 +80,11 @@ describe("managers that are killed or lose their disks", function () {
     await cli.ok("node", "update", "--label-add", "zone=a", "node2");
     const replicas = ["--replicas", String(REPLICAS), "--restart-delay", "500ms"];
     await cli.ok("service", "create", "-q", "--name", "web", "--network", "app", ...replicas, "whoami");
+  });
+  beforeEach(async () => {
+    await restartLostNodes(fixture.lab);
+    await allReachable("node1");
+    await replicasRun("node1");
   });
 
   it("all three restart after SIGKILL without losing data or restarting containers", async () => {
@@ -147,7 +153,7 @@ describe("managers that are killed or lose their disks", function () {
   describe("full disks of 160 MiB", () => {
     const full: string[] = [];
     const filler = (node: string) => `/proc/${fixture.lab.node(node).pid}/root${data(node)}/filler`;
-    /** Others write meanwhile, so it goes on until nothing more is taken. */
+    /** Writes until the disk is full: other processes change the free space in the meantime. */
     const fill = (node: string) => {
       for (const size of [1 << 20, 4096]) {
         try {
@@ -157,7 +163,7 @@ describe("managers that are killed or lose their disks", function () {
         }
       }
     };
-    const free = (node: string) => rmSync(filler(node));
+    const free = (node: string) => rmSync(filler(node), { force: true });
     const update = (via: string, value: string) => label(via, "--label-add", `full=${value}`);
 
     before(async () => {
@@ -174,6 +180,9 @@ describe("managers that are killed or lose their disks", function () {
       await Promise.all(ALL.map((node) => lab.restart(node)));
       await allReachable("node1");
       await replicasRun("node1");
+    });
+    afterEach(() => {
+      for (const node of ALL) free(node);
     });
     after(() => {
       for (const path of full) execFileSync("umount", ["-l", path]);
@@ -201,7 +210,7 @@ describe("managers that are killed or lose their disks", function () {
 
     it("if all disks are full, changes fail with an error, and reading still works", async () => {
       const { lab } = fixture;
-      assert.equal((await label("node1", "--label-rm", "full")).code, 0);
+      assert.equal((await update("node1", "initial")).code, 0);
       const [before, pids] = [await clusterState("node1"), await processIds(lab, "node1")];
       for (const node of ALL) fill(node);
       let words = "";
@@ -228,7 +237,7 @@ describe("managers that are killed or lose their disks", function () {
         until("writes are taken", async () => (await update("node1", "yes")).code === 0),
       );
       note(`taken again ${seconds(back)} after there is room`);
-      assert.equal((await label("node1", "--label-rm", "full")).code, 0);
+      assert.equal((await update("node1", "initial")).code, 0);
       await allReachable("node1");
       assert.deepEqual(await clusterState("node3"), before);
       assert.deepEqual(await processIds(lab, "node1"), pids);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { setTimeout as delay } from "node:timers/promises";
 import { sendRequests } from "../../../tools/src/demo/requests.ts";
 import { audit } from "../../src/audit.ts";
@@ -22,12 +22,13 @@ import {
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { until } from "../../src/wait.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../cluster/setup.ts";
 
 const PORT = 8080;
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 const REPLICAS = 6;
 const ALL = ["node1", "node2", "node3", "node4"];
-/** Of one client; more than all replicas get one each. */
+/** Requests per client: more than there are replicas. */
 const REQUESTS = 10;
 /** Ends at once at its stop signal. */
 const CLIENT = ["busybox", "sh", "-c", "trap 'exit 0' TERM; sleep 10000 & wait"];
@@ -47,11 +48,6 @@ describe("nodes that are lost, disconnected and return", function () {
   const hosts = (...but: string[]) => fixture.lab.nodes.filter(({ name }) => !but.includes(name));
   const on = (node: string) => docker(fixture.lab, node);
   const tasks = (service: string, via = "node1") => runningTasks(fixture.lab, via, service);
-
-  /** Follows the logs of a service while a node is lost and returns. */
-  let follower: ChildProcessWithoutNullStreams;
-  let followed = "";
-  after(() => follower?.kill());
 
   /** Names, addresses and balancing are right for a client on `node`: those of the tasks that run, and no others. */
   async function right(node: string, via = "node1"): Promise<boolean> {
@@ -79,16 +75,43 @@ describe("nodes that are lost, disconnected and return", function () {
     await until(`${replicas} replicas`, async () => (await tasks("back", via)).length === replicas);
   }
 
-  before(async () => {
-    await prepare(fixture.lab);
+  async function createServices(): Promise<void> {
     const cli = on("node1");
-    await cli.ok("network", "create", "-d", "overlay", "app");
     const replicas = ["--replicas", String(REPLICAS)];
-    const create = ["service", "create", "-q", "--network", "app", "--restart-delay", "500ms"];
+    const create = ["service", "create", "-d", "--network", "app", "--restart-delay", "500ms"];
     await cli.ok(...create, "--name", "back", ...replicas, "-p", `${PORT}:8080`, ...ENV, "whoami");
     await cli.ok(...create, "--name", "client", "--mode", "global", ...CLIENT);
     await cli.ok(...create, "--name", "talk", "--mode", "global", ...ENV, "busybox", "sh", "-c", TALK);
+    await until("replicas", async () => (await tasks("back")).length === REPLICAS);
+    await replicasAnswer(fixture.lab, PORT, REPLICAS);
     for (const node of ALL) await until(`${node} sees it`, () => right(node));
+  }
+
+  /** Replaces the replicas if node4 has none: tasks do not move back to a node that has returned. */
+  async function ensureReplicaOnNode4(): Promise<void> {
+    const { ID } = (await nodesBy(fixture.lab, "node1")).get("node4")!;
+    if ((await tasks("back")).some(({ NodeID }) => NodeID === ID)) return;
+    await scale(0);
+    await scale(REPLICAS);
+    await replicasAnswer(fixture.lab, PORT, REPLICAS);
+  }
+
+  before(async () => {
+    await prepare(fixture.lab);
+    await on("node1").ok("network", "create", "-d", "overlay", "app");
+  });
+  beforeEach(async () => {
+    const { lab } = fixture;
+    await restartLostNodes(lab);
+    for (const node of ALL) {
+      lab.heal(node);
+      lab.exec(node, ["kill", "-CONT", String(pidOf(lab, node, "creeld"))]);
+    }
+    await nodesReady(lab);
+    if ((await on("node1").ok("service", "ls", "-q")) === "") await createServices();
+    else if ((await tasks("back")).length !== REPLICAS) await scale(REPLICAS);
+    for (const service of ["client", "talk"])
+      await until(`${service} runs on all nodes`, async () => (await tasks(service)).length === ALL.length);
   });
 
   it("any manager shows the logs of all nodes in the order of their times", async () => {
@@ -99,12 +122,30 @@ describe("nodes that are lost, disconnected and return", function () {
       const nodes = lines.map((line) => line.split(" ")[1]!);
       assert.deepEqual([...new Set(nodes)].sort(), ALL);
     }
-    const socket = `unix://${fixture.lab.socket("node2")}`;
-    follower = spawn("docker", ["-H", socket, "service", "logs", "--raw", "--follow", "talk"]);
-    for (const stream of [follower.stdout, follower.stderr]) stream.on("data", (text) => (followed += text));
   });
 
-  it("after the loss of a node, its replicas run on other nodes, and requests fail only until then", async () => {
+  it("a lost node's replicas move to other nodes, and it returns without its old tasks", async () => {
+    await ensureReplicaOnNode4();
+    const tasksOfNode4 = (logs: string) => logs.match(/^node4 1$/gm)?.length ?? 0;
+    const earlier = tasksOfNode4(await on("node2").ok("service", "logs", "--raw", "talk"));
+    assert.ok(earlier > 0);
+    const socket = `unix://${fixture.lab.socket("node2")}`;
+    const follower = spawn("docker", ["-H", socket, "service", "logs", "--raw", "--follow", "talk"]);
+    let followed = "";
+    for (const stream of [follower.stdout, follower.stderr]) stream.on("data", (text) => (followed += text));
+    try {
+      await until("node4's logs are followed", async () => tasksOfNode4(followed) === earlier);
+      await loseNode4();
+      await restartNode4();
+      await until("its new task is followed", async () => tasksOfNode4(followed) === earlier + 1);
+      assert.match(followed, /^\[creel: log lines of tasks on node node4 are missing here: .*\]$/m);
+    } finally {
+      follower.kill();
+    }
+  });
+
+  /** Kills node4, and asserts that requests fail only until its replicas run on other nodes. */
+  async function loseNode4(): Promise<void> {
     const { lab } = fixture;
     const grace = 3000;
     assert.ok((await processIds(lab, "node4")).size > 1);
@@ -134,9 +175,10 @@ describe("nodes that are lost, disconnected and return", function () {
     assert.ok(after < 10_000);
     assert.ok(traffic.failedFor < detected + 3000, JSON.stringify(traffic.failures.slice(-5)));
     await audit(lab);
-  });
+  }
 
-  it("a lost node returns without its old tasks and works again", async () => {
+  /** Restarts node4, and asserts that it works again without its old tasks. */
+  async function restartNode4(): Promise<void> {
     const { lab } = fixture;
     const took = await timed(async () => {
       await lab.restart("node4");
@@ -144,13 +186,10 @@ describe("nodes that are lost, disconnected and return", function () {
       await until("its client runs", async () => (await tasks("client")).length === 4);
       await until("node4 sees it", () => right("node4"));
     });
-    await until("its new task is followed", async () => followed.match(/^node4 1$/gm)?.length === 2);
-    assert.match(followed, /^\[creel: log lines of tasks on node node4 are missing here: .*\]$/m);
-    follower.kill();
     note(`back after ${seconds(took)}`);
     assert.equal((await sendRequests(hosts(), PORT, 20)).failed, 0);
     await audit(lab);
-  });
+  }
 
   it("the cluster recovers from a disconnected node after 12 s", async () => {
     const { lab } = fixture;
@@ -159,7 +198,7 @@ describe("nodes that are lost, disconnected and return", function () {
     lab.cut("node4");
     const cut = performance.now();
     await nodeState(lab, "node1", "node4", "down");
-    // the world changes meanwhile
+    // The service changes while the node is disconnected.
     await scale(REPLICAS, "node2");
     await delay(12_000 - (performance.now() - cut));
     const healed = performance.now();

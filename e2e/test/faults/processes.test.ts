@@ -10,15 +10,16 @@ import {
   nodeState,
   note,
   pidOf,
+  prepare,
   processIds,
   runningTasks,
   seconds,
-  serveWeb,
   Traffic,
   timed,
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { until } from "../../src/wait.ts";
+import { nodesReady, removeServices, replicasAnswer } from "../cluster/setup.ts";
 
 const PORT = 8080;
 
@@ -40,8 +41,23 @@ describe("killed programs on a node", function () {
     await until("four tasks run", async () => (await runningTasks(fixture.lab, "node1", "web")).length === 4);
   };
 
-  before(() => serveWeb(fixture.lab, PORT));
-  afterEach(() => audit(fixture.lab));
+  before(() => prepare(fixture.lab));
+  // Each test needs `web` with tasks on both nodes.
+  beforeEach(async () => {
+    const { lab } = fixture;
+    await nodesReady(lab);
+    const nodes = new Set((await runningTasks(lab, "node1")).map(({ NodeID }) => NodeID));
+    if (nodes.size === lab.nodes.length) return;
+    await removeServices(lab);
+    const options = ["--replicas", "4", "-p", `${PORT}:8080`, "--restart-delay", "500ms"];
+    await docker(lab).ok("service", "create", "-d", "--name", "web", ...options, "whoami");
+    await ready();
+    await replicasAnswer(lab, PORT, 4);
+  });
+  afterEach(async () => {
+    await docker(fixture.lab, "node2").ok("rm", "-f", "ends", "stays");
+    await audit(fixture.lab);
+  });
 
   it("creeld on a worker: containers and tasks are not affected", async () => {
     const { lab } = fixture;
@@ -78,7 +94,6 @@ describe("killed programs on a node", function () {
     assert.deepEqual(await waits.result, { StatusCode: 137 });
     assert.equal(await cli.ok("wait", "ends"), "137");
     assert.equal(await cli.ok("exec", "stays", "echo", "still here"), "still here");
-    await cli.ok("rm", "-f", "ends", "stays");
   });
 
   it("a task's process while creeld and creel-engine are down: the task is replaced", async () => {
@@ -88,7 +103,10 @@ describe("killed programs on a node", function () {
     killNow(lab, "node2", pidOf(lab, "node2", "creeld"));
     await killProgram(lab, "node2", "engine", pid);
     const lost = name.split(".").at(-1)!;
-    await until("it counts no more", async () => !ids(await runningTasks(lab, "node1")).includes(lost));
+    await until(
+      "the task is no longer running",
+      async () => !ids(await runningTasks(lab, "node1")).includes(lost),
+    );
     await ready();
     const after = ids(await runningTasks(lab, "node1"));
     assert.deepEqual(
