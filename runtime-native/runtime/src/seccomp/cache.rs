@@ -1,6 +1,7 @@
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use oci_spec::runtime::LinuxSeccomp;
 use sha2::{Digest, Sha256};
@@ -48,7 +49,10 @@ pub fn store_filter(filter: &Filter, path: &Path) -> io::Result<()> {
         bytes.extend([step.jump_true, step.jump_false]);
         bytes.extend(step.operand.to_le_bytes());
     }
-    let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
+    // Containers that start at the same time store the same filter from different threads.
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+    let temporary = path.with_extension(format!("{}-{number}.tmp", std::process::id()));
     fs::File::create(&temporary)?.write_all(&bytes)?;
     fs::rename(&temporary, path)
 }
@@ -77,4 +81,24 @@ fn read(path: &Path) -> io::Result<Filter> {
         program,
         flags: word(&bytes),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn threads_store_the_same_filter_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("filter.bpf");
+        let filter = Filter {
+            program: Vec::new(),
+            flags: 0,
+        };
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| (0..200).for_each(|_| store_filter(&filter, &path).unwrap()));
+            }
+        });
+    }
 }
