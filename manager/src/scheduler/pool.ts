@@ -12,8 +12,6 @@ export interface Candidate {
   node: Node;
   leaf: Leaf;
   tasks: number;
-  /** Position in the leaf's level. */
-  position: number;
 }
 
 /** Nodes with the same values of all spread labels, grouped into levels by their number of tasks. */
@@ -21,7 +19,7 @@ export class Leaf {
   readonly parent: Fork | undefined;
   nodes = 0;
   tasks = 0;
-  /** Candidates by their number of tasks; levels may be missing or empty. */
+  /** Candidates by their number of tasks, each level sorted by node id; levels may be missing or empty. */
   readonly levels: Candidate[][] = [];
   private lowest = 0;
 
@@ -42,19 +40,14 @@ export class Leaf {
       level = [];
       this.levels[candidate.tasks] = level;
     }
-    candidate.position = level.length;
-    level.push(candidate);
+    level.splice(positionIn(level, candidate), 0, candidate);
     this.lowest = Math.min(this.lowest, candidate.tasks);
     this.addToTotals(1, candidate.tasks);
   }
 
   remove(candidate: Candidate): void {
     const level = this.levels[candidate.tasks]!;
-    const last = level.pop()!;
-    if (last !== candidate) {
-      level[candidate.position] = last;
-      last.position = candidate.position;
-    }
+    level.splice(level.indexOf(candidate, positionIn(level, candidate)), 1);
     this.addToTotals(-1, -candidate.tasks);
   }
 
@@ -64,6 +57,18 @@ export class Leaf {
       branch.tasks += tasks;
     }
   }
+}
+
+/** The number of the level's nodes with a smaller id. */
+function positionIn(level: Candidate[], { node }: Candidate): number {
+  let low = 0;
+  let high = level.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (level[middle]!.node.id < node.id) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 /** Branches by the value of one spread label. */
@@ -120,7 +125,7 @@ export class Pool {
     }
     if (info.removed || !stableFilters.every((f) => f.passes(this.requirements, info))) return;
     const leaf = this.leafFor(info.node);
-    const added = { info, node: info.node, leaf, tasks: 0, position: 0 };
+    const added = { info, node: info.node, leaf, tasks: 0 };
     leaf.add(added);
     this.candidates.set(info, added);
   }

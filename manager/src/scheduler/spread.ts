@@ -30,6 +30,9 @@ interface SpreadContext {
  * Selects nodes for successive tasks of a service: by its spread preferences, then by the fewest tasks of the service,
  * then by the fewest tasks. Nodes on which the service fails repeatedly come last. `serviceNodes` are the nodes that
  * run the service; `take` reserves the resources for a task.
+ *
+ * Ties are broken by label value and node id, never by the order of a cache: a plan, which starts without caches, has to
+ * select the same nodes.
  */
 export function spreadOver(
   pool: Pool,
@@ -71,6 +74,8 @@ function sourceOf(branch: Branch, context: SpreadContext): NodeSource {
 }
 
 interface Choice {
+  /** Of the spread label. */
+  value: string;
   branch: Branch;
   /** Whether the service fails repeatedly on all nodes of this branch. */
   fails: boolean;
@@ -89,19 +94,21 @@ class ForkSource implements NodeSource {
 
   constructor(fork: Fork, context: SpreadContext) {
     this.context = context;
-    const choices = [...fork.branches.values()].map(
-      (branch): Choice => ({
-        branch,
-        fails: (context.serviceNodes.get(branch)?.failing ?? 0) >= branch.nodes,
-        count: context.serviceNodes.get(branch)?.tasks ?? 0,
-        source: undefined,
-      }),
-    );
+    const choices = [...fork.branches]
+      .filter(([, branch]) => branch.nodes > 0)
+      .map(
+        ([value, branch]): Choice => ({
+          value,
+          branch,
+          fails: (context.serviceNodes.get(branch)?.failing ?? 0) >= branch.nodes,
+          count: context.serviceNodes.get(branch)?.tasks ?? 0,
+          source: undefined,
+        }),
+      );
     this.choices = new Heap(choices, (a, b) => {
       if (a.fails !== b.fails) return b.fails;
-      return a.count === b.count
-        ? a.branch.tasks * b.branch.nodes < b.branch.tasks * a.branch.nodes
-        : a.count < b.count;
+      const order = a.count - b.count || a.branch.tasks * b.branch.nodes - b.branch.tasks * a.branch.nodes;
+      return order === 0 ? a.value < b.value : order < 0;
     });
   }
 
@@ -144,7 +151,7 @@ class LeafSource implements NodeSource {
     this.usedNodes = new Set(infos);
     this.serviceNodes = new Heap(
       infos.map((info) => ({ info, key: this.key(info) })),
-      (a, b) => a.key < b.key,
+      (a, b) => (a.key === b.key ? a.info.node.id > b.info.node.id : a.key < b.key),
     );
     this.level = leaf.lowestLevel();
   }
@@ -170,7 +177,7 @@ class LeafSource implements NodeSource {
     return undefined;
   }
 
-  /** Using a node moves it one level up. The last node of the level, which was examined already, takes its position. */
+  /** Using a node moves it one level up. Only nodes that were examined already change their positions. */
   private nextUnused(): NodeInfo | undefined {
     const { levels } = this.leaf;
     for (; this.level < levels.length; this.level++, this.position = Number.POSITIVE_INFINITY) {

@@ -179,3 +179,23 @@ describe("a plan", () => {
     });
   });
 });
+
+describe("a plan after earlier scheduling", () => {
+  for (const spread of [[], ["node.labels.zone"]])
+    it(`names the nodes that the scheduler chooses, spread by [${spread}]`, async () => {
+      const sim = new Sim();
+      sim.nodes("n4", "n2", "n6", "n1", "n5", "n3");
+      const task = aTaskSpec({ placement: { spread } });
+      for (const [round, replicas] of [1, 4, 2, 7, 3, 9, 5].entries()) {
+        sim.labels(`n${6 - (round % 6)}`, { zone: `z${replicas % 3}` });
+        const name = `web${round}`;
+        const spec = (count: number) => aServiceSpec(name, count, { task });
+        for (const next of [() => create(spec(replicas)), () => update(sim, spec(2 * replicas))]) {
+          const planned = { ...actualNodes(sim, name), ...plannedNodes(await planOf(sim, next()), name) };
+          execute(sim, next());
+          assert.deepEqual(actualNodes(sim, name), planned, name);
+        }
+        execute(sim, update(sim, spec(round % 2)));
+      }
+    });
+});
