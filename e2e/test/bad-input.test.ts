@@ -4,10 +4,10 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { docker } from "../src/cli.ts";
+import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { openConnection, raw, sendRaw } from "../src/raw.ts";
-import { joinCluster, nodesReady } from "./cluster/setup.ts";
 
 const MEBIBYTE = 1 << 20;
 

@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { root } from "../../tools/src/root.ts";
 import { type Cli, creel, docker, program } from "../src/cli.ts";
+import { removeContainers, removeServices } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { Terminal } from "../src/terminal.ts";
 import { until } from "../src/wait.ts";
-import { removeContainers, removeServices } from "./cluster/setup.ts";
 
 const bin = join(root, "bin/creel");
 

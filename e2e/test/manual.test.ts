@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { buildImage } from "../../tools/src/image.ts";
 import { native, root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
+import { createCluster, leaveCluster } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage } from "../src/images.ts";
 import { type Block, commandsOf } from "../src/manual.ts";
 import { TestRegistry } from "../src/registry.ts";
 import { writeSystemctl } from "../src/systemctl.ts";
 import { until } from "../src/wait.ts";
-import { createCluster, leaveCluster } from "./cluster/setup.ts";
 
 /** Pages whose commands start on nodes that are not in a cluster. */
 const STANDALONE_PAGES = ["images.md", "build.md", "cluster.md"];

@@ -6,10 +6,10 @@ import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { converged } from "../../tools/src/demo/service.ts";
 import { native } from "../../tools/src/root.ts";
 import { docker } from "../src/cli.ts";
+import { nodesReady, removeContainers, removeServices, replicasAnswer } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
-import { nodesReady, removeContainers, removeServices, replicasAnswer } from "./cluster/setup.ts";
 
 interface Line {
   level: number;

@@ -3,10 +3,10 @@ import { requestWhoami, sendRequests } from "../../tools/src/demo/requests.ts";
 import { converged, wantedTasks } from "../../tools/src/demo/service.ts";
 import { audit } from "../src/audit.ts";
 import { creel, docker } from "../src/cli.ts";
+import { nodesReady, removeServices, replicasAnswer, restartLostNodes } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
-import { nodesReady, removeServices, replicasAnswer, restartLostNodes } from "./cluster/setup.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { creel, docker } from "../src/cli.ts";
+import { createCluster, joinCluster, leaveCluster } from "../src/cluster-setup.ts";
 import { nodeState, removeLeft } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";
-import { createCluster, joinCluster, leaveCluster } from "./cluster/setup.ts";
 
 interface NodeLine {
   Hostname: string;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { creel, docker } from "../../src/cli.ts";
+import { createCluster, leaveCluster } from "../../src/cluster-setup.ts";
 import { killProgram, nodesBy, processIds, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { createCluster, leaveCluster } from "./setup.ts";
 
 const KEY = /SWMKEY-1-[A-Za-z0-9+/]{43}/;
 const MANAGERS = ["node1", "node2", "node3"];

@@ -3,11 +3,11 @@ import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { creel, docker } from "../../src/cli.ts";
+import { createCluster, leaveCluster } from "../../src/cluster-setup.ts";
 import { nodesBy, processIds, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { createCluster, leaveCluster } from "./setup.ts";
 
 describe("backup, and the loss of all managers", function () {
   this.timeout(180_000);

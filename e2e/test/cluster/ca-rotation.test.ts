@@ -5,11 +5,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TestAuthority } from "../../src/certificates.ts";
 import { creel, docker } from "../../src/cli.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/cluster-setup.ts";
 import { nodeState, processIds, removeLeft, Traffic } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { nodesReady, replicasAnswer, restartLostNodes } from "./setup.ts";
 
 const ALL = ["node1", "node2", "node3", "node4"];
 const PORT = 8080;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { creel, docker } from "../../src/cli.ts";
+import { createCluster, leaveCluster, nodesReady, removeServices } from "../../src/cluster-setup.ts";
 import { leader, nodeState, nodesBy, pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { createCluster, leaveCluster, nodesReady, removeServices } from "./setup.ts";
 
 interface Swarm {
   Spec: {

@@ -4,6 +4,7 @@ import { appendFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { audit } from "../../src/audit.ts";
 import { docker, type Result } from "../../src/cli.ts";
+import { restartLostNodes } from "../../src/cluster-setup.ts";
 import {
   ids,
   killProgram,
@@ -19,7 +20,6 @@ import {
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { restartLostNodes } from "../cluster/setup.ts";
 
 const ALL = ["node1", "node2", "node3"];
 const REPLICAS = 3;

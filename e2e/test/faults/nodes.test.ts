@@ -4,6 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { sendRequests } from "../../../tools/src/demo/requests.ts";
 import { audit } from "../../src/audit.ts";
 import { docker } from "../../src/cli.ts";
+import { nodesReady, replicasAnswer, restartLostNodes } from "../../src/cluster-setup.ts";
 import {
   anotherLeader,
   type ClusterTask,
@@ -22,7 +23,6 @@ import {
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { until } from "../../src/wait.ts";
-import { nodesReady, replicasAnswer, restartLostNodes } from "../cluster/setup.ts";
 
 const PORT = 8080;
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];

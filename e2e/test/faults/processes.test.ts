@@ -3,6 +3,7 @@ import { request } from "node:http";
 import { json } from "node:stream/consumers";
 import { audit } from "../../src/audit.ts";
 import { docker } from "../../src/cli.ts";
+import { nodesReady, removeServices, replicasAnswer } from "../../src/cluster-setup.ts";
 import {
   ids,
   killNow,
@@ -19,7 +20,6 @@ import {
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { until } from "../../src/wait.ts";
-import { nodesReady, removeServices, replicasAnswer } from "../cluster/setup.ts";
 
 const PORT = 8080;
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { buildImage, whoamiImage } from "../../../tools/src/image.ts";
 import { native } from "../../../tools/src/root.ts";
 import { audit } from "../../src/audit.ts";
+import { removeServicesAndWait } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { note, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -12,7 +13,6 @@ import { busyboxImage } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { TestRegistry } from "../../src/registry.ts";
 import { until } from "../../src/wait.ts";
-import { removeServicesAndWait } from "../services/cleanup.ts";
 
 const MB = 1 << 20;
 const SIZE = 48 * MB;

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { removeAll, removeServicesAndWait } from "../../src/cleanup.ts";
 import { type Cli, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { removeAll, removeServicesAndWait } from "./cleanup.ts";
 import { CREATE, USER } from "./flags/create.ts";
 import { check, flagsOf, lines, type Seen } from "./flags/row.ts";
 import { UPDATE } from "./flags/update.ts";

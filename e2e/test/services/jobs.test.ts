@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { audit } from "../../src/audit.ts";
+import { removeServicesAndWait } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { removeServicesAndWait } from "./cleanup.ts";
 
 describe("jobs", function () {
   this.timeout(180_000);

@@ -4,12 +4,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { audit } from "../../src/audit.ts";
+import { activateNodes, removeAll } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { killNow, processIds, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { activateNodes, removeAll } from "./cleanup.ts";
 
 describe("services and the resources of their nodes", function () {
   this.timeout(120_000);

@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TaskView } from "../../../tools/src/demo/service.ts";
 import { audit } from "../../src/audit.ts";
+import { activateNodes, removeServicesAndWait } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { activateNodes, removeServicesAndWait } from "./cleanup.ts";
 
 interface Plan {
   Services: {

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { audit } from "../../src/audit.ts";
+import { activateNodes } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { killProgram, leader, nodeState, note, processIds, runningTasks, seconds } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { type SteadyReport, steadyTraffic } from "../../src/steady-traffic.ts";
 import { until } from "../../src/wait.ts";
-import { activateNodes } from "./cleanup.ts";
 
 const PORT = 8080;
 const REPLICAS = 6;

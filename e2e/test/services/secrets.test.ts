@@ -3,12 +3,12 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { audit } from "../../src/audit.ts";
+import { removeAll } from "../../src/cleanup.ts";
 import { creel, docker, program } from "../../src/cli.ts";
 import { killProgram, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { removeAll } from "./cleanup.ts";
 
 /** In every secret value of this file, and nowhere outside of memory. */
 const MARKER = `marker${randomBytes(12).toString("hex")}`;

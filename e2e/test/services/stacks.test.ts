@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { audit } from "../../src/audit.ts";
+import { removeAll } from "../../src/cleanup.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
-import { removeAll } from "./cleanup.ts";
 
 const stack = (name: string) => join(root, "e2e/stacks", name);
 const WAIT = ["--timeout", "20s", "-q"];

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { audit } from "../../src/audit.ts";
+import { removeAll, removeServicesAndWait } from "../../src/cleanup.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
-import { removeAll, removeServicesAndWait } from "./cleanup.ts";
 
 describe("tasks of services", function () {
   this.timeout(180_000);

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import type { TaskView } from "../../../tools/src/demo/service.ts";
 import { audit } from "../../src/audit.ts";
+import { activateNodes, removeAll } from "../../src/cleanup.ts";
 import { docker } from "../../src/cli.ts";
 import { nodesBy, note, runningTasks, Traffic } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
-import { activateNodes, removeAll } from "./cleanup.ts";
 
 const ENV = ["--env", "TASK={{.Task.Name}}", "--env", "NODE={{.Node.Hostname}}"];
 /** Requests to the virtual address $VIP from within the overlay, each failure a line. */

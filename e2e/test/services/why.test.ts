@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { audit } from "../../src/audit.ts";
+import { activateNodes, removeAll } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { nodeState, prepare } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { until } from "../../src/wait.ts";
-import { activateNodes, removeAll } from "./cleanup.ts";
 
 interface Why {
   Summary: string;

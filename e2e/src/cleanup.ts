@@ -1,6 +1,6 @@
-import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { docker } from "../../src/cli.ts";
-import { until } from "../../src/wait.ts";
+import type { Lab } from "../../tools/src/lab/lab.ts";
+import { docker } from "./cli.ts";
+import { until } from "./wait.ts";
 
 /** Removes all objects of these kinds from the cluster, without waiting for tasks to stop. */
 export async function removeAll(lab: Lab, ...kinds: ("service" | "secret" | "config")[]): Promise<void> {

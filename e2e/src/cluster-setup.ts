@@ -1,9 +1,9 @@
-import { sendRequests } from "../../../tools/src/demo/requests.ts";
-import type { Lab } from "../../../tools/src/lab/lab.ts";
-import { isUp } from "../../../tools/src/lab/state.ts";
-import { docker } from "../../src/cli.ts";
-import { nodesBy } from "../../src/faults.ts";
-import { until } from "../../src/wait.ts";
+import { sendRequests } from "../../tools/src/demo/requests.ts";
+import type { Lab } from "../../tools/src/lab/lab.ts";
+import { isUp } from "../../tools/src/lab/state.ts";
+import { docker } from "./cli.ts";
+import { nodesBy } from "./faults.ts";
+import { until } from "./wait.ts";
 
 /** Starts the hosts that a test has killed. */
 export async function restartLostNodes(lab: Lab): Promise<void> {
