@@ -37,6 +37,7 @@ const DATA_PATH_PORT = 4789;
 const CONNECT_TIMEOUT_MS = 20_000;
 /** For the other managers to remove this one from the Raft group. */
 const LEAVE_TIMEOUT_MS = 30_000;
+const RECONNECT_TIMEOUT_MS = 3_000;
 const RESTART_MS = 5_000;
 const AVAILABILITIES = {
   active: Availability.AVAILABILITY_ACTIVE,
@@ -199,6 +200,8 @@ export class ClusterNode implements ClusterBackend {
       const manager = this.#member?.manager;
       if (manager && !force) throw new CreelError("last_manager", { detail: leaveWarning(manager) });
       await this.#leaveGroup(manager);
+      // If it was the leader, it needs a session with its successor to report that it leaves.
+      if (manager) await this.#member?.waitConnected(RECONNECT_TIMEOUT_MS).catch(() => {});
       await this.#member?.leave();
       this.#reset();
       await removeClusterResources(this.#dependencies.engine, this.#dependencies.logger);

@@ -307,8 +307,9 @@ describe("docker swarm and docker node with each flag", function () {
       const gone = (await nodesBy(fixture.lab, other)).get(first)!;
       assert.deepEqual([gone.Spec.Role, gone.ManagerStatus], ["worker", undefined]);
       await until(
-        "it is down",
+        "it is down before its heartbeats are missed",
         async () => (await nodesBy(fixture.lab, other)).get(first)?.Status.State === "down",
+        8000,
       );
       await on(other).ok("node", "rm", first);
       const last = (await nodesBy(fixture.lab, other)).size;
