@@ -10,14 +10,24 @@ export async function removeAll(lab: Lab, ...kinds: ("service" | "secret" | "con
   }
 }
 
-/** Removes all services, and waits until no node has a container. */
-export async function removeServicesAndWait(lab: Lab): Promise<void> {
-  await removeAll(lab, "service");
+/** Removes all services, and waits until the containers of their tasks are gone. */
+export async function removeServices(lab: Lab): Promise<void> {
+  const rest = lab.rest("node1");
+  for (const { ID } of await rest.get<{ ID: string }[]>("/services")) await rest.delete(`/services/${ID}`);
+  const filters = encodeURIComponent(JSON.stringify({ label: ["com.docker.swarm.task.id"] }));
   for (const { name } of lab.nodes)
-    await until(`no container on ${name}`, async () => {
-      const containers = await lab.rest(name).get<unknown[]>("/containers/json?all=1");
+    await until(`${name} has no containers of tasks`, async () => {
+      const containers = await lab.rest(name).get<unknown[]>(`/containers/json?all=1&filters=${filters}`);
       return containers.length === 0;
     });
+}
+
+/** Removes all containers of all nodes. */
+export async function removeContainers(lab: Lab): Promise<void> {
+  for (const { name } of lab.nodes) {
+    const containers = await lab.rest(name).get<{ Id: string }[]>("/containers/json?all=1");
+    if (containers.length > 0) await docker(lab, name).ok("rm", "-f", ...containers.map(({ Id }) => Id));
+  }
 }
 
 /** Makes drained and paused nodes active again. */

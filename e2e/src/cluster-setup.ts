@@ -1,7 +1,7 @@
 import { sendRequests } from "../../tools/src/demo/requests.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { isUp } from "../../tools/src/lab/state.ts";
-import { docker } from "./cli.ts";
+
 import { nodesBy } from "./faults.ts";
 import { until } from "./wait.ts";
 
@@ -64,24 +64,4 @@ export async function replicasAnswer(lab: Lab, port: number, replicas: number): 
       const { failed, tasks } = await sendRequests([node], port, 2 * replicas);
       return failed === 0 && tasks.size === replicas;
     });
-}
-
-/** Removes all services, and waits until the containers of their tasks are gone. */
-export async function removeServices(lab: Lab): Promise<void> {
-  const rest = lab.rest("node1");
-  for (const { ID } of await rest.get<{ ID: string }[]>("/services")) await rest.delete(`/services/${ID}`);
-  const filters = encodeURIComponent(JSON.stringify({ label: ["com.docker.swarm.task.id"] }));
-  for (const { name } of lab.nodes)
-    await until(`${name} has no containers of tasks`, async () => {
-      const containers = await lab.rest(name).get<unknown[]>(`/containers/json?all=1&filters=${filters}`);
-      return containers.length === 0;
-    });
-}
-
-/** Removes all containers of all nodes. */
-export async function removeContainers(lab: Lab): Promise<void> {
-  for (const { name } of lab.nodes) {
-    const containers = await lab.rest(name).get<{ Id: string }[]>("/containers/json?all=1");
-    if (containers.length > 0) await docker(lab, name).ok("rm", "-f", ...containers.map(({ Id }) => Id));
-  }
 }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { buildImage, tar } from "../../tools/src/image.ts";
+import { removeContainers } from "../src/cleanup.ts";
 import { type Cli, docker } from "../src/cli.ts";
-import { removeContainers } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage, loadTestImages } from "../src/images.ts";
 import { until } from "../src/wait.ts";

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
-import { createCluster, leaveCluster, nodesReady, removeServices } from "../../src/cluster-setup.ts";
+import { createCluster, leaveCluster, nodesReady } from "../../src/cluster-setup.ts";
 import { leader, nodeState, nodesBy, pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";

@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { request } from "node:http";
 import { json } from "node:stream/consumers";
 import { audit } from "../../src/audit.ts";
+import { removeServices } from "../../src/cleanup.ts";
 import { docker } from "../../src/cli.ts";
-import { nodesReady, removeServices, replicasAnswer } from "../../src/cluster-setup.ts";
+import { nodesReady, replicasAnswer } from "../../src/cluster-setup.ts";
 import {
   ids,
   killNow,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { buildImage, whoamiImage } from "../../../tools/src/image.ts";
 import { native } from "../../../tools/src/root.ts";
 import { audit } from "../../src/audit.ts";
-import { removeServicesAndWait } from "../../src/cleanup.ts";
+import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { note, runningTasks } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -35,7 +35,7 @@ describe("images in a cluster", function () {
   const fixture = useLab({ nodes: 6, managers: 3, flags: ["--insecure-registry", "10.213.0.0/16"] });
   before(() => takeOffline(fixture.lab));
   afterEach(() => audit(fixture.lab));
-  afterEach(() => removeServicesAndWait(fixture.lab));
+  afterEach(() => removeServices(fixture.lab));
   const cli = (node = "node1") => docker(fixture.lab, node);
   const names = () => fixture.lab.nodes.map(({ name }) => name);
   /** Bytes that a host has sent on its network. */

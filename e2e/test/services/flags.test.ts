@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { removeAll, removeServicesAndWait } from "../../src/cleanup.ts";
+import { removeAll, removeServices } from "../../src/cleanup.ts";
 import { type Cli, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -75,7 +75,7 @@ describe("docker's flags for services", function () {
     );
 
   async function cleanUp(): Promise<void> {
-    await removeServicesAndWait(fixture.lab);
+    await removeServices(fixture.lab);
     await cli.ok("volume", "prune", "-af");
   }
 

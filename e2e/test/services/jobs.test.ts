@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { audit } from "../../src/audit.ts";
-import { removeServicesAndWait } from "../../src/cleanup.ts";
+import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
@@ -11,7 +11,7 @@ describe("jobs", function () {
   const fixture = useLab({ nodes: 2, managers: 1 });
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
-  afterEach(() => removeServicesAndWait(fixture.lab));
+  afterEach(() => removeServices(fixture.lab));
   const cli = () => docker(fixture.lab);
   const listed = (name: string) =>
     cli().ok("service", "ls", "--filter", `name=${name}`, "--format", "{{.Mode}} {{.Replicas}}");

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TaskView } from "../../../tools/src/demo/service.ts";
 import { audit } from "../../src/audit.ts";
-import { activateNodes, removeServicesAndWait } from "../../src/cleanup.ts";
+import { activateNodes, removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
@@ -27,7 +27,7 @@ describe("the plan of a change", function () {
   before(() => loadTestImages(fixture.lab));
   afterEach(() => audit(fixture.lab));
   afterEach(async () => {
-    await removeServicesAndWait(fixture.lab);
+    await removeServices(fixture.lab);
     await activateNodes(fixture.lab);
   });
   const on = (node = "node1") => docker(fixture.lab, node);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { requestWhoami } from "../../../tools/src/demo/requests.ts";
 import { audit } from "../../src/audit.ts";
-import { removeAll, removeServicesAndWait } from "../../src/cleanup.ts";
+import { removeAll, removeServices } from "../../src/cleanup.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -70,7 +70,7 @@ describe("tasks of services", function () {
     });
     afterEach(async () => {
       await audit(fixture.lab);
-      await removeServicesAndWait(fixture.lab);
+      await removeServices(fixture.lab);
     });
   });
 
@@ -169,7 +169,7 @@ describe("tasks of services", function () {
     });
     after(async () => {
       assert.equal(await cli.ok("service", "rm", "talks", "talks-too"), "talks\ntalks-too");
-      await removeServicesAndWait(fixture.lab);
+      await removeServices(fixture.lab);
     });
     const logs = async (...args: string[]) => {
       const { code, stdout, stderr } = await cli.run(["service", "logs", ...args]);
