@@ -3,6 +3,7 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
+  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -17,13 +18,16 @@ import { root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
 import { busyboxImage } from "../src/images.ts";
 import { validationSuite } from "../src/validation.ts";
+import { suiteOf } from "./guest/checks.ts";
+import { storageSuiteCheck } from "./guest/devicemapper.ts";
+import { contains, type Selection } from "./guest/suite.ts";
 import { TESTS } from "./guest/validation.ts";
 import { must } from "./must.ts";
 
 const BUNDLE = join(root, "build/creeld");
 const SOURCES = ["shared", "node-raft-server", "manager", "worker", "api", "daemon"];
 
-/** Refuses a bundle that is not of these sources. */
+/** Throws if the bundle is older than the sources. */
 function checkBundle(): void {
   const sources = SOURCES.map((folder) => join(root, folder, "src"));
   const { stdout, stderr } = program("find", [
@@ -42,11 +46,8 @@ function copyProgram(from: string, to: string): void {
   must("strip", "--strip-debug", "-o", to, from);
 }
 
-/**
- * Makes a disk of what the machine needs: the Debian package of this build, the docker client of this machine, images, and the
- * guest's side of the checks with its Node.
- */
-export async function checkoutDisk(disk: string): Promise<void> {
+/** Creates a disk with the Debian package of this build, the host's docker client, images, the checks and Node. */
+export async function checkoutDisk(disk: string, selection: Selection): Promise<void> {
   const tree = `${disk}.tree`;
   try {
     checkBundle();
@@ -56,21 +57,31 @@ export async function checkoutDisk(disk: string): Promise<void> {
     writeTree(`${disk}.package`);
     // Not compressed, since the machine is emulated.
     renameSync(packDebian(`${disk}.package`, join(tree, "guest"), 0), join(tree, "guest/creel.deb"));
+    copyAsArm64(join(tree, "guest/creel.deb"), join(tree, "guest/creel-arm64.deb"));
+    writeFileSync(join(tree, "guest/selection.json"), JSON.stringify(selection));
     mkdirSync(join(tree, "node_modules/.bin"), { recursive: true });
     symlinkSync("../node/bin/node", join(tree, "node_modules/.bin/node"));
     copyProgram(join(root, "node_modules/node/bin/node"), join(tree, "node_modules/node/bin/node"));
-    cpSync(realpathSync(found("docker")), join(tree, "guest/docker"));
+    cpSync(realpathSync(which("docker")), join(tree, "guest/docker"));
     writeFileSync(join(tree, "guest/whoami.tar"), await whoamiImage());
     writeFileSync(join(tree, "guest/busybox.tar"), await busyboxImage());
     copySuite(join(tree, "guest/oci"));
-    if (process.env.CREEL_TEST_LONG) copyProgram(storageSuite(), join(tree, "guest/storage-suite"));
-    must("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-L", "creel-checkout", "-d", tree, disk, "1G");
+    if (contains(suiteOf("v2", selection), storageSuiteCheck.name))
+      copyProgram(storageSuite(), join(tree, "guest/storage-suite"));
+    must("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-L", "creel-checkout", "-d", tree, disk, "2G");
   } finally {
     for (const path of [tree, `${disk}.package`]) rmSync(path, { recursive: true, force: true });
   }
 }
 
-/** As much of the OCI validation suite as the guest runs. */
+/** Copies an uncompressed package, with another architecture in its control file. */
+function copyAsArm64(from: string, to: string): void {
+  const content = readFileSync(from);
+  content.write("Architecture: arm64", content.indexOf("Architecture: amd64"));
+  writeFileSync(to, content);
+}
+
+/** Copies the part of the OCI validation suite that the guest runs. */
 function copySuite(to: string): void {
   const suite = validationSuite(TESTS);
   for (const name of ["runtimetest", ...TESTS.map((name) => `tests/${name}`)])
@@ -99,7 +110,7 @@ function storageSuite(): string {
   return /"executable":"([^"]+\/storage-\w+)"/.exec(output)![1]!;
 }
 
-function found(name: string): string {
+function which(name: string): string {
   const path = (process.env.PATH ?? "").split(":").map((directory) => join(directory, name));
   const first = path.find(existsSync);
   if (first === undefined) throw new Error(`${name} is missing on this machine`);

@@ -4,27 +4,28 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { debianRoot } from "./root.ts";
+import type { Machine } from "./guest/suite.ts";
+import { debianRoot, oldKernelRoot } from "./root.ts";
 
-// Emulated, since many a machine has a /dev/kvm that does not work. A plain processor and one of it: protection keys make
-// V8 crawl there, and a second processor waits in spin locks.
+// The machine is emulated, because /dev/kvm does not work on many hosts. It has a single CPU of an old model: protection keys
+// make V8 very slow under emulation, and a second CPU wastes time in spin locks.
 const MEMORY = "1280M";
-const LONG = process.env.CREEL_TEST_LONG ? "systemd.setenv=CREEL_TEST_LONG=1" : "";
-/** The machine is switched off after this time. */
-export const LONGEST_MS = LONG ? 3_000_000 : 1_400_000;
-/** For services and disks. With systemd's own 90 s the machine does not come up where other tests take the processor. */
+/** The machine is killed after this time. In reverse order, some fixtures are set up more than once. */
+export const TIMEOUT_MS =
+  process.env.CREEL_TEST_LONG || process.env.CREEL_TEST_REVERSE ? 3_000_000 : 1_500_000;
+/** For services and disks. systemd's default of 90 s is too short while other tests use the CPU. */
 const START_TIMEOUT = "systemd.default_timeout_start_sec=600";
 
-/** How one check of the guest ended. */
+/** The result of one check. */
 export interface Outcome {
   ok: boolean;
   detail: string;
 }
 
-/** What came out of a machine that was booted, checked and switched off. */
+/** The results of one machine. */
 export interface Report {
   outcomes: Map<string, Outcome>;
-  /** Answers that this machine, outside of the guest, got from the port it forwards to the guest's 8080. */
+  /** The responses that the host got from the guest's port 8080. */
   fromOutside: string[];
   /** The end of the guest's console. */
   console: string;
@@ -41,13 +42,13 @@ function freePort(): Promise<number> {
   });
 }
 
-/** The guest's lines: `ok NAME`, or `not ok NAME` and below it what went wrong, each line after `# `. */
+/** Parses the guest's report: `ok - NAME` or `not ok - NAME`, followed by details that begin with `# `. */
 function parseLines(lines: string[]): Map<string, Outcome> {
   const outcomes = new Map<string, Outcome>();
   let last: Outcome | undefined;
   for (const raw of lines) {
     const line = raw.replace(/\r$/, "");
-    const [, not, name] = /^(not )?ok \d+ - (.*)$/.exec(line) ?? [];
+    const [, not, name] = /^(not )?ok - (.*)$/.exec(line) ?? [];
     if (name !== undefined) {
       last = { ok: not === undefined, detail: "" };
       outcomes.set(name, last);
@@ -57,16 +58,17 @@ function parseLines(lines: string[]): Map<string, Outcome> {
 }
 
 /** Further kernel parameters: which cgroups systemd mounts. */
-export const KERNEL = {
+const PARAMETERS: Record<Machine, string> = {
+  "old-kernel": "",
   v2: "",
   v1: "systemd.unified_cgroup_hierarchy=0 systemd.legacy_systemd_cgroup_controller=1",
 };
 
 /** Boots Debian with this checkout, lets it run its checks, and resolves when it is off. */
-export async function bootAndCheck(checkout: string, kernel: string): Promise<Report> {
+export async function bootAndCheck(checkout: string, machine: Machine): Promise<Report> {
   const directory = mkdtempSync(join(tmpdir(), "creel-vm-"));
   try {
-    const root = debianRoot();
+    const root = machine === "old-kernel" ? oldKernelRoot() : debianRoot();
     const port = await freePort();
     const log = join(directory, "console");
     const child = spawn(
@@ -77,7 +79,7 @@ export async function bootAndCheck(checkout: string, kernel: string): Promise<Re
         ["-kernel", root.kernel, "-initrd", root.initrd],
         [
           "-append",
-          `root=LABEL=creel-root rw console=ttyS0 quiet systemd.unit=creel-check.target net.ifnames=0 mitigations=off ${START_TIMEOUT} ${kernel} ${LONG}`,
+          `root=LABEL=creel-root rw console=ttyS0 quiet systemd.unit=creel-check.target net.ifnames=0 mitigations=off ${START_TIMEOUT} ${PARAMETERS[machine]} systemd.setenv=CREEL_VM_MACHINE=${machine}`,
         ],
         ["-drive", `file=${root.disk},format=raw,if=virtio,snapshot=on`],
         ["-drive", `file=${checkout},format=raw,if=virtio,readonly=on`],
@@ -96,13 +98,13 @@ export async function bootAndCheck(checkout: string, kernel: string): Promise<Re
         if (live) console.log(line);
       });
     }
-    const asking = setInterval(() => {
+    const polling = setInterval(() => {
       fetch(`http://127.0.0.1:${port}/`, { signal: AbortSignal.timeout(5000) })
         .then((answer) => answer.text())
         .then((text) => fromOutside.push(text))
         .catch(() => {});
     }, 1000);
-    const overdue = setTimeout(() => child.kill("SIGKILL"), LONGEST_MS);
+    const overdue = setTimeout(() => child.kill("SIGKILL"), TIMEOUT_MS);
     const stop = () => child.kill("SIGKILL");
     process.once("exit", stop);
     try {
@@ -111,15 +113,15 @@ export async function bootAndCheck(checkout: string, kernel: string): Promise<Re
         child.once("close", () => resolve());
       });
     } finally {
-      clearInterval(asking);
+      clearInterval(polling);
       clearTimeout(overdue);
       process.off("exit", stop);
     }
-    const said = existsSync(log) ? readFileSync(log, "utf8") : "";
+    const output = existsSync(log) ? readFileSync(log, "utf8") : "";
     return {
       outcomes: parseLines(lines),
       fromOutside,
-      console: `${said.slice(-4000)}\n${lines.slice(-40).join("\n")}`,
+      console: `${output.slice(-4000)}\n${lines.slice(-40).join("\n")}`,
     };
   } finally {
     rmSync(directory, { recursive: true, force: true });

@@ -1,22 +1,24 @@
 import { type DebianDisk, debianDisk } from "../../tools/src/vm/debian.ts";
 
-/** Node needs libatomic1. Nothing of what Creel must do without: no `ip`, `nft`, `iptables`. */
-const PACKAGES = [
-  "linux-image-cloud-amd64",
-  "systemd-sysv",
-  "udev",
-  "kmod",
-  "libatomic1",
-  "dmsetup",
-  "e2fsprogs",
+/** Node needs libatomic1. `ip`, `nft` and `iptables` are left out, because Creel must work without them. */
+const PACKAGES = ["systemd-sysv", "udev", "kmod", "libatomic1", "dmsetup", "e2fsprogs"];
+const KERNEL = "linux-image-cloud-amd64";
+/** Masked, to keep the boot short. The checks that need the NFS server start it. */
+const NFS_UNITS = [
+  "nfs-server.service",
+  "nfs-client.target",
+  "nfs-blkmap.service",
+  "rpcbind.service",
+  "rpcbind.socket",
 ];
+const DISK = { label: "creel-root", size: "4G" };
 
 /** Where the checkout's disk is mounted. */
 const CHECKOUT_AT = "/opt/creel";
 /** The serial line that results are written to; the first one is the console. */
 const RESULTS = "/dev/ttyS1";
 
-/** Beside what the packages bring. */
+/** Files in addition to those of the packages. */
 const FILES: Record<string, string> = {
   "etc/hostname": "vm\n",
   "etc/hosts": "127.0.0.1 localhost\n127.0.1.1 vm\n",
@@ -49,12 +51,24 @@ const ENABLED = {
   "creel-check.target": ["/etc/systemd/system/creel-check.service"],
 };
 
-/** The root of the virtual machine. */
+/** The root disk of the virtual machine: Debian 12 with Linux 6.1. */
 export function debianRoot(): DebianDisk {
+  const masks = Object.fromEntries(NFS_UNITS.map((unit) => [`etc/systemd/system/${unit}`, ""]));
   return debianDisk("vm", {
-    packages: PACKAGES,
+    packages: [KERNEL, ...PACKAGES, "nfs-kernel-server"],
+    files: { ...FILES, ...masks },
+    enabled: ENABLED,
+    disk: DISK,
+  });
+}
+
+/** Debian 12 with Debian 11's Linux 5.10. Debian 11 itself has too old a glibc to run the programs. */
+export function oldKernelRoot(): DebianDisk {
+  return debianDisk("vm-old-kernel", {
+    packages: [`${KERNEL}/bullseye`, ...PACKAGES],
+    extraSuite: "bullseye",
     files: FILES,
     enabled: ENABLED,
-    disk: { label: "creel-root", size: "4G" },
+    disk: DISK,
   });
 }

@@ -3,13 +3,13 @@ import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "n
 import { inspect } from "./tools.ts";
 
 const ROOT = "/sys/fs/cgroup";
-/** What v1 says where there is no limit of memory: the largest number of pages, in bytes. */
+/** v1's value for unlimited memory: the largest number of pages, in bytes. */
 const UNLIMITED = "9223372036854771712";
 
-/** Whether this machine has cgroup v2 alone, or v1's hierarchies. */
+/** Whether this machine uses cgroup v2. */
 export const unified: boolean = existsSync(`${ROOT}/cgroup.controllers`);
 
-/** Of two values the one of v2, where this machine has that, or of v1. */
+/** Selects the value for this machine's cgroup version. */
 export const on = <T>(v2: T, v1: T): T => (unified ? v2 : v1);
 
 /** The cgroup of a running container: its path within each hierarchy. */
@@ -20,7 +20,7 @@ export async function cgroupOf(name: string): Promise<string> {
   return path;
 }
 
-/** A file of a cgroup in the hierarchy of its controller; the core's own in systemd's. */
+/** Reads a file of a cgroup. On v1, `cgroup.*` files are read from systemd's hierarchy. */
 export function file(cgroup: string, name: string): string {
   const hierarchy = unified ? "" : `/${name.split(".")[0]!.replace("cgroup", "systemd")}`;
   return readFileSync(`${ROOT}${hierarchy}${cgroup}/${name}`, "utf8").trimEnd();
@@ -36,11 +36,11 @@ export const exists = (cgroup: string): boolean =>
     existsSync(`${ROOT}${hierarchy}${cgroup}`),
   );
 
-/** Whether its processes stand still. */
+/** Whether the cgroup is frozen. */
 export const frozen = (cgroup: string): boolean =>
   unified ? /^frozen 1$/m.test(file(cgroup, "cgroup.events")) : file(cgroup, "freezer.state") === "FROZEN";
 
-/** A reservation of memory as this machine holds it: on v1 newer kernels take any, and have none. */
+/** The value that the kernel reports for a memory reservation. On v1, newer kernels ignore reservations. */
 export function reserved(bytes: number): string {
   if (unified) return String(bytes);
   const name = `/creel-trial-${process.pid}`;
@@ -52,10 +52,10 @@ export function reserved(bytes: number): string {
   return held.replace(UNLIMITED, "max");
 }
 
-/** A cgroup's limits by v2's names, whichever version has them; `share` alone is as the version counts it. */
+/** A cgroup's limits in v2's format on both versions, except for `share`, which has the version's own scale. */
 export interface Limits {
   memory: string;
-  /** Without the memory. */
+  /** Swap only, not memory plus swap. */
   swap: string;
   reservation: string;
   cpu: string;
@@ -64,7 +64,7 @@ export interface Limits {
   pids: string;
 }
 
-/** Reads them. */
+/** Reads a cgroup's limits. */
 export function limits(cgroup: string): Limits {
   const read = (name: string) => file(cgroup, name).replace(UNLIMITED, "max").replace(/^-1$/, "max");
   const common = { cpus: read("cpuset.cpus"), pids: read("pids.max") };
@@ -88,7 +88,7 @@ export function limits(cgroup: string): Limits {
   };
 }
 
-/** The weights of block I/O, and the rates of the disk that has any, as v2 writes them. */
+/** A cgroup's block I/O weights and rate limits, in v2's format. */
 export function blockIo(cgroup: string): [weights: string, rates: string] {
   const weights = file(cgroup, on("io.bfq.weight", "blkio.bfq.weight_device")).replace("default ", "");
   if (unified) return [weights, file(cgroup, "io.max")];

@@ -1,27 +1,42 @@
-import { blockIoChecks } from "./block-io.ts";
+import { bfqChecks, defaultSchedulerChecks, withBfq } from "./block-io.ts";
 import { containerChecks } from "./containers.ts";
+import { dataRootChecks } from "./data-root.ts";
 import { deviceMapperChecks } from "./devicemapper.ts";
+import { failedInstallChecks, installedCheck, machineCheck, removalCheck } from "./install.ts";
 import { ociChecks } from "./oci.ts";
-import { serviceChecks } from "./service.ts";
-import { systemdChecks } from "./systemd.ts";
-import type { Check } from "./tools.ts";
+import { oldKernelChecks } from "./old-kernel.ts";
+import { ensureInstalled, ensurePurged } from "./package.ts";
+import { leaveCheck, serviceChecks, withService } from "./service.ts";
+import { type Item, type Machine, type Selection, select } from "./suite.ts";
+import { rebootChecks, restartChecks } from "./systemd.ts";
 import { userChecks } from "./users.ts";
 import { validationChecks } from "./validation.ts";
 
-/** All of them, in the order they are made: each finds what those before it left. */
-const all: Check[] = [
-  ...systemdChecks.install,
-  ...containerChecks,
-  ...blockIoChecks,
-  ...ociChecks,
-  ...validationChecks,
-  ...userChecks,
-  ...deviceMapperChecks,
-  ...serviceChecks,
-  ...systemdChecks.restarts,
-  ...systemdChecks.reboot,
-  ...systemdChecks.end,
+/** Any order works. This one is the fastest, because it sets up each fixture only once. */
+const all: Item[] = [
+  machineCheck,
+  {
+    name: "without the package",
+    beforeEach: ensurePurged,
+    items: [...dataRootChecks, ...failedInstallChecks],
+  },
+  {
+    name: "with the package",
+    beforeEach: ensureInstalled,
+    items: [
+      installedCheck,
+      containerChecks,
+      defaultSchedulerChecks,
+      withBfq([bfqChecks, ociChecks]),
+      ...validationChecks,
+      userChecks,
+      ...deviceMapperChecks,
+      withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
+      removalCheck,
+    ],
+  },
 ];
 
-/** The checks of a machine with this version of cgroups. */
-export const checksOn = (version: "v1" | "v2"): Check[] => all.filter(({ v1 }) => version === "v2" || v1);
+/** The groups and checks that a machine runs, in order. */
+export const suiteOf = (machine: Machine, selection: Selection): Item[] =>
+  select(machine === "old-kernel" ? [oldKernelChecks] : all, machine, selection);

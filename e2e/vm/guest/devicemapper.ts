@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { type Check, docker, ok, restartEngine, until } from "./tools.ts";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import type { Check } from "./suite.ts";
+import { CONFIG, docker, ok, restartEngine, until } from "./tools.ts";
 
-const CONFIG = "/etc/creel/daemon.json";
-
-const suite: Check = {
+/** Runs the Rust tests of the storage drivers, which the host compiles for it. */
+export const storageSuiteCheck: Check = {
   name: "devicemapper passes the tests of all storage drivers",
+  long: true,
   async check() {
-    const env = { ...process.env, CREEL_TEST_DRIVERS: "devicemapper" };
+    const env = { ...process.env, CREEL_TEST_LONG: "1", CREEL_TEST_DRIVERS: "devicemapper" };
     const { status, stdout, stderr } = spawnSync("/opt/creel/guest/storage-suite", ["drivers::"], {
       env,
       encoding: "utf8",
@@ -21,9 +22,8 @@ const suite: Check = {
 /** The storage driver that needs a kernel with thin pools. */
 export const deviceMapperChecks: Check[] = [
   {
-    name: "devicemapper keeps a container's files over restarts, commits them, and frees its devices",
+    name: "devicemapper keeps a container's files across restarts, commits them, and frees its devices",
     async check() {
-      mkdirSync("/etc/creel", { recursive: true });
       writeFileSync(CONFIG, JSON.stringify({ "storage-driver": "devicemapper" }));
       try {
         await restartEngine();
@@ -52,5 +52,5 @@ export const deviceMapperChecks: Check[] = [
       }
     },
   },
-  ...(process.env.CREEL_TEST_LONG ? [suite] : []),
+  storageSuiteCheck,
 ];

@@ -1,53 +1,76 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { unified } from "./cgroup.ts";
-import { checksOn } from "./checks.ts";
-import { ok, run } from "./tools.ts";
+import { suiteOf } from "./checks.ts";
+import { checksIn, contains, type Group, type Item, type Machine } from "./suite.ts";
+import { FILES, note, ok, run } from "./tools.ts";
 
-/** The number of checks that were made before a reboot. */
-const DONE = "/var/lib/creel-checks-done";
-/** The unit of these checks switches the machine off at its end: not when it ends by a reboot. */
+/** Holds the name of the group that has rebooted the machine. */
+const REBOOTED = "/var/lib/creel-check-rebooted";
+/** The unit of this program powers the machine off when it exits. A drop-in prevents that during a reboot. */
 const DROP_IN = "/run/systemd/system/creel-check.service.d";
 
-// They install services, load modules and change disks' schedulers: on no machine but the one that machine.ts boots.
+// The checks install packages, load modules and fill the disk, so they run only in the machine that machine.ts boots.
 if (!readFileSync("/proc/cmdline", "utf8").includes("systemd.unit=creel-check.target"))
   throw new Error("these checks are for a virtual machine: run e2e/test/vm.test.ts");
 
-async function reboot(done: number): Promise<void> {
-  writeFileSync(DONE, String(done));
+async function reboot(group: Group): Promise<never> {
+  writeFileSync(REBOOTED, group.name);
   mkdirSync(DROP_IN);
   writeFileSync(`${DROP_IN}/reboot.conf`, "[Unit]\nSuccessAction=none\nFailureAction=none\n");
   await ok("systemctl", "daemon-reload");
-  await ok("systemctl", "reboot");
+  // The shutdown may kill systemctl before it exits.
+  const { stderr } = await run("systemctl", "reboot");
   await delay(600_000);
+  throw new Error(`the machine did not reboot: ${stderr}`);
 }
 
-/** What the daemons have logged. */
-async function showLogs(): Promise<void> {
-  const { stdout } = await run("journalctl", "--no-pager", "-o", "cat", "-u", "creeld", "-n", "40");
-  const engine = await run("tail", "-n", "30", "/var/lib/creel/engine.log");
-  for (const line of `${stdout}\n${engine.stdout}`.split("\n")) console.log(`# ${line}`);
+/** Reports a failure under each of these names, with the end of the daemons' logs. */
+async function fail(names: string[], error: unknown): Promise<void> {
+  for (const name of names) {
+    console.log(`not ok - ${name}`);
+    note(String(error));
+  }
+  note((await run("journalctl", "--no-pager", "-o", "cat", "-u", "creeld", "-n", "20")).stdout);
+  note((await run("tail", "-n", "20", "/var/lib/creel/engine.log")).stdout);
 }
 
-const checks = checksOn(unified ? "v2" : "v1");
-const done = existsSync(DONE) ? Number(readFileSync(DONE, "utf8")) : 0;
-if (done === 0) console.log(`1..${checks.length}`);
-let failed = 0;
-for (const [index, { name, check, reboot: reboots }] of checks.entries()) {
-  if (index < done) continue;
-  const started = Date.now();
+async function cleanUp(item: Item, hook: Group["after"]): Promise<void> {
+  await hook?.().catch((error) => fail([`clean-up after ${item.name}`], error));
+}
+
+/** Runs a group. After a reboot, it skips everything up to the items of the group named `resumeAt`. */
+async function runGroup(group: Group, resumeAt?: string): Promise<void> {
   try {
-    await check();
-    console.log(`ok ${index + 1} - ${name}`);
-  } catch (error) {
-    failed++;
-    console.log(`not ok ${index + 1} - ${name}`);
-    for (const line of String((error as Error).message).split("\n")) console.log(`# ${line}`);
-  }
-  console.log(`# ${Date.now() - started} ms`);
-  if (reboots) {
-    if (failed > 0) await showLogs();
-    await reboot(index + 1);
+    if (resumeAt === undefined) {
+      await group.before?.();
+      if (group.reboot) await reboot(group);
+    }
+    const resumed = group.items.findIndex((item) => resumeAt !== undefined && contains([item], resumeAt));
+    for (const [index, item] of group.items.entries())
+      if (index >= resumed) await runItem(group, item, index === resumed ? resumeAt : undefined);
+  } finally {
+    await cleanUp(group, group.after);
   }
 }
-if (failed > 0) await showLogs();
+
+async function runItem(parent: Group, item: Item, resumeAt?: string): Promise<void> {
+  try {
+    if (resumeAt === undefined) await parent.beforeEach?.();
+    if ("items" in item) await runGroup(item, resumeAt);
+    else {
+      const started = Date.now();
+      await item.check();
+      console.log(`ok - ${item.name}`);
+      note(`${Date.now() - started} ms`);
+    }
+  } catch (error) {
+    const names = checksIn([item]).map(({ name }) => name);
+    await fail(names, error);
+  }
+  await cleanUp(item, parent.afterEach);
+}
+
+if (!existsSync("/usr/bin/docker")) symlinkSync(`${FILES}/docker`, "/usr/bin/docker");
+const machine = process.env.CREEL_VM_MACHINE as Machine;
+const items = suiteOf(machine, JSON.parse(readFileSync(`${FILES}/selection.json`, "utf8")));
+await runGroup({ name: machine, items }, existsSync(REBOOTED) ? readFileSync(REBOOTED, "utf8") : undefined);

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdirSync, openSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { disk } from "./block-io.ts";
 import { blockIo, exists, file, frozen, type Limits, limits, on, reserved } from "./cgroup.ts";
-import { type Check, docker, ok, run, until } from "./tools.ts";
+import type { Group } from "./suite.ts";
+import { docker, ok, run, until } from "./tools.ts";
 
 const RUNTIME = "/usr/bin/creel-runtime";
 const ROOT = "/run/oci-check";
@@ -11,7 +13,7 @@ const BUNDLE = "/var/tmp/oci-check";
 const MIB = 1 << 20;
 const rates = () => `${disk()} rbps=${MIB} wbps=max riops=max wiops=200`;
 
-/** A way to make a container's cgroup: the flags of the runtime, `linux.cgroupsPath`, and the cgroup that it means. */
+/** A cgroup driver: the flags of the runtime, `linux.cgroupsPath`, and the resulting cgroup. */
 interface Driver {
   name: string;
   flags: string[];
@@ -31,7 +33,7 @@ const drivers: Driver[] = [
   },
 ];
 
-function bundle(driver: Driver, args: string[], memory: number): void {
+function writeConfig(driver: Driver, args: string[], memory: number): void {
   const { rdev } = statSync("/dev/null");
   const [major, minor] = disk().split(":").map(Number);
   writeFileSync(
@@ -80,7 +82,7 @@ function bundle(driver: Driver, args: string[], memory: number): void {
 
 const oci = (driver: Driver, ...args: string[]) => ok(RUNTIME, "--root", ROOT, ...driver.flags, ...args);
 
-/** Starts a command of the runtime whose output goes to a file; the container keeps no pipe of this process's. */
+/** Runs the runtime with its output in a file, because the container would keep a pipe open. */
 async function detached(driver: Driver, log: string, ...args: string[]): Promise<number | null> {
   const out = openSync(log, "w");
   const child = spawn(RUNTIME, ["--root", ROOT, ...driver.flags, ...args], { stdio: ["ignore", out, out] });
@@ -99,22 +101,26 @@ const expected = (): Limits => ({
   pids: "20",
 });
 
-function limitedTo(driver: Driver, expected: Limits, weight: string): void {
+function assertLimits(driver: Driver, expected: Limits, weight: string): void {
   assert.deepEqual(limits(driver.cgroup), expected);
   assert.deepEqual(blockIo(driver.cgroup), [weight, rates()]);
 }
 
-/** What systemd says of a unit. */
-async function unitIs(unit: string, expected: Record<string, string>): Promise<void> {
+/** Asserts properties of a systemd unit. */
+async function assertUnit(unit: string, expected: Record<string, string>): Promise<void> {
   const text = await ok("systemctl", "show", unit, "--property", Object.keys(expected).join());
   assert.deepEqual(Object.fromEntries(text.split("\n").map((line) => line.split("=", 2))), expected);
 }
 
-async function limited(driver: Driver): Promise<void> {
-  bundle(driver, ["sleep", "1000"], 64 * MIB);
+async function start(driver: Driver, args = ["sleep", "1000"], memory = 64 * MIB): Promise<void> {
+  writeConfig(driver, args, memory);
   const code = await detached(driver, "/tmp/oci.log", "run", "-d", "-b", BUNDLE, "one");
   assert.equal(code, 0, readFileSync("/tmp/oci.log", "utf8"));
-  limitedTo(driver, expected(), "300");
+}
+
+async function checkLimits(driver: Driver): Promise<void> {
+  await start(driver);
+  assertLimits(driver, expected(), "300");
   assert.equal(file(driver.cgroup, on("hugetlb.2MB.max", "hugetlb.2MB.limit_in_bytes")), String(4 * MIB));
   const { pid } = JSON.parse(await oci(driver, "state", "one"));
   assert.equal(file(driver.cgroup, "cgroup.procs"), String(pid));
@@ -123,7 +129,7 @@ async function limited(driver: Driver): Promise<void> {
   assert.equal(await oci(driver, "exec", "one", "sh", "-c", line), "/\n20");
   if (driver.unit === undefined) return;
   const memory = String(64 * MIB);
-  await unitIs(driver.unit, {
+  await assertUnit(driver.unit, {
     Delegate: "yes",
     Slice: "machine-oci.slice",
     CPUQuotaPerSecUSec: "500ms",
@@ -136,7 +142,7 @@ async function limited(driver: Driver): Promise<void> {
   });
 }
 
-async function devices(driver: Driver): Promise<void> {
+async function assertDevicesDenied(driver: Driver): Promise<void> {
   const { rdev } = statSync("/dev/vda");
   const line = `mknod /disk b ${(rdev >> 8) & 0xfff} ${rdev & 0xff}; head -c 1 /disk > /dev/null; rm /disk; echo > /dev/null && echo written`;
   const { stdout, stderr } = await run(
@@ -154,28 +160,35 @@ async function devices(driver: Driver): Promise<void> {
   assert.equal(stdout, "written");
 }
 
-async function changed(driver: Driver): Promise<void> {
+async function checkDevices(driver: Driver): Promise<void> {
+  await start(driver);
+  await assertDevicesDenied(driver);
+}
+
+async function checkUpdate(driver: Driver): Promise<void> {
+  await start(driver);
   const flags = ["--memory", "96m", "--memory-swap", "128m", "--pids-limit", "30", "--cpu-quota", "70000"];
   flags.push("--blkio-weight", "500");
   await oci(driver, "update", ...flags, "one");
   const memory = { memory: String(96 * MIB), swap: String(32 * MIB) };
   const now: Limits = { ...expected(), ...memory, cpu: "70000 100000", pids: "30" };
-  limitedTo(driver, now, "500");
+  assertLimits(driver, now, "500");
   const stats = JSON.parse(await oci(driver, "events", "--stats", "one")).data;
   assert.deepEqual([stats.memory.usage.limit, stats.pids.limit, stats.pids.current], [96 * MIB, 30, 1]);
   if (driver.unit === undefined) return;
-  await unitIs(driver.unit, {
+  await assertUnit(driver.unit, {
     CPUQuotaPerSecUSec: "700ms",
     TasksMax: "30",
     ...on<Record<string, string>>({ MemoryMax: now.memory, IOWeight: "4500" }, { MemoryLimit: now.memory }),
   });
   await ok("systemctl", "daemon-reload");
   // On v1 the weight is not reported, and becomes systemd's own.
-  limitedTo(driver, now, on("500", "136"));
-  await devices(driver);
+  assertLimits(driver, now, on("500", "136"));
+  await assertDevicesDenied(driver);
 }
 
-async function paused(driver: Driver): Promise<void> {
+async function checkPause(driver: Driver): Promise<void> {
+  await start(driver);
   await oci(driver, "pause", "one");
   assert.equal(await state(driver), "paused");
   assert.ok(frozen(driver.cgroup));
@@ -183,36 +196,36 @@ async function paused(driver: Driver): Promise<void> {
   assert.equal(await state(driver), "running");
 }
 
-async function removed(driver: Driver): Promise<void> {
+async function checkDelete(driver: Driver): Promise<void> {
+  await start(driver);
   await oci(driver, "kill", "one", "KILL");
-  await until("its end", async () => (await state(driver)) === "stopped");
+  await until("the container stops", async () => (await state(driver)) === "stopped");
   await oci(driver, "delete", "one");
-  await gone(driver);
+  await assertGone(driver);
 }
 
-async function gone(driver: Driver): Promise<void> {
+async function assertGone(driver: Driver): Promise<void> {
   assert.ok(!exists(driver.cgroup), "no cgroup is left");
   if (driver.unit === undefined) return;
   const { stdout } = await run("systemctl", "list-units", "--all", "--plain", "--no-legend", driver.unit);
   assert.equal(stdout, "", "no unit is left");
 }
 
-async function outOfMemory(driver: Driver): Promise<void> {
-  bundle(driver, ["sh", "-c", "sleep 1000; true"], 24 * MIB);
-  assert.equal(await detached(driver, "/tmp/oci.log", "run", "-d", "-b", BUNDLE, "one"), 0);
+async function checkOom(driver: Driver): Promise<void> {
+  await start(driver, ["sh", "-c", "sleep 1000; true"], 24 * MIB);
   const reported = detached(driver, "/tmp/oci-events.log", "events", "--interval", "1m", "one");
-  const hungry = ["exec", "one", "dd", "if=/dev/zero", "of=/dev/null", "bs=64M"];
-  // It may not have begun to look when the first is killed.
+  const allocate = ["exec", "one", "dd", "if=/dev/zero", "of=/dev/null", "bs=64M"];
+  // `events` may not be listening yet when the first process is killed.
   await until("the event", async () => {
-    assert.equal((await run(RUNTIME, "--root", ROOT, ...hungry)).code, 137);
+    assert.equal((await run(RUNTIME, "--root", ROOT, ...allocate)).code, 137);
     return /"type":"oom"/.test(readFileSync("/tmp/oci-events.log", "utf8"));
   });
   await oci(driver, "delete", "-f", "one");
   assert.equal(await reported, 0);
-  await gone(driver);
+  await assertGone(driver);
 }
 
-async function prepare(): Promise<void> {
+async function exportRootfs(): Promise<void> {
   mkdirSync(`${BUNDLE}/rootfs`, { recursive: true });
   await docker("create", "--name", "rootfs", "busybox");
   await docker("export", "-o", `${BUNDLE}/rootfs.tar`, "rootfs");
@@ -220,22 +233,26 @@ async function prepare(): Promise<void> {
   await ok("tar", "-xf", `${BUNDLE}/rootfs.tar`, "-C", `${BUNDLE}/rootfs`);
 }
 
-/** What `creel-runtime` does by itself, with either way to make cgroups. */
-export const ociChecks: Check[] = [
-  { name: "creel-runtime: a bundle is made of an image", v1: true, check: prepare },
-  ...drivers.flatMap((driver) =>
-    [
-      { name: "limits are in the container's cgroup", check: limited },
-      { name: "devices are refused that nobody gave", check: devices },
-      { name: "update changes limits, and stats tell of them", check: changed },
-      { name: "pause and resume hold the cgroup still", check: paused },
-      { name: "a deleted container leaves nothing", check: removed },
-      { name: "a want of memory is an event", check: outOfMemory },
+/** `creel-runtime` without the daemon, with both cgroup drivers. It needs bfq. */
+export const ociChecks: Group = {
+  name: "creel-runtime",
+  before: exportRootfs,
+  after: () => rm(BUNDLE, { recursive: true, force: true }),
+  items: drivers.map((driver) => ({
+    name: `with the ${driver.name} cgroup driver`,
+    afterEach: () => run(RUNTIME, "--root", ROOT, ...driver.flags, "delete", "-f", "one"),
+    items: [
+      { name: "limits are in the container's cgroup", check: checkLimits },
+      { name: "devices are denied unless they are allowed", check: checkDevices },
+      { name: "update changes limits, and stats show them", check: checkUpdate },
+      { name: "pause freezes the cgroup, and resume thaws it", check: checkPause },
+      { name: "a deleted container leaves nothing", check: checkDelete },
+      { name: "an OOM kill is reported as an event", check: checkOom },
     ].map(({ name, check }) => ({
-      name: `creel-runtime with ${driver.name}: ${name}`,
-      // The other one is tried on v1 wherever the tests run.
+      name: `${name} (${driver.name})`,
+      // The tests on the host cover cgroupfs on v1.
       v1: driver.unit !== undefined,
       check: () => check(driver),
     })),
-  ),
-];
+  })),
+};

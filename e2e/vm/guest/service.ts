@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { cgroupOf, limits } from "./cgroup.ts";
-import { type Check, docker, get, run, until } from "./tools.ts";
+import type { Check, Group, Item } from "./suite.ts";
+import { api, docker, get, run, until } from "./tools.ts";
 
 const PORT = 8080;
 
@@ -15,7 +16,7 @@ export async function replicas(): Promise<string[]> {
   });
 }
 
-/** Who answers at the service's port: the hosts' names. */
+/** The hostnames of the replicas that answer on the published port. */
 export async function answering(requests = 8): Promise<Set<string>> {
   const hosts = new Set<string>();
   for (let i = 0; i < requests; i++) {
@@ -25,31 +26,50 @@ export async function answering(requests = 8): Promise<Set<string>> {
   return hosts;
 }
 
+async function inCluster(): Promise<boolean> {
+  const { Swarm } = await api<{ Swarm: { LocalNodeState: string } }>("GET", "/info");
+  return Swarm.LocalNodeState !== "inactive";
+}
+
+async function ensureService(): Promise<void> {
+  if (!(await inCluster())) {
+    assert.match(await docker("swarm", "init", "--advertise-addr", "10.0.2.15"), /is now a manager/);
+    const flags = ["--name", "web", "--replicas", "2", "--publish", `${PORT}:8080`];
+    const resources = ["--limit-memory", "32m", "--limit-cpu", "0.5", "--limit-pids", "50"];
+    await docker("service", "create", ...flags, ...resources, "whoami");
+  }
+  // After a restart of creeld, the replicas answer before the node accepts new tasks.
+  await until("the node is ready", async () => {
+    const [node] = await api<{ Status: { State: string } }[]>("GET", "/nodes");
+    return node?.Status.State === "ready";
+  });
+  await until("both answer", async () => (await answering()).size === 2);
+}
+
+async function leaveCluster(): Promise<void> {
+  await docker("swarm", "leave", "--force");
+  await until("no containers", async () => (await docker("ps", "-aq")) === "");
+}
+
+/** The name of the group during which the guest publishes port 8080. */
+export const SERVICE_GROUP = "in a cluster with a service";
+
+/** Fixture: a single-node cluster with the service `web`, which has two replicas and a published port. */
+export const withService = (items: Item[]): Group => ({
+  name: SERVICE_GROUP,
+  beforeEach: ensureService,
+  async after() {
+    if (await inCluster()) await leaveCluster();
+  },
+  items,
+});
+
+/** Services on a single node. */
 export const serviceChecks: Check[] = [
   {
-    name: "this machine becomes a cluster",
+    name: "the node is ready, and both replicas answer on the published port",
     async check() {
-      const said = await docker("swarm", "init", "--advertise-addr", "10.0.2.15");
-      assert.match(said, /is now a manager/);
       await until("ready", async () => (await docker("node", "ls", "--format", "{{.Status}}")) === "Ready");
-    },
-  },
-  {
-    name: "a service of two replicas answers at its published port",
-    async check() {
-      const limits = ["--limit-memory", "32m", "--limit-cpu", "0.5", "--limit-pids", "50"];
-      await docker(
-        "service",
-        "create",
-        "--name",
-        "web",
-        "--replicas",
-        "2",
-        "--publish",
-        `${PORT}:8080`,
-        ...limits,
-        "whoami",
-      );
       await replicas();
       await until("both answer", async () => (await answering()).size === 2);
     },
@@ -67,11 +87,36 @@ export const serviceChecks: Check[] = [
     name: "an encrypted network uses the kernel's WireGuard",
     async check() {
       await docker("network", "create", "-d", "overlay", "--opt", "encrypted", "private");
-      await docker("service", "create", "--name", "secret", "--network", "private", "whoami");
-      assert.ok(existsSync("/sys/module/wireguard"), "the module is loaded");
-      const found = await run("sh", "-c", "cat /proc/[0-9]*/comm");
-      assert.ok(!found.stdout.includes("creel-tunnel"), "no process encrypts instead");
-      await docker("service", "rm", "secret");
+      try {
+        await docker("service", "create", "--detach", "--name", "secret", "--network", "private", "whoami");
+        await until(
+          "its task runs",
+          async () => (await docker("ps", "-q", "--filter", "name=secret.")) !== "",
+        );
+        assert.ok(existsSync("/sys/module/wireguard"), "the module is loaded");
+        const found = await run("sh", "-c", "cat /proc/[0-9]*/comm");
+        assert.ok(!found.stdout.includes("creel-tunnel"), "no process encrypts instead");
+      } finally {
+        await docker("service", "rm", "secret");
+        await until("the network is removed", () => docker("network", "rm", "private"));
+      }
     },
   },
 ];
+
+/** Leaving the cluster. */
+export const leaveCheck: Check = {
+  name: "swarm leave removes all containers, cgroups and mounts, and no unit has failed",
+  async check() {
+    await leaveCluster();
+    const below = readdirSync("/sys/fs/cgroup/creel", { withFileTypes: true });
+    assert.deepEqual(
+      below.filter((entry) => entry.isDirectory()).map((entry) => entry.name),
+      [],
+    );
+    const mounts = readFileSync("/proc/self/mounts", "utf8");
+    assert.doesNotMatch(mounts, /^overlay /m);
+    const { stdout } = await run("systemctl", "--failed", "--plain", "--no-legend");
+    assert.equal(stdout, "");
+  },
+};

@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
-import { type Check, run } from "./tools.ts";
+import type { Check } from "./suite.ts";
+import { run } from "./tools.ts";
 
 const SUITE = "/opt/creel/guest/oci";
 const RUNTIME = "/usr/bin/creel-runtime";
 const BUNDLES = "/var/tmp/validation";
 
 /**
- * Of the OCI validation suite what is done otherwise on cgroup v2 alone: the suite itself reads no limits there.
- * All of it runs on v1 (e2e/test/oci/validation.test.ts).
+ * The tests of the OCI validation suite whose results can differ on cgroup v2. The suite cannot read limits there.
+ * The whole suite runs on v1 (e2e/test/oci/validation.test.ts).
  */
 export const TESTS = [
   "create",
@@ -20,10 +21,10 @@ export const TESTS = [
   "state",
 ];
 
-async function finds(name: string): Promise<void> {
+async function runTest(name: string): Promise<void> {
   mkdirSync(BUNDLES, { recursive: true, mode: 0o755 });
   const environment = ["env", "-C", SUITE, `RUNTIME=${RUNTIME}`, `TMPDIR=${BUNDLES}`];
-  // A mount namespace of its own: whatever a test leaves mounted goes with it.
+  // In a new mount namespace, so that no mount outlives the test.
   const { stdout, stderr } = await run("unshare", "--mount", ...environment, `${SUITE}/tests/${name}`);
   const lines = stdout.split("\n");
   assert.deepEqual(
@@ -36,8 +37,8 @@ async function finds(name: string): Promise<void> {
   );
 }
 
-/** What the OCI validation suite finds in `creel-runtime`. */
+/** The OCI validation suite, run against `creel-runtime`. */
 export const validationChecks: Check[] = TESTS.map((name) => ({
-  name: `creel-runtime: the validation suite's ${name}`,
-  check: () => finds(name),
+  name: `creel-runtime passes the OCI validation test ${name}`,
+  check: () => runTest(name),
 }));

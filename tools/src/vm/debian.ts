@@ -18,6 +18,7 @@ import { join } from "node:path";
 const CACHE = "/var/cache/creel-test";
 const STALE_MS = 3_600_000;
 const SUITE = "bookworm";
+const MIRROR = "http://deb.debian.org/debian";
 const UNNEEDED = ["/usr/share/doc/*", "/usr/share/man/*", "/usr/share/locale/*", "/usr/share/info/*"];
 /** Units without a purpose on a machine that lives for minutes. */
 const MASKED = [
@@ -35,6 +36,8 @@ const MASKED = [
 /** What a virtual machine's Debian has besides the minimal system. */
 export interface DebianRecipe {
   packages: string[];
+  /** A second Debian release, from which packages can be selected as NAME/SUITE. */
+  extraSuite?: string;
   /** Files by their path. */
   files: Record<string, string>;
   /** Enabled units, by the target that wants them. */
@@ -101,7 +104,7 @@ function inDirectory(directory: string): DebianDisk {
   };
 }
 
-function build(directory: string, { packages, files, enabled, disk }: DebianRecipe): void {
+function build(directory: string, { packages, extraSuite, files, enabled, disk }: DebianRecipe): void {
   const tree = join(directory, "tree");
   run(
     "mmdebstrap",
@@ -113,6 +116,7 @@ function build(directory: string, { packages, files, enabled, disk }: DebianReci
     ...UNNEEDED.map((path) => `--dpkgopt=path-exclude=${path}`),
     SUITE,
     tree,
+    ...(extraSuite ? [SUITE, extraSuite].map((suite) => `deb ${MIRROR} ${suite} main`) : []),
   );
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(join(tree, path, ".."), { recursive: true });
