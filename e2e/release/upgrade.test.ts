@@ -21,7 +21,7 @@ const ORDER = ["node4", "node3", "node2", "node1"];
 describe(`a cluster of ${RELEASE}`, function () {
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
-  before("builds that release", function () {
+  before("builds the previous release", function () {
     this.timeout(5_400_000);
     mkdirSync(PREVIOUS, { recursive: true });
     execFileSync("tar", ["-xC", PREVIOUS], {
@@ -50,7 +50,7 @@ describe(`a cluster of ${RELEASE}`, function () {
   }
 
   /** Each node starts a task of a new service, answers for it, and reaches `web` by its name. */
-  async function allWorkTogether(): Promise<void> {
+  async function assertNodesInteroperate(): Promise<void> {
     await run("service create -q --name probe --mode global --secret token -p 8081:8080 whoami");
     for (const { name, address } of fixture.lab.nodes) {
       await until(`${name} answers`, () => requestWhoami(address, 8081));
@@ -74,10 +74,11 @@ describe(`a cluster of ${RELEASE}`, function () {
     }
   });
 
-  it("is upgraded node by node under 100 requests a second: none fails, and nothing is lost", async () => {
+  /** Upgrades node by node under 100 requests a second. No request may fail, and no task may be replaced. */
+  async function upgradeUnderLoad(): Promise<void> {
     const { lab } = fixture;
     const tasks = ids(await runningTasks(lab, "node1", "web"));
-    // Each node has a client of its own: tasks of that release do not answer a client that uses one port through two nodes.
+    // Each node has its own client: tasks of the previous release do not answer a client that uses one port through two nodes.
     const clients = lab.nodes.map(({ address }, i) =>
       steadyTraffic(
         { targets: [`${address}:8080`], rate: 25, standing: 5, slowMs: 1_000, timeoutMs: 15_000 },
@@ -88,7 +89,7 @@ describe(`a cluster of ${RELEASE}`, function () {
     try {
       for (const node of ORDER) {
         await install(node, current, "creeld");
-        await allWorkTogether();
+        await assertNodesInteroperate();
       }
       assert.deepEqual(ids(await runningTasks(lab, "node1", "web")), tasks);
       await run("service update -q --force web");
@@ -101,14 +102,19 @@ describe(`a cluster of ${RELEASE}`, function () {
     const failures = reports.flatMap((report) => report.failures);
     note(`${total} requests, ${failures.length} failed`);
     assert.deepEqual(failures, []);
-  });
+  }
 
-  it("takes a node back to that release", async () => {
-    await install("node3", current, "creeld");
+  async function downgradeOneNode(): Promise<void> {
     await run("service update -q --force --update-parallelism 0 web");
-    // That release does not replace a running engine by itself.
+    // The previous release does not replace a running engine by itself.
     await install("node3", PREVIOUS, "creeld", "engine");
-    await allWorkTogether();
+    await assertNodesInteroperate();
     assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
+  }
+
+  it("is upgraded under load without a failed request or lost data, and a node can then be downgraded", async function () {
+    this.timeout(1_800_000);
+    await upgradeUnderLoad();
+    await downgradeOneNode();
   });
 });

@@ -25,7 +25,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
   const ask = (name: string) => requestWhoami(cluster.machine(name).address, 8080, 30_000);
   const eventually = <T>(what: string, check: () => Promise<T | false>) => until(what, check, WAIT_MS, 2_000);
 
-  /** Waits until so many replicas run, and each answers through each of these machines. Returns an answer of each. */
+  /** Waits until this many replicas run, and each answers through each of these machines. Returns one response per replica. */
   function serving(replicas: number, names = NAMES): Promise<Record<string, string>[]> {
     return eventually(`${replicas} replicas answer`, async () => {
       assert.equal(await run("service ls -f name=web --format {{.Replicas}}"), `${replicas}/${replicas}`);
@@ -57,17 +57,18 @@ describe("a cluster of virtual machines with the Debian package", function () {
     const kept = "run -d --init --name kept --restart always -v data:/data busybox sh -c".split(" ");
     for (const name of NAMES)
       await cluster.docker(name, ...kept, "echo start >> /data/starts; busybox sync; exec sleep 10000");
-    await run(
-      "service create -d --name web --replicas 3 -p 8080:8080 --secret token -e NODE={{.Node.Hostname}} whoami",
-    );
   });
-  beforeEach(async () => {
+  beforeEach("starts all machines and a service", async () => {
     await Promise.all(NAMES.map((name) => cluster.start(name)));
     await eventually(
       "all nodes are ready",
       async () => (await run("node ls --format {{.Status}}")) === "Ready\nReady\nReady",
     );
-    await run("service scale -d web=3");
+    // A new service, because tests change its spec and the placement of its tasks.
+    if (await run("service ls -q")) await run("service rm web");
+    await run(
+      "service create -d --name web --replicas 3 -p 8080:8080 --secret token -e NODE={{.Node.Hostname}} whoami",
+    );
     await serving(3);
   });
   after("deploy/vm down", () => {
@@ -106,7 +107,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
     );
   });
 
-  it("replaces the replicas of a machine that has lost its power", async () => {
+  it("replaces the replicas of a machine that has lost power", async () => {
     const lost = (await serving(3)).find(({ node }) => node !== "vm1")!.node!;
     vm("kill", lost);
     await serving(
@@ -115,7 +116,7 @@ describe("a cluster of virtual machines with the Debian package", function () {
     );
   });
 
-  it("takes back a machine that has rebooted", async () => {
+  it("lets a machine rejoin after a reboot", async () => {
     const before = await starts("vm2");
     vm("stop", "vm2");
     vm("start", "vm2");
