@@ -165,7 +165,7 @@ export class Users {
   /** Tasks that cannot keep running have a limited number of restarts. */
   #restart(image: string) {
     const delay = this.#world.pick([500, 2_000, 5_000]);
-    return { delay, delaySet: true, maxAttempts: image.startsWith("web") ? 0 : 2 };
+    return { delay, delaySet: true, maxAttempts: /^(web|slow)/.test(image) ? 0 : 2 };
   }
 
   #updateConfig() {
