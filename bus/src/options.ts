@@ -1,5 +1,6 @@
 import querystring from "node:querystring";
 import { CreelError } from "@creel/shared";
+import { sizeInBytes } from "@creel/shared/text";
 
 /** What a node publishes. */
 export const SOURCES = ["events", "logs", "stats"] as const;
@@ -32,7 +33,6 @@ export interface BusOptions {
 const FILES = ["creds", "nkey", "tlscacert", "tlscert", "tlskey"] as const;
 const NAMES = [...FILES, "cluster", "publish", "stats-interval", "max-age", "max-size"];
 const UNITS: Record<string, number> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-const SIZES = "kmgt";
 
 /** Parses the settings `bus` (URLs of the servers, separated by commas) and `bus-opts` (each NAME=VALUE). */
 export function busOptions(urls: string, entries: string[]): BusOptions {
@@ -122,9 +122,8 @@ function duration(name: string, text: string): number {
 }
 
 function size(text: string): number {
-  const [, number, unit = ""] = /^(\d{1,9})([kmgt]?)b?$/i.exec(text) ?? [];
-  const bytes = Number(number) * 1024 ** (unit === "" ? 0 : SIZES.indexOf(unit.toLowerCase()) + 1);
-  if (!(bytes > 0) || bytes > Number.MAX_SAFE_INTEGER)
+  const bytes = sizeInBytes(text);
+  if (!bytes || bytes > Number.MAX_SAFE_INTEGER)
     throw invalid(`max-size=${text}: use a size, such as 500m or 10g`);
   return bytes;
 }

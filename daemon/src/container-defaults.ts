@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { CreelError } from "@creel/shared";
 import type { ContainerSpec, Dns, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
+import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
 
 /** What containers get that do not have their own settings. */
@@ -23,8 +24,6 @@ export interface ContainerSettings {
   noNewPrivileges?: boolean;
 }
 
-const UNITS = ["", "k", "m", "g", "t"];
-
 function invalid(message: string): CreelError {
   return new CreelError("invalid_parameter", { message });
 }
@@ -37,10 +36,10 @@ function ulimit(text: string): Ulimit {
 }
 
 function size(text: string): number {
-  const [, number, unit = ""] = /^(\d+)([kmgt]?)(?:i?b)?$/i.exec(text) ?? [];
-  if (number === undefined)
+  const bytes = sizeInBytes(text);
+  if (bytes === undefined)
     throw invalid(`invalid default-shm-size ${text}: use a number and a unit, such as 128m`);
-  return Number(number) * 1024 ** UNITS.indexOf(unit.toLowerCase());
+  return bytes;
 }
 
 /** Validates the settings. */

@@ -1,6 +1,7 @@
 import { posix } from "node:path";
 import { CreelError } from "@creel/shared";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { sizeInBytes } from "@creel/shared/text";
 import type { MountSchema } from "../schema/container.ts";
 import type { Static } from "../schema/type.ts";
 
@@ -227,7 +228,8 @@ function absolute(target: string, bad: (why: string) => CreelError): string {
 }
 
 function bytes(value: string, bad: (why: string) => CreelError): number {
-  const [, digits, unit = ""] = /^(\d{1,15})([kmg]?)b?$/i.exec(value) ?? [];
-  if (digits === undefined) throw bad(`size ${value} is not a number of bytes`);
-  return Number(digits) * 1024 ** ["", "k", "m", "g"].indexOf(unit.toLowerCase());
+  const size = sizeInBytes(value);
+  if (size === undefined || size > Number.MAX_SAFE_INTEGER)
+    throw bad(`size ${value} is not a number of bytes`);
+  return size;
 }

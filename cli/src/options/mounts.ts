@@ -1,4 +1,5 @@
 import { resolve } from "node:path";
+import { sizeInBytes } from "@creel/shared/text";
 import { invalid } from "../invalid.ts";
 
 /** A mount in the API's format. */
@@ -57,7 +58,7 @@ export function parseMount(text: string): Mount {
 }
 
 function parseBytes(text: string, invalidMount: (why: string) => Error): number {
-  const match = /^(\d+)([kmg]?)b?$/i.exec(text);
-  if (match === null) throw invalidMount(`invalid size: '${text}'`);
-  return Number(match[1]) * 1024 ** { "": 0, k: 1, m: 2, g: 3 }[match[2]!.toLowerCase()]!;
+  const bytes = sizeInBytes(text);
+  if (bytes === undefined) throw invalidMount(`invalid size: '${text}'`);
+  return bytes;
 }

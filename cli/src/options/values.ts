@@ -1,3 +1,4 @@
+import { sizeInBytes } from "@creel/shared/text";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 /** Lets boolean options be given a value, as docker does: `--detach=false`. */
@@ -25,10 +26,10 @@ export function parseWholeNumber(text: string): number {
 
 /** Bytes with an optional unit: 512m, 1g. */
 export function parseSize(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?$/i.exec(text.trim());
-  if (match === null) throw new InvalidArgumentError("bytes with an optional unit are needed (512m, 1g)");
-  const power = { "": 0, k: 1, m: 2, g: 3, t: 4 }[match[2]!.toLowerCase()]!;
-  return Math.round(Number(match[1]) * 1024 ** power);
+  const bytes = sizeInBytes(text);
+  if (bytes === undefined)
+    throw new InvalidArgumentError("bytes with an optional unit are needed (512m, 1g)");
+  return bytes;
 }
 
 /** Cores as billionths: 1.5 is 1500000000. */

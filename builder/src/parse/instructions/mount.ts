@@ -1,10 +1,10 @@
+import { sizeInBytes } from "@creel/shared/text";
 import { parseBoolean } from "../../values/boolean.ts";
 import { quote } from "../../values/go-format.ts";
 import { invalid } from "../error.ts";
 import { didYouMean } from "../text/suggest.ts";
 import type { RunMount } from "../types.ts";
 import { splitCsv } from "./csv.ts";
-import { parseSize } from "./size.ts";
 
 type Option = keyof RunMount["options"];
 type Type = "bind" | "cache" | "tmpfs" | "secret" | "ssh";
@@ -171,7 +171,7 @@ function parseFlag(name: string, value: string): boolean {
 }
 
 function parseBytes(value: string): number {
-  const size = parseSize(value);
+  const size = sizeInBytes(value);
   if (size === undefined) throw invalid(`invalid value for size: ${value}`);
   return size;
 }

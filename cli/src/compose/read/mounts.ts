@@ -1,3 +1,4 @@
+import { sizeInBytes } from "@creel/shared/text";
 import type { Mount } from "../model.ts";
 import {
   anyValue,
@@ -61,7 +62,9 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
   if (!target.startsWith("/") || more.length > 0)
     return scope.fail(node, `"${spec}" is not TARGET[:OPTIONS]`);
   const supportedOptions = options.split(",").filter((option) => {
-    const known = /^(size=\d+[kmg]?b?|mode=[0-7]{1,4})$/i.test(option);
+    const known = /^size=/i.test(option)
+      ? sizeInBytes(option.slice("size=".length)) !== undefined
+      : /^mode=[0-7]{1,4}$/i.test(option);
     if (!known && option !== "" && option !== "rw")
       scope.problems.warnings.add(
         `${scope.path}: the option ${option} is ignored: only size and mode are supported`,
