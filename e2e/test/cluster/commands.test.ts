@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readdirSync, rmSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
@@ -265,7 +265,7 @@ describe("docker swarm and docker node with each flag", function () {
       await managers("node1", 3);
     });
 
-    it("node: promote, demote and rm keep the quorum", async () => {
+    it("node: promote, demote and rm keep the quorum, and a manager that missed its removal leaves quickly", async () => {
       await createCluster(fixture.lab, { node2: "manager", node3: "worker", node4: "manager" });
       assert.match(
         (await on("node1").fails("node", "rm", "--force", "node2")).stderr,
@@ -277,8 +277,6 @@ describe("docker swarm and docker node with each flag", function () {
       );
       assert.match(await on("node1").ok("node", "promote", "node2"), /already a manager/);
       await fixture.lab.kill("node4");
-      // With its data, the removed manager would be slow to leave the cluster before the next test.
-      rmSync(join(fixture.lab.dir, "node4/data"), { recursive: true });
       await managers("node1", 2);
       assert.match((await on("node1").fails("node", "demote", "node2")).stderr, /loss of quorum/);
       assert.match((await on("node1").fails("swarm", "leave")).stderr, /leaves 1 managers out of 3/);
@@ -290,6 +288,11 @@ describe("docker swarm and docker node with each flag", function () {
       assert.deepEqual(await names(), ["node1", "node2", "node3"]);
       await on("node1").ok("node", "promote", "node3");
       await managers("node1", 3);
+
+      await fixture.lab.restart("node4");
+      const started = Date.now();
+      await on("node4").ok("swarm", "leave", "--force");
+      assert.ok(Date.now() - started < 15_000, `left after ${Date.now() - started} ms`);
     });
 
     it("leave: a leader transfers leadership, and a node that left is down at once", async () => {

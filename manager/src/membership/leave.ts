@@ -1,4 +1,4 @@
-import { type Clock, CreelError, sleep } from "@creel/shared";
+import { type Clock, CreelError, isCreelError, sleep } from "@creel/shared";
 import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
@@ -24,24 +24,26 @@ export async function leaveRaftGroup(
   clock: Clock,
 ): Promise<void> {
   const end = clock.now() + LEAVE_TIMEOUT_MS;
-  for (;;) {
-    const { id, voters, role } = raft.status();
+  for (let attempt = 0; ; attempt++) {
+    const { id, voters, role, peers: members } = raft.status();
     if (voters.length === 1 && voters[0] === id) return;
     try {
       if (role === "leader") await transferLeadership(raft);
-      return await requestLeave(replica.leaderAddr(), peers);
+      // A manager that was removed while it was down never learns of a leader, so it asks the others in turn.
+      const others = members.filter((member) => member.id !== id);
+      return await requestLeave(replica.leaderAddr() || others[attempt % others.length]?.address, peers);
     } catch (error) {
-      if (raft.status().removed) return;
+      if (raft.status().removed || isCreelError(error, "node_removed")) return;
       if (clock.now() >= end) throw error;
       await sleep(clock, RETRY_MS);
     }
   }
 }
 
-async function requestLeave(leader: string, peers: NodeConnector): Promise<void> {
-  if (leader === "") throw new CreelError("no_leader");
+async function requestLeave(address: string | undefined, peers: NodeConnector): Promise<void> {
+  if (address === undefined) throw new CreelError("no_leader");
   const expected = { role: NodeRole.NODE_ROLE_MANAGER };
-  const peer = peers.open<MembershipServer>(MembershipService, leader, expected, LEAVE_TIMEOUT_MS);
+  const peer = peers.open<MembershipServer>(MembershipService, address, expected, LEAVE_TIMEOUT_MS);
   try {
     await peer.calls.leave({});
   } finally {
