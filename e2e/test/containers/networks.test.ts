@@ -112,6 +112,25 @@ describe("networks of single containers", function () {
     assert.match(unknown.stderr, /unknown IPAM option colour/);
   });
 
+  it("release the address of a container whose start is refused", async () => {
+    await cli.ok("network", "create", "--subnet", "10.77.0.0/30", "single");
+    const rest = fixture.lab.rest("node1");
+    for (const [MacAddress, HostIp] of [
+      ["nonsense", ""],
+      ["", "nonsense"],
+    ]) {
+      const HostConfig = { NetworkMode: "single", PortBindings: { "80/tcp": [{ HostIp }] } };
+      const { Id } = await rest.post<{ Id: string }>("/containers/create", {
+        Image: "whoami",
+        MacAddress,
+        HostConfig,
+      });
+      assert.match((await cli.fails("start", Id)).stderr, /nonsense/);
+    }
+    await start("web", "--network", "single");
+    assert.equal(await address("web", "single"), "10.77.0.2");
+  });
+
   it("have IPv6 beside IPv4 and alone", async () => {
     await cli.ok("network", "create", "--ipv6", "--subnet", "fd93:1::/64", "both");
     await cli.ok("network", "create", "--ipv4=false", "--ipv6", "alone");

@@ -1,18 +1,14 @@
 //! Attaches containers to networks: each start creates a sandbox with an endpoint on each network.
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use creel_net::netns::Netns;
-use creel_net::{DnsConfig, Mac, PublishedPort, gateway_order};
+use creel_net::{DnsConfig, Mac, gateway_order};
 
-use super::apply::{port, protocol};
-use super::{
-    Entry, GATEWAY_BRIDGE, HOST_BINDING, Networks, ipv6_of, net_error, parse_address, parse_address6,
-    parse_link, parse_subnet, protocol_name,
-};
+use super::endpoint::{addresses_of, bound_ports, describe, links, published};
+use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, parse_address};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
@@ -187,20 +183,18 @@ impl Networks {
                 .map_err(|_| EngineError::invalid(format!("invalid link-local IP address: {text}")))
         });
         let link_local = link_local.collect::<Result<_>>()?;
-        let address = self.address_for(plan).await?;
-        let address6 = match self.address6_for(plan, address).await {
-            Ok(address6) => address6,
-            Err(error) => {
-                plan.entry.release(address.into());
-                return Err(error);
-            }
-        };
         let published = if plan.published {
             published(&request.ports, &plan.entry.record)?
         } else {
             Vec::new()
         };
-        let names = names(request, plan);
+        let mac: Option<Mac> = match plan.wanted.mac.as_str() {
+            "" => None,
+            text => Some(text.parse().map_err(net_error)?),
+        };
+        let dns_links = links(&plan.wanted.links)?;
+        // After all validation: from here on, a failure must release the addresses.
+        let (address, address6) = self.allocate_addresses(&plan.entry, &plan.wanted).await?;
         let endpoint = creel_net::Endpoint {
             sandbox: attachment.sandbox.clone(),
             network_id: plan.entry.record.id.clone(),
@@ -209,19 +203,17 @@ impl Networks {
             address6,
             link_local,
             no_ipv4: false,
-            mac: if plan.wanted.mac.is_empty() {
+            mac: mac.or_else(|| {
                 // The IPv4 address that only identifies an endpoint is not unique among the machines of a LAN.
                 address6
                     .filter(|_| plan.entry.record.driver == "macvlan" && plan.entry.record.no_ipv4)
                     .map(Mac::derived6)
-            } else {
-                Some(plan.wanted.mac.parse().map_err(net_error)?)
-            },
+            }),
             gateway_priority: plan.gateway_priority(),
             default_route: false,
             published,
-            dns_names: names,
-            dns_links: links(&plan.wanted.links)?,
+            dns_names: names(request, plan),
+            dns_links,
         };
         let id = ids::new_id();
         let connected = match self.connect_endpoint(endpoint).await {
@@ -265,73 +257,6 @@ impl Networks {
         }
     }
 
-    async fn address_for(&self, plan: &PlannedEndpoint) -> Result<Ipv4Addr> {
-        let record = &plan.entry.record;
-        let Some(pool) = &plan.entry.pool else {
-            if plan.wanted.address.is_empty() {
-                let text = format!("the network {} needs an explicit address", record.name);
-                return Err(EngineError::invalid(text));
-            }
-            return parse_address(&plan.wanted.address);
-        };
-        if plan.wanted.address.is_empty() {
-            return pool.lock().expect("no panic while locked").allocate();
-        }
-        let address = parse_address(&plan.wanted.address)?;
-        let taken = pool.lock().expect("no panic while locked").reserve(address);
-        match taken {
-            Err(error) if error.code == ErrorCode::Conflict => {
-                self.reaper.flush().await;
-                pool.lock()
-                    .expect("no panic while locked")
-                    .reserve(address)
-                    .map(|()| address)
-            }
-            other => other.map(|()| address),
-        }
-    }
-
-    async fn address6_for(&self, plan: &PlannedEndpoint, address: Ipv4Addr) -> Result<Option<Ipv6Addr>> {
-        let wanted = plan.wanted.address6.as_str();
-        let record = &plan.entry.record;
-        if record.driver == "overlay"
-            && let Some(ipv6) = ipv6_of(record)?
-        {
-            let own = ipv6.address_like(parse_subnet(&record.subnet)?, address);
-            if !wanted.is_empty() && parse_address6(wanted)? != own {
-                let text = format!(
-                    "on the overlay network {}, {address} comes with {own}: give only one of --ip and --ip6",
-                    record.name
-                );
-                return Err(EngineError::invalid(text));
-            }
-            return Ok(Some(own));
-        }
-        let Some(pool) = &plan.entry.pool6 else {
-            return match wanted {
-                "" => Ok(None),
-                _ => Err(EngineError::invalid(format!(
-                    "the network {} has no IPv6 addresses: create it with --ipv6",
-                    plan.entry.record.name
-                ))),
-            };
-        };
-        let take = || {
-            let mut pool = pool.lock().expect("no panic while locked");
-            match wanted {
-                "" => pool.allocate(),
-                text => pool.reserve(parse_address6(text)?),
-            }
-        };
-        match take() {
-            Err(error) if error.code == ErrorCode::Conflict => {
-                self.reaper.flush().await;
-                take().map(Some)
-            }
-            other => other.map(Some),
-        }
-    }
-
     /// Deletes a sandbox with its endpoints in the background and then releases their addresses. `urgent` is set for
     /// sandboxes with published ports, which other programs may need.
     pub fn detach(&self, sandbox: &str, addresses: Vec<(String, IpAddr)>, urgent: bool) {
@@ -347,21 +272,6 @@ impl Networks {
                 entry.release(address);
             }
         });
-    }
-
-    /// Marks the addresses of a container that was running before the engine started as used.
-    pub fn restore_addresses<'a>(&self, endpoints: impl Iterator<Item = &'a Endpoint>) {
-        for endpoint in endpoints {
-            let Ok(entry) = self.find(&endpoint.network_id) else {
-                continue;
-            };
-            if let (Some(pool), Ok(address)) = (&entry.pool, endpoint.address.parse()) {
-                pool.lock().expect("no panic while locked").mark_used(address);
-            }
-            if let (Some(pool), Ok(address)) = (&entry.pool6, endpoint.address6.parse()) {
-                let _ = pool.lock().expect("no panic while locked").reserve(address);
-            }
-        }
     }
 
     /// Adds an endpoint on the last of the request's networks to the sandbox of a running container, with its ports if
@@ -478,22 +388,6 @@ pub fn addresses(attachment: &Attachment) -> Vec<(String, IpAddr)> {
     all.flat_map(addresses_of).collect()
 }
 
-/// The addresses of an endpoint, with its network.
-pub fn addresses_of(endpoint: &Endpoint) -> impl Iterator<Item = (String, IpAddr)> {
-    let both = [&endpoint.address, &endpoint.address6].into_iter();
-    both.filter_map(|text| Some((endpoint.network_id.clone(), text.parse().ok()?)))
-}
-
-/// The endpoint as users see it: without the IPv4 address that only identifies it on a network without IPv4.
-pub fn visible(endpoint: &Endpoint) -> Endpoint {
-    let mut visible = endpoint.clone();
-    if endpoint.prefix_length == 0 && !endpoint.address6.is_empty() {
-        visible.gateway.clear();
-        visible.address.clear();
-    }
-    visible
-}
-
 fn names(request: &AttachRequest, plan: &PlannedEndpoint) -> Vec<String> {
     if plan.hidden || !plan.entry.has_names() {
         return Vec::new();
@@ -507,87 +401,4 @@ fn names(request: &AttachRequest, plan: &PlannedEndpoint) -> Vec<String> {
     let mut seen = std::collections::HashSet::new();
     names.retain(|name| seen.insert(name.clone()));
     names
-}
-
-/// Links as names of others on the network, by their aliases.
-fn links(links: &[String]) -> Result<BTreeMap<String, String>> {
-    let parsed = links.iter().map(|link| parse_link(link));
-    parsed
-        .map(|link| link.map(|(name, alias)| (alias.to_owned(), name.to_owned())))
-        .collect()
-}
-
-fn published(ports: &[PortBinding], network: &Network) -> Result<Vec<PublishedPort>> {
-    let default = network.options.get(HOST_BINDING).map_or("", String::as_str);
-    let to_published = |binding: &PortBinding| {
-        let given = binding.host_ip.as_str();
-        let host_ip = match if given.is_empty() { default } else { given } {
-            "" => None,
-            text => Some(
-                text.parse()
-                    .map_err(|_| EngineError::invalid(format!("invalid IP address: {text}")))?,
-            ),
-        };
-        Ok(PublishedPort {
-            host_ip,
-            host_port: port(binding.host_port)?,
-            host_port_end: port(binding.host_port_end)?,
-            container_port: port(binding.container_port)?,
-            protocol: protocol(protocol_name(&binding.protocol))?,
-        })
-    };
-    ports.iter().map(to_published).collect()
-}
-
-/// The published ports of an endpoint. One without a host address is published for both versions of IP, if the container has
-/// both.
-fn bound_ports(endpoint: &creel_net::Endpoint) -> Vec<BoundPort> {
-    let any4 = (!endpoint.no_ipv4).then_some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-    let any6 = endpoint.address6.map(|_| IpAddr::V6(Ipv6Addr::UNSPECIFIED));
-    let bound = |port: &PublishedPort| {
-        let hosts: Vec<IpAddr> = match port.host_ip {
-            Some(ip) => vec![ip],
-            None => any4.into_iter().chain(any6).collect(),
-        };
-        let port = BoundPort {
-            host_ip: String::new(),
-            host_port: port.host_port.into(),
-            container_port: port.container_port.into(),
-            protocol: port.protocol.name().into(),
-        };
-        hosts.into_iter().map(move |ip| BoundPort {
-            host_ip: ip.to_string(),
-            ..port.clone()
-        })
-    };
-    endpoint.published.iter().flat_map(bound).collect()
-}
-
-fn describe(id: String, network: &Network, endpoint: &creel_net::Endpoint, aliases: &[String]) -> Endpoint {
-    Endpoint {
-        id,
-        network_id: network.id.clone(),
-        network_name: network.name.clone(),
-        address: endpoint.address.to_string(),
-        prefix_length: if network.no_ipv4 {
-            0
-        } else {
-            prefix_of(&network.subnet)
-        },
-        gateway: network.gateway.clone(),
-        mac: endpoint.mac().to_string(),
-        aliases: aliases.to_vec(),
-        interface: endpoint.ifname.clone(),
-        address6: endpoint
-            .address6
-            .map(|address| address.to_string())
-            .unwrap_or_default(),
-        prefix_length6: prefix_of(&network.subnet6),
-        gateway6: network.gateway6.clone(),
-    }
-}
-
-fn prefix_of(subnet: &str) -> u32 {
-    let prefix = subnet.split_once('/').and_then(|(_, prefix)| prefix.parse().ok());
-    prefix.unwrap_or(0)
 }

@@ -1,10 +1,12 @@
 //! The node's networks: their records, their addresses and their endpoints.
 
+mod allocation;
 mod apply;
 mod attach;
 mod data_path;
 mod defaults;
 mod drivers;
+mod endpoint;
 pub mod ipam;
 mod link;
 mod reaper;
@@ -23,8 +25,9 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
 use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
-pub use attach::{AttachRequest, Attachment, addresses, addresses_of, visible};
+pub use attach::{AttachRequest, Attachment, addresses};
 pub use data_path::DataPath;
+pub use endpoint::{addresses_of, visible};
 use ipam::{AddressPool, Ipv6Pool, parse_subnet};
 pub use link::parse_link;
 use reaper::Reaper;

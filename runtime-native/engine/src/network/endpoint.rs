@@ -1,0 +1,117 @@
+//! Converts endpoints and their ports between the engine's records and the types of creel-net.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use creel_net::PublishedPort;
+
+use super::apply::{port, protocol};
+use super::{HOST_BINDING, parse_link, protocol_name};
+use crate::error::{EngineError, Result};
+use crate::proto::{BoundPort, Endpoint, Network, PortBinding};
+
+/// The addresses of an endpoint, with its network.
+pub fn addresses_of(endpoint: &Endpoint) -> impl Iterator<Item = (String, IpAddr)> {
+    let both = [&endpoint.address, &endpoint.address6].into_iter();
+    both.filter_map(|text| Some((endpoint.network_id.clone(), text.parse().ok()?)))
+}
+
+/// The endpoint as users see it: without the IPv4 address that only identifies it on a network without IPv4.
+pub fn visible(endpoint: &Endpoint) -> Endpoint {
+    let mut visible = endpoint.clone();
+    if endpoint.prefix_length == 0 && !endpoint.address6.is_empty() {
+        visible.gateway.clear();
+        visible.address.clear();
+    }
+    visible
+}
+
+/// Links as names of others on the network, by their aliases.
+pub(super) fn links(links: &[String]) -> Result<BTreeMap<String, String>> {
+    let parsed = links.iter().map(|link| parse_link(link));
+    parsed
+        .map(|link| link.map(|(name, alias)| (alias.to_owned(), name.to_owned())))
+        .collect()
+}
+
+/// The ports to publish; those without a host address get the network's default.
+pub(super) fn published(ports: &[PortBinding], network: &Network) -> Result<Vec<PublishedPort>> {
+    let default = network.options.get(HOST_BINDING).map_or("", String::as_str);
+    let to_published = |binding: &PortBinding| {
+        let given = binding.host_ip.as_str();
+        let host_ip = match if given.is_empty() { default } else { given } {
+            "" => None,
+            text => Some(
+                text.parse()
+                    .map_err(|_| EngineError::invalid(format!("invalid IP address: {text}")))?,
+            ),
+        };
+        Ok(PublishedPort {
+            host_ip,
+            host_port: port(binding.host_port)?,
+            host_port_end: port(binding.host_port_end)?,
+            container_port: port(binding.container_port)?,
+            protocol: protocol(protocol_name(&binding.protocol))?,
+        })
+    };
+    ports.iter().map(to_published).collect()
+}
+
+/// The published ports of an endpoint. One without a host address is published for both versions of IP, if the container has
+/// both.
+pub(super) fn bound_ports(endpoint: &creel_net::Endpoint) -> Vec<BoundPort> {
+    let any4 = (!endpoint.no_ipv4).then_some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+    let any6 = endpoint.address6.map(|_| IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+    let bound = |port: &PublishedPort| {
+        let hosts: Vec<IpAddr> = match port.host_ip {
+            Some(ip) => vec![ip],
+            None => any4.into_iter().chain(any6).collect(),
+        };
+        let port = BoundPort {
+            host_ip: String::new(),
+            host_port: port.host_port.into(),
+            container_port: port.container_port.into(),
+            protocol: port.protocol.name().into(),
+        };
+        hosts.into_iter().map(move |ip| BoundPort {
+            host_ip: ip.to_string(),
+            ..port.clone()
+        })
+    };
+    endpoint.published.iter().flat_map(bound).collect()
+}
+
+/// The record of a connected endpoint.
+pub(super) fn describe(
+    id: String,
+    network: &Network,
+    endpoint: &creel_net::Endpoint,
+    aliases: &[String],
+) -> Endpoint {
+    Endpoint {
+        id,
+        network_id: network.id.clone(),
+        network_name: network.name.clone(),
+        address: endpoint.address.to_string(),
+        prefix_length: if network.no_ipv4 {
+            0
+        } else {
+            prefix_of(&network.subnet)
+        },
+        gateway: network.gateway.clone(),
+        mac: endpoint.mac().to_string(),
+        aliases: aliases.to_vec(),
+        interface: endpoint.ifname.clone(),
+        address6: endpoint
+            .address6
+            .map(|address| address.to_string())
+            .unwrap_or_default(),
+        prefix_length6: prefix_of(&network.subnet6),
+        gateway6: network.gateway6.clone(),
+    }
+}
+
+fn prefix_of(subnet: &str) -> u32 {
+    let prefix = subnet.split_once('/').and_then(|(_, prefix)| prefix.parse().ok());
+    prefix.unwrap_or(0)
+}
