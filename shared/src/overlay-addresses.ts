@@ -39,6 +39,13 @@ export function parseRange(subnet: string): AddressRange | undefined {
   return { first: toNumber(address), count: 1n << BigInt(8 * bytes - prefix), bytes };
 }
 
+/** The subnet as it should be written, if its address has host bits; else undefined. */
+export function withoutHostBits(subnet: string): string | undefined {
+  const { first = 0n, count = 1n, bytes = 0 } = parseRange(subnet) ?? {};
+  if (first % count === 0n) return undefined;
+  return `${formatAddress(first - (first % count), bytes)}/${subnet.split("/")[1]}`;
+}
+
 /** An address in its shortest notation. */
 export function formatAddress(address: bigint, bytes: number): string {
   return ipaddr

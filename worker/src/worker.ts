@@ -110,13 +110,14 @@ export function startWorker(options: WorkerOptions): Worker {
     },
   });
 
-  /** Sends the node's description to the managers if its ports, volumes, labels or resources have changed. */
+  /** Sends the node's description to the managers if its ports, volumes, routes, labels or resources have changed. */
   async function refreshDescription(): Promise<void> {
     const before = description;
     const { description: now } = await engine.describe();
     const compared = (node: NodeDescription) => [
       node.listeners,
       node.volumes,
+      node.routedSubnets,
       node.engineLabels,
       node.resources,
     ];

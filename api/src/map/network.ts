@@ -2,7 +2,7 @@ import { CreelError } from "@creel/shared";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
-import { ipv6Of } from "@creel/shared/overlay-addresses";
+import { ipv6Of, withoutHostBits } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
 import type { NetworkCreate } from "../schema/swarm.ts";
 
@@ -38,17 +38,20 @@ export interface DockerNetwork {
 
 const fixed = { ConfigFrom: { Network: "" }, ConfigOnly: false };
 
+function toSubnet(given: Pick<LocalNetwork, "subnet" | "ipRange" | "gateway" | "auxAddresses">): Subnet {
+  return {
+    Subnet: given.subnet,
+    ...(given.ipRange !== "" && { IPRange: given.ipRange }),
+    ...(given.gateway !== "" && { Gateway: given.gateway }),
+    ...(Object.keys(given.auxAddresses).length > 0 && { AuxiliaryAddresses: given.auxAddresses }),
+  };
+}
+
 /** Converts a network of this node. */
 export function toLocal(network: LocalNetwork): DockerNetwork {
-  const range = network.ipRange === "" ? {} : { IPRange: network.ipRange };
-  const gateway = network.gateway === "" ? {} : { Gateway: network.gateway };
-  const auxiliary =
-    Object.keys(network.auxAddresses).length > 0 ? { AuxiliaryAddresses: network.auxAddresses } : {};
-  const config =
-    network.subnet === "" || network.noIpv4
-      ? []
-      : [{ Subnet: network.subnet, ...range, ...gateway, ...auxiliary }];
-  const config6 = network.ipv6 ? [{ Subnet: network.subnet6, Gateway: network.gateway6 }] : [];
+  const config = network.subnet === "" || network.noIpv4 ? [] : [toSubnet(network)];
+  const { subnet6: subnet, ipRange6: ipRange, gateway6: gateway, auxAddresses6: auxAddresses } = network;
+  const config6 = network.ipv6 ? [toSubnet({ subnet, ipRange, gateway, auxAddresses })] : [];
   return {
     Name: network.name,
     Id: network.id,
@@ -91,12 +94,11 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
   const { spec } = network;
   const obstacle = isEncryptionRequested(network) && !network.encrypted && encryptionObstacle(nodes);
   const encryption: Record<string, string> = obstacle ? { encrypted: `not yet: ${obstacle}` } : {};
-  const config: Subnet = {
-    Subnet: network.subnet,
-    ...(spec?.ipRange && { IPRange: spec.ipRange }),
-    ...(network.gateway !== "" && { Gateway: network.gateway }),
-    ...(Object.keys(spec?.auxAddresses ?? {}).length > 0 && { AuxiliaryAddresses: spec!.auxAddresses }),
-  };
+  const config = toSubnet({
+    ...network,
+    ipRange: spec?.ipRange ?? "",
+    auxAddresses: spec?.auxAddresses ?? {},
+  });
   const config6 = spec?.ipv6 ? [{ Subnet: spec.subnet6, Gateway: ipv6Of(network, network.gateway) }] : [];
   const vni: Record<string, string> =
     network.vni === 0 ? {} : { "com.docker.network.driver.overlay.vxlanid_list": String(network.vni) };
@@ -126,7 +128,7 @@ export function toOverlay(network: Network, nodes: Node[] = []): DockerNetwork {
 type IpamConfig = Pick<
   LocalNetwork,
   | ("subnet" | "gateway" | "ipRange" | "auxAddresses" | "ipamOptions")
-  | ("ipv6" | "subnet6" | "gateway6" | "noIpv4")
+  | ("ipv6" | "subnet6" | "gateway6" | "ipRange6" | "auxAddresses6" | "noIpv4")
 >;
 
 /** Rejects unsupported options of POST /networks/create, and returns its IPAM configuration. */
@@ -153,10 +155,6 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
     throw new CreelError("invalid_parameter", {
       message: `the gateway ${Gateway} was given without a subnet: add the subnet that contains it`,
     });
-  if (ipv6?.IPRange || ipv6?.AuxiliaryAddresses)
-    throw unsupported(
-      `the IPv6 subnet ${ipv6.Subnet} can have only a gateway: leave out ranges and auxiliary addresses`,
-    );
   return {
     subnet: Subnet ?? "",
     gateway: Gateway ?? "",
@@ -166,6 +164,8 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
     ipv6: body.EnableIPv6 === true || ipv6 !== undefined,
     subnet6: ipv6?.Subnet ?? "",
     gateway6: ipv6?.Gateway ?? "",
+    ipRange6: ipv6?.IPRange ?? "",
+    auxAddresses6: ipv6?.AuxiliaryAddresses ?? {},
     noIpv4: body.EnableIPv4 === false,
   };
 }
@@ -185,9 +185,23 @@ export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
   });
 }
 
+/** The warning for subnets with host bits, which a network of this node accepts; empty if there are none. */
+export function hostBitsWarning(body: NetworkCreate): string {
+  const warnings = (body.IPAM?.Config ?? []).flatMap(({ Subnet }) => {
+    const exact = withoutHostBits(Subnet ?? "");
+    return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
+  });
+  return warnings.join("; ");
+}
+
 /** Converts the body of POST /networks/create to a network of the cluster. */
 export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
-  const { ipamOptions: _, ...addresses } = ipamConfig(body);
+  // The managers always allocate addresses in turn.
+  const { ipamOptions: _, ipRange6, auxAddresses6, ...addresses } = ipamConfig(body);
+  if (ipRange6 !== "" || Object.keys(auxAddresses6).length > 0)
+    throw new CreelError("unsupported", {
+      message: `the IPv6 subnet ${addresses.subnet6} of an overlay network can have only a gateway: give the range and the auxiliary addresses in IPv4, and they apply to both`,
+    });
   return NetworkSpec.fromPartial({
     name: body.Name ?? "",
     driver: "overlay",

@@ -11,6 +11,7 @@ import {
   type DockerNetwork,
   fromLocalCreate,
   fromOverlayCreate,
+  hostBitsWarning,
   toLocal,
   toOverlay,
 } from "../map/network.ts";
@@ -101,7 +102,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
           )
         ).id
       : (await engine.networks.create(fromLocalCreate(body))).id;
-    return reply.code(201).send({ Id: id, Warning: "" });
+    return reply.code(201).send({ Id: id, Warning: hostBitsWarning(body) });
   });
 
   app.get<WithId>("/networks/:id", async ({ params, query }) => {

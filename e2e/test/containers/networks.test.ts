@@ -184,7 +184,7 @@ describe("networks of single containers", function () {
     const neither = await cli.fails("network", "create", "--ipv4=false", "neither");
     assert.match(neither.stderr, /IPv4 or IPv6 must be enabled/);
     const overlap = await cli.fails("network", "create", "--ipv6", "--subnet", "fd93::/16", "wide");
-    assert.match(overlap.stderr, /overlaps with that of the network both/);
+    assert.match(overlap.stderr, /Pool overlaps .* network both/);
   });
 
   it("can be those of the host's interfaces (macvlan)", async () => {

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { CreelError } from "@creel/shared";
 import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { formatAddress, ipv4Of, ipv6Of, parseRange } from "@creel/shared/overlay-addresses";
+import { formatAddress, ipv4Of, ipv6Of, parseRange, withoutHostBits } from "@creel/shared/overlay-addresses";
 import { formatCidr, freeSubnet, gatewayOf, parseCidr, type StoreView, takenSubnets } from "../store/mod.ts";
 import { invalid } from "./validation.ts";
 
@@ -43,8 +43,8 @@ function checkSubnet(text: string, view: StoreView): string {
   if (range?.bytes !== 16 || prefix < 8 || !/^([23].|f[cd])[\da-f]{2}:/i.test(text))
     throw invalid(`invalid subnet ${text}: use an IPv6 range such as fd00:9::/64`);
   const { first, count } = range;
-  const exact = `${formatAddress(first - (first % count), 16)}/${prefix}`;
-  if (first % count !== 0n) throw invalid(`invalid subnet ${text}: it should be ${exact}`);
+  const exact = withoutHostBits(text);
+  if (exact !== undefined) throw invalid(`invalid subnet ${text}: it should be ${exact}`);
   for (const { spec } of view.networks()) {
     const other = parseRange(spec?.subnet6 ?? "");
     if (other && first < other.first + other.count && other.first < first + count)
@@ -52,5 +52,5 @@ function checkSubnet(text: string, view: StoreView): string {
         message: `Pool overlaps with other one on this address space: ${text} and network ${spec!.name} (${spec!.subnet6})`,
       });
   }
-  return exact;
+  return `${formatAddress(first, 16)}/${prefix}`;
 }

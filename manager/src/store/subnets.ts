@@ -10,8 +10,23 @@ export function takenSubnets(view: StoreView): Cidr[] {
   return view.networks().flatMap(({ subnet, spec }) => parseCidr(subnet || (spec?.subnet ?? "")) ?? []);
 }
 
-/** A subnet of the cluster's address pools that overlaps none of `taken`; undefined if there is none. */
+/**
+ * A subnet of the cluster's address pools that overlaps none of `taken`; undefined if there is none. It also avoids the
+ * nodes' routes or, where these cover the pools (a VPN's route to 10.0.0.0/8), at least the nodes' addresses.
+ */
 export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
+  const nodes = view.nodes();
+  const addresses = nodes.flatMap(({ dataPathAddr }) => parseCidr(`${dataPathAddr}/32`) ?? []);
+  const routed = new Set(nodes.flatMap(({ description }) => description?.routedSubnets ?? []));
+  const routes = [...routed].flatMap((subnet) => parseCidr(subnet) ?? []);
+  return (
+    firstOutside(view, [...taken, ...addresses, ...routes]) ??
+    firstOutside(view, [...taken, ...addresses]) ??
+    firstOutside(view, taken)
+  );
+}
+
+function firstOutside(view: StoreView, taken: Cidr[]): Cidr | undefined {
   const { defaultAddrPool, subnetSize } = view.cluster();
   const size = subnetSize || DEFAULT_SUBNET_SIZE;
   for (const text of defaultAddrPool.length > 0 ? defaultAddrPool : DEFAULT_POOLS) {

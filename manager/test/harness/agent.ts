@@ -112,6 +112,7 @@ export class TestAgent {
           engineVersion: "0.1.0",
           engineLabels: {},
           listeners: [],
+          routedSubnets: [],
           ipv6: true,
           tunnelKey: Buffer.alloc(32, this.#number),
           volumes: [],

@@ -171,6 +171,11 @@ impl EngineError {
         Self::new(code, format!("{what}: {error}"))
     }
 
+    /// The same error about a port or an address in use, with who has it.
+    pub fn owned_by(self, owner: impl std::fmt::Display) -> Self {
+        Self::new(self.code, format!("{}: {owner} has it", self.text))
+    }
+
     /// The same error, with what was being done in front.
     pub fn context(self, what: impl std::fmt::Display) -> Self {
         Self {

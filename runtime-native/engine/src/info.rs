@@ -26,6 +26,11 @@ pub fn info(engine: &Engine) -> InfoReply {
         format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
              net.netfilter.nf_conntrack_max")
     }));
+    let routes = engine.networks.host_routes().unwrap_or_default();
+    warnings.extend(engine.networks.ingress_overlap(&routes).map(|(subnet, route)| {
+        format!("WARNING: the ingress network ({subnet}) overlaps this node's route to {route}, so published ports or hosts \
+             in that subnet may be unreachable: remove the network, and create it with --ingress and another --subnet")
+    }));
     InfoReply {
         engine_version: env!("CARGO_PKG_VERSION").into(),
         storage_driver: engine.storage.name().into(),
@@ -46,6 +51,7 @@ pub fn info(engine: &Engine) -> InfoReply {
         log_drivers: driver::NAMES.map(|(name, _)| name.into()).into(),
         warnings,
         ipv6: creel_net::has_ipv6(),
+        routed_subnets: routes.iter().map(ToString::to_string).collect(),
         instance_id: engine.instance_id.clone(),
         tunnel_key: engine.networks.tunnel_key.clone(),
     }

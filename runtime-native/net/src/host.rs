@@ -33,6 +33,8 @@ pub struct Host {
     /// A separate socket for slow deletions.
     undoing: Mutex<Links>,
     netns_pool: NetnsPool,
+    /// The node's own namespace.
+    netns: Netns,
     /// The directory with the mount points of the sandboxes' namespaces.
     sandboxes: PathBuf,
 }
@@ -73,6 +75,7 @@ impl Host {
             _firewall: firewall,
             _probe: probe,
             _limit: limit,
+            netns: netns.clone(),
             blocked,
             controller,
             undoing,
@@ -204,7 +207,7 @@ impl Host {
 
     /// The subnets that this node has routes for, which a new network must avoid.
     pub fn routed_subnets(&self) -> Result<Vec<Subnet>> {
-        Links::open(&self.controller().netns)?.routed_subnets()
+        Links::open(&self.netns)?.routed_subnets()
     }
 
     /// Called when the process ends: removes Creel's rules from the host's firewall and restores its forwarding

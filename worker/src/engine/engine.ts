@@ -22,7 +22,7 @@ export interface NodeFacts {
 }
 
 const RETRY_MS = 500;
-/** The managers receive at most this many listeners and volumes of a node. */
+/** The managers receive at most this many listeners, volumes and routes of a node. */
 const MAX_LISTED = 2_000;
 const REMOVE_TIMEOUT_MS = 120_000;
 
@@ -64,6 +64,7 @@ export function workerEngine(
         volumes: namedVolumes(volumes.volumes),
         tunnelKey: info.tunnelKey,
         ipv6: info.ipv6,
+        routedSubnets: info.routedSubnets.slice(0, MAX_LISTED),
       });
       return { description, instance: info.instanceId };
     },

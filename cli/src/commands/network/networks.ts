@@ -48,7 +48,11 @@ export function create(command: Command, bind: Bind): void {
   );
 }
 
-async function createNetwork({ client, print }: Context, name: string, o: CreateOptions): Promise<void> {
+async function createNetwork(
+  { client, print, warn }: Context,
+  name: string,
+  o: CreateOptions,
+): Promise<void> {
   const config = (o.subnet ?? []).map((subnet) => {
     const ofFamily = (address: string) => address.includes(":") === subnet.includes(":");
     const auxiliary = Object.entries(keyValues(o.auxAddress)).filter(([, address]) => ofFamily(address));
@@ -59,7 +63,7 @@ async function createNetwork({ client, print }: Context, name: string, o: Create
       ...(auxiliary.length > 0 && { AuxiliaryAddresses: Object.fromEntries(auxiliary) }),
     };
   });
-  const { Id } = await client.post<{ Id: string }>("/networks/create", undefined, {
+  const { Id, Warning } = await client.post<{ Id: string; Warning?: string }>("/networks/create", undefined, {
     Name: name,
     Driver: o.driver,
     Attachable: o.attachable ?? false,
@@ -71,6 +75,7 @@ async function createNetwork({ client, print }: Context, name: string, o: Create
     Options: keyValues(o.opt),
     IPAM: { Driver: "default", Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },
   });
+  if (Warning) warn(`WARNING: ${Warning}`);
   print(Id);
 }
 

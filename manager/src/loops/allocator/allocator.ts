@@ -25,6 +25,7 @@ import {
 } from "../../store/mod.ts";
 import { changedServices } from "../changed-services.ts";
 import type { Loop } from "../loop.ts";
+import { addressOwner } from "./address-owner.ts";
 import { AddressPools } from "./address-pools.ts";
 import { allocateNetworks, encryptNetworks } from "./networks.ts";
 import { PortPool } from "./ports.ts";
@@ -131,12 +132,12 @@ class Round {
       return address === undefined ? { address: "", err: this.noAddress(networkId) } : { address, err: "" };
     }
     const subnet = this.subnets.get(networkId) ?? "";
-    return this.pool.claim(networkId, subnet, requestedAddress)
-      ? { address: requestedAddress, err: "" }
-      : {
-          address: "",
-          err: `address ${requestedAddress} is in use, or not in the subnet of the network (${subnet})`,
-        };
+    if (this.pool.claim(networkId, subnet, requestedAddress)) return { address: requestedAddress, err: "" };
+    const owner = addressOwner(this.view, networkId, requestedAddress);
+    const why = owner
+      ? `is in use: ${owner} has it`
+      : `is in use, or not in the subnet of the network (${subnet})`;
+    return { address: "", err: `address ${requestedAddress} ${why}` };
   }
 
   /** Allocates what the service still needs; returns the reason if that is not possible. */

@@ -38,6 +38,9 @@ export function allocateNetworks(view: StoreView): AllocateNetwork[] {
   const all = view.networks();
   const waiting = all.filter((n) => !isAllocated(n));
   if (waiting.length === 0) return [];
+  // The first node of a new cluster is about to report its routes.
+  const [first, ...others] = view.nodes();
+  if (first && !first.description && others.length === 0) return [];
   const vnis = new Set(all.map((n) => n.vni));
   const taken = takenSubnets(view);
   const priority = (n: Network) => (n.spec?.ingress ? 0 : 1);

@@ -1,11 +1,13 @@
 //! Connects containers to networks and lists who is connected.
 
+use std::net::IpAddr;
+
 use crate::blocking::blocking;
 use crate::container::Container;
 use crate::container::record::Status;
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::network::{Attachment, protocol_name, visible};
+use crate::network::{Attachment, addresses_of, protocol_name, visible};
 use crate::proto::{
     BoundPort, ConnectRequest, DisconnectRequest, Endpoint, Network, NetworkAttachment, PortBinding,
 };
@@ -98,7 +100,8 @@ impl Engine {
                 .networks
                 .connect(&request, &state.sandbox, state.ports.is_empty())
                 .await;
-            connected.map_err(|error| self.with_port_owner(error, &container, &request.ports))?
+            connected
+                .map_err(|error| self.with_owner(error, &container, &request.ports, &request.networks))?
         } else {
             Attachment::default()
         };
@@ -193,27 +196,36 @@ impl Engine {
         })
     }
 
-    /// Adds to an error about a port in use which other container has it.
-    pub(crate) fn with_port_owner(
+    /// Adds to an error about a port or an address in use which other container has it.
+    pub(crate) fn with_owner(
         &self,
         error: EngineError,
         container: &Container,
         ports: &[PortBinding],
+        networks: &[NetworkAttachment],
     ) -> EngineError {
-        if error.code != ErrorCode::PortTaken {
-            return error;
-        }
-        let wanted = |bound: &BoundPort| {
+        let is_wanted_port = |bound: &BoundPort| {
             ports.iter().any(|p| {
                 p.host_port == bound.host_port && protocol_name(&p.protocol) == protocol_name(&bound.protocol)
             })
         };
-        let mut others = self.containers.all().into_iter().filter(|c| c.id != container.id);
-        match others.find(|other| other.state().ports.iter().any(wanted)) {
-            Some(owner) => EngineError::new(
-                error.code,
-                format!("{}: container {} has it", error.text, owner.name()),
-            ),
+        let is_wanted_address = |(_, address): (String, IpAddr)| {
+            let mut wanted = networks.iter().flat_map(|n| [&n.address, &n.address6]);
+            wanted.any(|text| text.parse() == Ok(address))
+        };
+        let owner = self.containers.all().into_iter().find(|other| {
+            other.id != container.id
+                && match error.code {
+                    ErrorCode::PortTaken => other.state().ports.iter().any(is_wanted_port),
+                    ErrorCode::Conflict => {
+                        let endpoints = other.state().endpoints;
+                        endpoints.iter().flat_map(addresses_of).any(is_wanted_address)
+                    }
+                    _ => false,
+                }
+        });
+        match owner {
+            Some(owner) => error.owned_by(format_args!("container {}", owner.name())),
             None => error,
         }
     }

@@ -1,10 +1,83 @@
 //! Allocates the addresses of endpoints from their networks' pools.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::{Mutex, MutexGuard};
 
-use super::{Entry, Networks, ipv6_of, parse_address, parse_address6, parse_subnet};
+use super::endpoint::addresses_of;
+use super::ipam::{AddressPool, parse_subnet6, to_ip_net};
+use super::{
+    Entry, IDENTITIES, IDENTITY_OF_GATEWAY, Networks, ipv6_of, parse_address, parse_address6, parse_subnet,
+};
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::proto::{Endpoint, NetworkAttachment};
+use crate::proto::{Endpoint, Network, NetworkAttachment};
+
+/// The option with which addresses are given in turn, so that a released one is not used again at once.
+const SERIAL: &str = "com.docker.network.ipam.serial";
+
+impl Entry {
+    /// A network on which only the gateways' and the auxiliary addresses are used.
+    pub(super) fn new(record: Network) -> Self {
+        let is_local = matches!(record.driver.as_str(), "bridge" | "macvlan");
+        let serial = record.ipam_options.get(SERIAL).is_some_and(|on| on == "true");
+        let pool = |subnet, range| is_local.then(|| Mutex::new(AddressPool::new(subnet, range, serial)));
+        let subnet = match record.no_ipv4 {
+            true => Some(IDENTITIES),
+            false => parse_subnet(&record.subnet).ok(),
+        };
+        let range = parse_subnet(&record.ip_range).ok().map(to_ip_net);
+        let range6 = parse_subnet6(&record.ip_range6).ok().map(Into::into);
+        let subnet6 = parse_subnet6(&record.subnet6).ok();
+        let entry = Self {
+            pool: subnet.and_then(|subnet| pool(to_ip_net(subnet), range)),
+            pool6: subnet6.and_then(|subnet| pool(subnet.into(), range6)),
+            record,
+        };
+        entry.mark_used(IDENTITY_OF_GATEWAY.into());
+        reservations(&entry.record).for_each(|(address, _)| entry.mark_used(address));
+        entry
+    }
+
+    fn mark_used(&self, address: IpAddr) {
+        if let Some(pool) = self.pool_of(address) {
+            let _ = lock(pool).reserve(address);
+        }
+    }
+
+    pub(super) fn release(&self, address: IpAddr) {
+        if let Some(pool) = self.pool_of(address) {
+            lock(pool).release(address);
+        }
+    }
+
+    fn pool_of(&self, address: IpAddr) -> Option<&Mutex<AddressPool>> {
+        match address {
+            IpAddr::V4(_) => self.pool.as_ref(),
+            IpAddr::V6(_) => self.pool6.as_ref(),
+        }
+    }
+
+    /// Takes the wanted address, or a free one, from one of the pools.
+    fn take(&self, pool: &Mutex<AddressPool>, wanted: Option<IpAddr>) -> Result<IpAddr> {
+        let mut pool = lock(pool);
+        let Some(address) = wanted else {
+            return pool.allocate().ok_or_else(|| {
+                let (range, name) = (pool.range(), &self.record.name);
+                let version = if range.addr().is_ipv4() { 4 } else { 6 };
+                let text = format!(
+                    "no available IPv{version} addresses on this network's address pools: {range} of the network {name} is full"
+                );
+                EngineError::new(ErrorCode::AddressPoolExhausted, text)
+            });
+        };
+        pool.reserve(address).map_err(|error| {
+            match reservations(&self.record).find(|(reserved, _)| *reserved == address) {
+                Some((_, owner)) => error.owned_by(owner),
+                None => error,
+            }
+        })?;
+        Ok(address)
+    }
+}
 
 impl Networks {
     /// Allocates the requested addresses, or free ones. If this fails, none stays allocated.
@@ -13,97 +86,81 @@ impl Networks {
         entry: &Entry,
         wanted: &NetworkAttachment,
     ) -> Result<(Ipv4Addr, Option<Ipv6Addr>)> {
-        let address = self.allocate_ipv4(entry, &wanted.address).await?;
-        let address6 = self
-            .allocate_ipv6(entry, &wanted.address6, address)
-            .await
-            .inspect_err(|_| entry.release(address.into()))?;
-        Ok((address, address6))
-    }
-
-    async fn allocate_ipv4(&self, entry: &Entry, wanted: &str) -> Result<Ipv4Addr> {
-        let record = &entry.record;
-        let Some(pool) = &entry.pool else {
-            if wanted.is_empty() {
-                let text = format!("the network {} needs an explicit address", record.name);
-                return Err(EngineError::invalid(text));
-            }
-            return parse_address(wanted);
-        };
-        if wanted.is_empty() {
-            return pool.lock().expect("no panic while locked").allocate();
-        }
-        let address = parse_address(wanted)?;
-        let taken = pool.lock().expect("no panic while locked").reserve(address);
-        match taken {
-            Err(error) if error.code == ErrorCode::Conflict => {
+        let wanted4 = (!wanted.address.is_empty()).then(|| parse_address(&wanted.address));
+        let wanted6 = (!wanted.address6.is_empty()).then(|| parse_address6(&wanted.address6));
+        let (wanted4, wanted6) = (wanted4.transpose()?, wanted6.transpose()?);
+        match allocate(entry, wanted4, wanted6) {
+            // The addresses of containers that have just ended are released in the background.
+            Err(error) if matches!(error.code, ErrorCode::Conflict | ErrorCode::AddressPoolExhausted) => {
                 self.reaper.flush().await;
-                pool.lock()
-                    .expect("no panic while locked")
-                    .reserve(address)
-                    .map(|()| address)
+                allocate(entry, wanted4, wanted6)
             }
-            other => other.map(|()| address),
-        }
-    }
-
-    async fn allocate_ipv6(
-        &self,
-        entry: &Entry,
-        wanted: &str,
-        address: Ipv4Addr,
-    ) -> Result<Option<Ipv6Addr>> {
-        let record = &entry.record;
-        if record.driver == "overlay"
-            && let Some(ipv6) = ipv6_of(record)?
-        {
-            let own = ipv6.address_like(parse_subnet(&record.subnet)?, address);
-            if !wanted.is_empty() && parse_address6(wanted)? != own {
-                let text = format!(
-                    "on the overlay network {}, {address} comes with {own}: give only one of --ip and --ip6",
-                    record.name
-                );
-                return Err(EngineError::invalid(text));
-            }
-            return Ok(Some(own));
-        }
-        let Some(pool) = &entry.pool6 else {
-            return match wanted {
-                "" => Ok(None),
-                _ => Err(EngineError::invalid(format!(
-                    "the network {} has no IPv6 addresses: create it with --ipv6",
-                    entry.record.name
-                ))),
-            };
-        };
-        let take = || {
-            let mut pool = pool.lock().expect("no panic while locked");
-            match wanted {
-                "" => pool.allocate(),
-                text => pool.reserve(parse_address6(text)?),
-            }
-        };
-        match take() {
-            Err(error) if error.code == ErrorCode::Conflict => {
-                self.reaper.flush().await;
-                take().map(Some)
-            }
-            other => other.map(Some),
+            other => other,
         }
     }
 
     /// Marks the addresses of a container that was running before the engine started as used.
     pub fn restore_addresses<'a>(&self, endpoints: impl Iterator<Item = &'a Endpoint>) {
-        for endpoint in endpoints {
-            let Ok(entry) = self.find(&endpoint.network_id) else {
-                continue;
-            };
-            if let (Some(pool), Ok(address)) = (&entry.pool, endpoint.address.parse()) {
-                pool.lock().expect("no panic while locked").mark_used(address);
-            }
-            if let (Some(pool), Ok(address)) = (&entry.pool6, endpoint.address6.parse()) {
-                let _ = pool.lock().expect("no panic while locked").reserve(address);
+        for (network, address) in endpoints.flat_map(addresses_of) {
+            if let Ok(entry) = self.find(&network) {
+                entry.mark_used(address);
             }
         }
     }
+}
+
+fn allocate(
+    entry: &Entry,
+    wanted: Option<Ipv4Addr>,
+    wanted6: Option<Ipv6Addr>,
+) -> Result<(Ipv4Addr, Option<Ipv6Addr>)> {
+    let wanted = wanted.map(IpAddr::V4);
+    let taken = match &entry.pool {
+        Some(pool) => Some(entry.take(pool, wanted)?),
+        None => wanted,
+    };
+    let Some(IpAddr::V4(address)) = taken else {
+        let text = format!("the network {} needs an explicit address", entry.record.name);
+        return Err(EngineError::invalid(text));
+    };
+    let address6 = allocate6(entry, wanted6, address).inspect_err(|_| entry.release(address.into()))?;
+    Ok((address, address6))
+}
+
+fn allocate6(entry: &Entry, wanted: Option<Ipv6Addr>, address: Ipv4Addr) -> Result<Option<Ipv6Addr>> {
+    let record = &entry.record;
+    if let Some(pool) = &entry.pool6
+        && let IpAddr::V6(address6) = entry.take(pool, wanted.map(IpAddr::V6))?
+    {
+        return Ok(Some(address6));
+    }
+    let subnet = || parse_subnet(&record.subnet);
+    let own = match ipv6_of(record)? {
+        Some(ipv6) => Some(ipv6.address_like(subnet()?, address)),
+        None => None,
+    };
+    let name = &record.name;
+    match (wanted, own) {
+        (Some(_), None) => Err(EngineError::invalid(format!(
+            "the network {name} has no IPv6 addresses: create it with --ipv6"
+        ))),
+        (Some(wanted), Some(own)) if wanted != own => Err(EngineError::invalid(format!(
+            "on the overlay network {name}, {address} comes with {own}: give only one of --ip and --ip6"
+        ))),
+        _ => Ok(own),
+    }
+}
+
+/// The addresses that no container gets, with their owners.
+fn reservations(network: &Network) -> impl Iterator<Item = (IpAddr, String)> {
+    let gateways = [&network.gateway, &network.gateway6].map(|address| (address, "the gateway".to_owned()));
+    let auxiliary = network.aux_addresses.iter().chain(&network.aux_addresses6);
+    gateways
+        .into_iter()
+        .chain(auxiliary.map(|(name, address)| (address, format!("the auxiliary host {name}"))))
+        .filter_map(|(address, owner)| Some((address.parse().ok()?, owner)))
+}
+
+fn lock(pool: &Mutex<AddressPool>) -> MutexGuard<'_, AddressPool> {
+    pool.lock().expect("no panic while locked")
 }

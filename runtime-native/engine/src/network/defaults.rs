@@ -1,10 +1,11 @@
 //! Checks a new network, and chooses what its request leaves open.
 
-use std::sync::Mutex;
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr};
 
-use creel_net::Subnet;
+use ipnet::IpNet;
 
-use super::ipam::{Ipv6Pool, free_subnet, parse_subnet};
+use super::ipam::{AddressPool, free_subnet, overlaps, parse_subnet, parse_subnet6, to_ip_net};
 use super::{HOST_BINDING, Networks, net_error, parse_address, parse_address6};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::Network;
@@ -12,46 +13,15 @@ use crate::proto::Network;
 impl Networks {
     pub(super) fn set_defaults(&self, network: &mut Network) -> Result<()> {
         match network.driver.as_str() {
-            "bridge" | "macvlan" if network.no_ipv4 => self.set_ipv6_defaults(network),
-            "bridge" | "macvlan" => {
-                let mut taken: Vec<Subnet> = self
-                    .all()
-                    .iter()
-                    .filter_map(|e| parse_subnet(&e.record.subnet).ok())
-                    .collect();
-                let subnet = if network.subnet.is_empty() {
-                    taken.extend(self.host.routed_subnets().map_err(net_error)?);
-                    free_subnet(&taken)?
-                } else {
-                    let subnet = parse_subnet(&network.subnet)?;
-                    if let Some(other) = taken.iter().find(|t| t.overlaps(&subnet)) {
-                        let text = format!(
-                            "invalid pool request: Pool overlaps with other one on this address space: {other}"
-                        );
-                        return Err(EngineError::new(ErrorCode::PredefinedNetwork, text));
-                    }
-                    subnet
-                };
-                network.subnet = subnet.to_string();
-                if network.gateway.is_empty() {
-                    let range = (!network.ip_range.is_empty())
-                        .then(|| parse_subnet(&network.ip_range))
-                        .transpose()?;
-                    let first = range.unwrap_or(subnet).nth(1).or(subnet.nth(1));
-                    network.gateway = first.unwrap_or(subnet.network).to_string();
+            "bridge" | "macvlan" => match (network.no_ipv4, network.ipv6) {
+                (true, false) => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),
+                (true, true) => self.set_ipv6_defaults(network),
+                (false, false) => self.set_ipv4_defaults(network),
+                (false, true) => {
+                    self.set_ipv4_defaults(network)?;
+                    self.set_ipv6_defaults(network)
                 }
-                if let Some(address) = network.options.get(HOST_BINDING) {
-                    parse_address(address).map_err(|error| error.context(HOST_BINDING))?;
-                }
-                for (name, address) in &network.aux_addresses {
-                    if !subnet.contains(parse_address(address)?) {
-                        let text =
-                            format!("the auxiliary address {name}={address} is not in the subnet {subnet}");
-                        return Err(EngineError::invalid(text));
-                    }
-                }
-                self.set_ipv6_defaults(network)
-            }
+            },
             "overlay" => parse_subnet(&network.subnet).map(|_| ()),
             "host" | "null" if network.predefined => Ok(()),
             "host" => Err(EngineError::new(
@@ -69,13 +39,36 @@ impl Networks {
         }
     }
 
-    fn set_ipv6_defaults(&self, network: &mut Network) -> Result<()> {
-        if !network.ipv6 {
-            return match network.no_ipv4 {
-                true => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),
-                false => Ok(()),
-            };
+    fn set_ipv4_defaults(&self, network: &mut Network) -> Result<()> {
+        let subnet = if network.subnet.is_empty() {
+            let mut taken = self.host.routed_subnets().map_err(net_error)?;
+            let networks = self.all();
+            taken.extend(
+                networks
+                    .iter()
+                    .filter_map(|e| parse_subnet(&e.record.subnet).ok()),
+            );
+            free_subnet(&taken)?
+        } else {
+            parse_subnet(&network.subnet)?
+        };
+        let range = match network.ip_range.as_str() {
+            "" => subnet,
+            text => parse_subnet(text)?,
+        };
+        self.check_subnet(to_ip_net(subnet), to_ip_net(range), &network.aux_addresses)?;
+        if let Some(address) = network.options.get(HOST_BINDING) {
+            parse_address(address).map_err(|error| error.context(HOST_BINDING))?;
         }
+        network.subnet = subnet.to_string();
+        if network.gateway.is_empty() {
+            let first = range.nth(1).or(subnet.nth(1));
+            network.gateway = first.unwrap_or(subnet.network).to_string();
+        }
+        Ok(())
+    }
+
+    fn set_ipv6_defaults(&self, network: &mut Network) -> Result<()> {
         if network.subnet6.is_empty() {
             // A unique local subnet (RFC 4193) with the random bits of the network's id.
             let bits = |from: usize, to: usize| network.id.get(from..to).unwrap_or("1");
@@ -87,24 +80,59 @@ impl Networks {
                 bits(10, 14)
             );
         }
-        let mut pool = Ipv6Pool::parse(&network.subnet6)?;
-        for other in self.all() {
-            let overlaps =
-                |known: &Mutex<Ipv6Pool>| pool.overlaps(&known.lock().expect("no panic while locked"));
-            if other.pool6.as_ref().is_some_and(overlaps) {
+        let subnet = parse_subnet6(&network.subnet6)?;
+        if subnet.prefix_len() > 126 {
+            let text = format!("the subnet {subnet} is too small: use /126 or larger");
+            return Err(EngineError::invalid(text));
+        }
+        let range = match network.ip_range6.as_str() {
+            "" => subnet,
+            text => parse_subnet6(text)?,
+        };
+        self.check_subnet(subnet.into(), range.into(), &network.aux_addresses6)?;
+        let gateway = match network.gateway6.as_str() {
+            "" => {
+                let within = if range.prefix_len() < 128 { range } else { subnet };
+                Ipv6Addr::from_bits(within.network().to_bits() + 1)
+            }
+            text => parse_address6(text)?,
+        };
+        AddressPool::new(subnet.into(), None, false).reserve(gateway.into())?;
+        network.subnet6 = subnet.to_string();
+        network.gateway6 = gateway.to_string();
+        Ok(())
+    }
+
+    /// A subnet must overlap no other network's, and contain its IP range and its auxiliary addresses.
+    fn check_subnet(&self, subnet: IpNet, range: IpNet, auxiliary: &HashMap<String, String>) -> Result<()> {
+        for entry in self.all() {
+            let Network {
+                name,
+                subnet: v4,
+                subnet6: v6,
+                ..
+            } = &entry.record;
+            let mut subnets = [v4, v6].into_iter().filter_map(|text| text.parse().ok());
+            if let Some(other) = subnets.find(|other| overlaps(subnet, *other)) {
                 let text = format!(
-                    "the subnet {pool} overlaps with that of the network {}",
-                    other.record.name
+                    "invalid pool request: Pool overlaps with other one on this address space: {subnet} and network {name} ({other})"
                 );
                 return Err(EngineError::new(ErrorCode::PredefinedNetwork, text));
             }
         }
-        network.subnet6 = pool.to_string();
-        network.gateway6 = match network.gateway6.as_str() {
-            "" => pool.allocate()?,
-            text => pool.reserve(parse_address6(text)?)?,
+        if !overlaps(subnet, range) {
+            let text = format!("the IP range {range} is not in the subnet {subnet}");
+            return Err(EngineError::invalid(text));
         }
-        .to_string();
+        for (name, address) in auxiliary {
+            if !address
+                .parse()
+                .is_ok_and(|address: IpAddr| subnet.contains(&address))
+            {
+                let text = format!("the auxiliary address {name}={address} is not in the subnet {subnet}");
+                return Err(EngineError::invalid(text));
+            }
+        }
         Ok(())
     }
 }

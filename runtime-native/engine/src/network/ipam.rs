@@ -1,9 +1,10 @@
-//! IP address management of bridge networks: subnets for new networks, and addresses for containers.
+//! IP address management of bridge and macvlan networks: subnets for new networks, and addresses for containers.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use creel_net::Subnet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::error::{EngineError, ErrorCode, Result};
 
@@ -13,6 +14,26 @@ pub fn parse_subnet(text: &str) -> Result<Subnet> {
     subnet
         .filter(|s| s.prefix > 0)
         .ok_or_else(|| EngineError::invalid(format!("invalid subnet {text}: it needs the form 10.1.0.0/16")))
+}
+
+/// Parses a subnet such as `fd00:1::/64`; host bits are cleared.
+pub fn parse_subnet6(text: &str) -> Result<Ipv6Net> {
+    let subnet = text.parse().ok().filter(|s: &Ipv6Net| s.prefix_len() >= 8);
+    subnet.map(|s| s.trunc()).ok_or_else(|| {
+        EngineError::invalid(format!(
+            "invalid IPv6 subnet {text}: it needs the form fd00:1::/64"
+        ))
+    })
+}
+
+/// The subnet in the type that serves both versions of IP.
+pub fn to_ip_net(subnet: Subnet) -> IpNet {
+    Ipv4Net::new_assert(subnet.network, subnet.prefix).into()
+}
+
+/// Whether two subnets have addresses in common.
+pub fn overlaps(a: IpNet, b: IpNet) -> bool {
+    a.contains(&b) || b.contains(&a)
 }
 
 /// The first of Docker's default address pools that does not overlap with `taken`.
@@ -30,92 +51,19 @@ pub fn free_subnet(taken: &[Subnet]) -> Result<Subnet> {
         })
 }
 
-/// An IPv6 subnet with its used addresses.
-#[derive(Debug)]
-pub struct Ipv6Pool {
-    first: u128,
-    /// The length of the subnet's prefix.
-    pub prefix: u8,
-    used: BTreeSet<u128>,
-}
-
-impl Ipv6Pool {
-    /// Parses a subnet such as `fd00:1::/64`; host bits are cleared. None of its addresses is used.
-    pub fn parse(text: &str) -> Result<Self> {
-        let parsed = text.split_once('/').and_then(|(address, prefix)| {
-            let address: Ipv6Addr = address.parse().ok()?;
-            let prefix: u8 = prefix.parse().ok().filter(|prefix| (8..=126).contains(prefix))?;
-            Some((u128::from(address), prefix))
-        });
-        let Some((address, prefix)) = parsed else {
-            let text = format!("invalid IPv6 subnet {text}: it needs the form fd00:1::/64");
-            return Err(EngineError::invalid(text));
-        };
-        Ok(Self {
-            first: address & !(u128::MAX >> prefix),
-            prefix,
-            used: BTreeSet::new(),
-        })
-    }
-
-    fn last(&self) -> u128 {
-        self.first | (u128::MAX >> self.prefix)
-    }
-
-    /// Whether the two have addresses in common.
-    pub fn overlaps(&self, other: &Self) -> bool {
-        self.first <= other.last() && other.first <= self.last()
-    }
-
-    /// Allocates the lowest free address, without that of all routers.
-    pub fn allocate(&mut self) -> Result<Ipv6Addr> {
-        let mut candidate = self.first + 1;
-        while self.used.contains(&candidate) {
-            candidate += 1;
-        }
-        self.reserve(candidate.into())
-    }
-
-    /// Reserves a specific address.
-    pub fn reserve(&mut self, address: Ipv6Addr) -> Result<Ipv6Addr> {
-        let number = u128::from(address);
-        if number <= self.first || number > self.last() {
-            let text = format!("the address {address} is not in the subnet {self}, or there is no free one");
-            return Err(EngineError::invalid(text));
-        }
-        if !self.used.insert(number) {
-            return Err(EngineError::conflict(format!(
-                "Address already in use: {address}"
-            )));
-        }
-        Ok(address)
-    }
-
-    /// Releases an address.
-    pub fn release(&mut self, address: Ipv6Addr) {
-        self.used.remove(&address.into());
-    }
-}
-
-impl std::fmt::Display for Ipv6Pool {
-    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        write!(f, "{}/{}", Ipv6Addr::from(self.first), self.prefix)
-    }
-}
-
-/// The addresses of one network.
+/// The addresses of one subnet, of either version of IP.
 #[derive(Debug)]
 pub struct AddressPool {
-    subnet: Subnet,
-    range: Subnet,
-    used: BTreeSet<u32>,
+    subnet: IpNet,
+    range: IpNet,
+    used: BTreeSet<u128>,
     /// The last address that was allocated, if they are allocated in turn.
-    last: Option<u32>,
+    last: Option<u128>,
 }
 
 impl AddressPool {
     /// Contains all of `subnet`. Addresses are allocated from `range`: always the lowest free one, or in turn.
-    pub fn new(subnet: Subnet, range: Option<Subnet>, in_turn: bool) -> Self {
+    pub fn new(subnet: IpNet, range: Option<IpNet>, in_turn: bool) -> Self {
         Self {
             subnet,
             range: range.unwrap_or(subnet),
@@ -124,26 +72,26 @@ impl AddressPool {
         }
     }
 
-    /// Allocates a free address.
-    pub fn allocate(&mut self) -> Result<Ipv4Addr> {
+    /// The addresses that [`Self::allocate`] chooses from.
+    pub fn range(&self) -> IpNet {
+        self.range
+    }
+
+    /// Allocates a free address, if there is one.
+    pub fn allocate(&mut self) -> Option<IpAddr> {
         let (first, last) = self.bounds();
         let next = self.last.map_or(first, |last| last.saturating_add(1).max(first));
-        let Some(free) = self.free(next, last).or_else(|| self.free(first, last)) else {
-            return Err(EngineError::new(
-                ErrorCode::AddressPoolExhausted,
-                format!(
-                    "no available IPv4 addresses on this network's address pools: {}",
-                    self.range
-                ),
-            ));
-        };
+        let free = self.free(next, last).or_else(|| self.free(first, last))?;
         self.used.insert(free);
         self.last = self.last.map(|_| free);
-        Ok(free.into())
+        Some(match self.subnet {
+            IpNet::V4(_) => Ipv4Addr::from(free as u32).into(),
+            IpNet::V6(_) => Ipv6Addr::from(free).into(),
+        })
     }
 
     /// The lowest free address between these.
-    fn free(&self, first: u32, last: u32) -> Option<u32> {
+    fn free(&self, first: u128, last: u128) -> Option<u128> {
         if first > last {
             return None;
         }
@@ -158,14 +106,15 @@ impl AddressPool {
     }
 
     /// Reserves a specific address.
-    pub fn reserve(&mut self, address: Ipv4Addr) -> Result<()> {
-        if !self.subnet.contains(address) {
+    pub fn reserve(&mut self, address: IpAddr) -> Result<()> {
+        // The first address of an IPv6 subnet is that of all routers.
+        if !self.subnet.contains(&address) || (address.is_ipv6() && address == self.subnet.network()) {
             return Err(EngineError::invalid(format!(
                 "user specified IP address {address} is not in the network's subnet {}",
                 self.subnet
             )));
         }
-        if !self.used.insert(address.into()) {
+        if !self.used.insert(number(address)) {
             return Err(EngineError::conflict(format!(
                 "Address already in use: {address}"
             )));
@@ -173,23 +122,27 @@ impl AddressPool {
         Ok(())
     }
 
-    /// Marks an address as used.
-    pub fn mark_used(&mut self, address: Ipv4Addr) {
-        self.used.insert(address.into());
-    }
-
     /// Releases an address.
-    pub fn release(&mut self, address: Ipv4Addr) {
-        self.used.remove(&address.into());
+    pub fn release(&mut self, address: IpAddr) {
+        self.used.remove(&number(address));
     }
 
-    fn bounds(&self) -> (u32, u32) {
-        let (mut first, mut last) = (u32::from(self.range.network), u32::from(self.range.broadcast()));
-        if self.subnet.prefix < 31 {
-            first = first.max(u32::from(self.subnet.network) + 1);
-            last = last.min(u32::from(self.subnet.broadcast()) - 1);
+    /// The range without the subnet's first address, and without the broadcast address of IPv4.
+    fn bounds(&self) -> (u128, u128) {
+        let (first, last) = (number(self.range.network()), number(self.range.broadcast()));
+        let first_host = first.max(number(self.subnet.network()).saturating_add(1));
+        match self.subnet {
+            IpNet::V4(subnet) if subnet.prefix_len() >= 31 => (first, last),
+            IpNet::V4(_) => (first_host, last.min(number(self.subnet.broadcast()) - 1)),
+            IpNet::V6(_) => (first_host, last),
         }
-        (first, last)
+    }
+}
+
+fn number(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_bits().into(),
+        IpAddr::V6(address) => address.to_bits(),
     }
 }
 
@@ -197,43 +150,46 @@ impl AddressPool {
 mod tests {
     use super::*;
 
+    fn ip(text: &str) -> IpAddr {
+        text.parse().unwrap()
+    }
+
     #[test]
     fn addresses_are_given_once() {
-        let subnet = parse_subnet("10.0.0.0/29").unwrap();
+        let subnet = to_ip_net(parse_subnet("10.0.0.0/29").unwrap());
+        let host = |n| IpAddr::from([10, 0, 0, n]);
         let mut pool = AddressPool::new(subnet, None, false);
-        pool.mark_used(Ipv4Addr::new(10, 0, 0, 1));
-        let given: Vec<_> = (0..5).map(|_| pool.allocate().unwrap().octets()[3]).collect();
-        assert_eq!(given, [2, 3, 4, 5, 6]);
-        assert_eq!(pool.allocate().unwrap_err().code, ErrorCode::AddressPoolExhausted);
-        pool.release(Ipv4Addr::new(10, 0, 0, 4));
-        assert_eq!(pool.allocate().unwrap(), Ipv4Addr::new(10, 0, 0, 4));
-        assert!(pool.reserve(Ipv4Addr::new(10, 0, 0, 4)).is_err());
-        assert!(pool.reserve(Ipv4Addr::new(10, 0, 1, 4)).is_err());
+        pool.reserve(host(1)).unwrap();
+        let given: Vec<_> = std::iter::from_fn(|| pool.allocate()).collect();
+        assert_eq!(given, [2, 3, 4, 5, 6].map(host));
+        pool.release(host(4));
+        assert_eq!(pool.allocate(), Some(host(4)));
+        assert!(pool.reserve(host(4)).is_err());
+        assert!(pool.reserve(ip("10.0.1.4")).is_err());
 
         let mut pool = AddressPool::new(subnet, None, true);
-        let mut next = || {
+        let in_turn = [(); 7].map(|()| {
             let address = pool.allocate().unwrap();
             pool.release(address);
-            address.octets()[3]
-        };
-        assert_eq!(
-            [next(), next(), next(), next(), next(), next(), next()],
-            [1, 2, 3, 4, 5, 6, 1]
-        );
+            address
+        });
+        assert_eq!(in_turn, [1, 2, 3, 4, 5, 6, 1].map(host));
     }
 
     #[test]
     fn ipv6_addresses_are_given_once() {
-        let mut pool = Ipv6Pool::parse("fd00:1::9/126").unwrap();
-        assert_eq!(pool.to_string(), "fd00:1::8/126");
-        let given: Vec<_> = (0..3).map(|_| pool.allocate().unwrap().to_string()).collect();
-        assert_eq!(given, ["fd00:1::9", "fd00:1::a", "fd00:1::b"]);
-        assert!(pool.allocate().is_err());
-        pool.release("fd00:1::a".parse().unwrap());
-        assert!(pool.reserve("fd00:1::9".parse().unwrap()).is_err());
-        assert!(pool.reserve("fd00:1::a".parse().unwrap()).is_ok());
-        assert!(pool.overlaps(&Ipv6Pool::parse("fd00::/16").unwrap()));
-        assert!(Ipv6Pool::parse("10.0.0.0/8").is_err() && Ipv6Pool::parse("fd00::/129").is_err());
+        let subnet = parse_subnet6("fd00:1::9/126").unwrap();
+        assert_eq!(subnet.to_string(), "fd00:1::8/126");
+        let mut pool = AddressPool::new(subnet.into(), None, false);
+        let given: Vec<_> = std::iter::from_fn(|| pool.allocate()).collect();
+        assert_eq!(given, ["fd00:1::9", "fd00:1::a", "fd00:1::b"].map(ip));
+        pool.release(ip("fd00:1::a"));
+        assert!(pool.reserve(ip("fd00:1::8")).is_err());
+        assert!(pool.reserve(ip("fd00:1::9")).is_err());
+        assert!(pool.reserve(ip("fd00:1::a")).is_ok());
+        let wide = parse_subnet6("fd00::/16").unwrap();
+        assert!(overlaps(subnet.into(), wide.into()));
+        assert!(parse_subnet6("10.0.0.0/8").is_err() && parse_subnet6("fd00::/129").is_err());
     }
 
     #[test]

@@ -7,13 +7,14 @@ mod data_path;
 mod defaults;
 mod drivers;
 mod endpoint;
+mod host_routes;
 pub mod ipam;
 mod link;
 mod reaper;
 mod store;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, RwLock};
 
@@ -28,7 +29,7 @@ use crate::start_limiter::StartLimiter;
 pub use attach::{AttachRequest, Attachment, addresses};
 pub use data_path::DataPath;
 pub use endpoint::{addresses_of, visible};
-use ipam::{AddressPool, Ipv6Pool, parse_subnet};
+use ipam::{AddressPool, parse_subnet, parse_subnet6};
 pub use link::parse_link;
 use reaper::Reaper;
 
@@ -39,8 +40,6 @@ pub const GATEWAY_BRIDGE: &str = "creel_gwbridge";
 
 /// The option with the host's address on which ports are published by default.
 const HOST_BINDING: &str = "com.docker.network.bridge.host_binding_ipv4";
-/// The option with which addresses are given in turn, so that a released one is not used again at once.
-const SERIAL: &str = "com.docker.network.ipam.serial";
 
 /// IPv4 addresses that identify the endpoints of networks without IPv4, whose interfaces do not have them.
 const IDENTITIES: Subnet = Subnet {
@@ -66,7 +65,7 @@ pub struct Entry {
     pub record: Network,
     /// The addresses of a bridge network; the manager allocates those of overlay networks.
     pool: Option<Mutex<AddressPool>>,
-    pool6: Option<Mutex<Ipv6Pool>>,
+    pool6: Option<Mutex<AddressPool>>,
 }
 
 impl Entry {
@@ -74,14 +73,6 @@ impl Entry {
     pub fn has_names(&self) -> bool {
         matches!(self.record.driver.as_str(), "overlay" | "macvlan")
             || (self.record.driver == "bridge" && self.record.name != DEFAULT_BRIDGE)
-    }
-
-    fn release(&self, address: IpAddr) {
-        match (address, &self.pool, &self.pool6) {
-            (IpAddr::V4(v4), Some(pool), _) => pool.lock().expect("no panic while locked").release(v4),
-            (IpAddr::V6(v6), _, Some(pool)) => pool.lock().expect("no panic while locked").release(v6),
-            _ => {}
-        }
     }
 
     fn is_bridge(&self) -> bool {
@@ -123,7 +114,7 @@ impl Networks {
         let tunnel_key = host.public_key().map(|key| key.0.to_vec()).unwrap_or_default();
         let known = store::load(&dir)?
             .into_iter()
-            .map(|record| (record.id.clone(), Arc::new(entry(record))));
+            .map(|record| (record.id.clone(), Arc::new(Entry::new(record))));
         let networks = Self {
             dir,
             host,
@@ -256,7 +247,7 @@ impl Networks {
         self.known
             .write()
             .expect("no panic while locked")
-            .insert(record.id.clone(), Arc::new(entry(record.clone())));
+            .insert(record.id.clone(), Arc::new(Entry::new(record.clone())));
         Ok(())
     }
 
@@ -327,37 +318,6 @@ impl Networks {
     }
 }
 
-fn entry(record: Network) -> Entry {
-    let subnet = match record.no_ipv4 {
-        true => Ok(IDENTITIES),
-        false => parse_subnet(&record.subnet),
-    };
-    let pool6 = Ipv6Pool::parse(&record.subnet6).ok().map(|mut pool| {
-        if let Ok(gateway) = record.gateway6.parse() {
-            let _ = pool.reserve(gateway);
-        }
-        Mutex::new(pool)
-    });
-    let pool = match (record.driver.as_str(), subnet) {
-        ("bridge" | "macvlan", Ok(subnet)) => {
-            let range = parse_subnet(&record.ip_range).ok();
-            let serial = record
-                .ipam_options
-                .get(SERIAL)
-                .is_some_and(|value| value == "true");
-            let mut pool = AddressPool::new(subnet, range, serial);
-            let taken = record.aux_addresses.values().chain([&record.gateway]);
-            taken
-                .filter_map(|a| a.parse().ok())
-                .chain([IDENTITY_OF_GATEWAY])
-                .for_each(|a| pool.mark_used(a));
-            Some(Mutex::new(pool))
-        }
-        _ => None,
-    };
-    Entry { record, pool, pool6 }
-}
-
 /// The IPv4 subnet and gateway of a bridge or macvlan network.
 fn local_subnet(network: &Network) -> Result<(Subnet, Ipv4Addr)> {
     match network.no_ipv4 {
@@ -372,7 +332,7 @@ fn ipv6_of(network: &Network) -> Result<Option<Ipv6Gateway>> {
     }
     Ok(Some(Ipv6Gateway {
         gateway: parse_address6(&network.gateway6)?,
-        prefix: Ipv6Pool::parse(&network.subnet6)?.prefix,
+        prefix: parse_subnet6(&network.subnet6)?.prefix_len(),
     }))
 }
 

@@ -107,9 +107,9 @@ impl Engine {
         {
             return Ok(none(NamespaceMode::Host, None));
         }
-        let ports = request.ports.clone();
+        let (ports, networks) = (request.ports.clone(), request.networks.clone());
         let attached = self.networks.attach(request).await;
-        let attachment = attached.map_err(|error| self.with_port_owner(error, container, &ports))?;
+        let attachment = attached.map_err(|error| self.with_owner(error, container, &ports, &networks))?;
         let mode = NamespaceMode::Path(attachment.path.clone());
         Ok(NetworkSetup {
             attachment,

@@ -632,6 +632,8 @@ export interface NodeDescription {
   tunnelKey: Buffer;
   /** its overlay networks can have IPv6 */
   ipv6: boolean;
+  /** IPv4 CIDRs of the host's own routes, which allocated subnets avoid */
+  routedSubnets: string[];
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -3612,6 +3614,7 @@ function createBaseNodeDescription(): NodeDescription {
     volumes: [],
     tunnelKey: Buffer.alloc(0),
     ipv6: false,
+    routedSubnets: [],
   };
 }
 
@@ -3655,6 +3658,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.ipv6 !== false) {
       writer.uint32(104).bool(message.ipv6);
+    }
+    for (const v of message.routedSubnets) {
+      writer.uint32(114).string(v!);
     }
     return writer;
   },
@@ -3779,6 +3785,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.ipv6 = reader.bool();
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.routedSubnets.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3842,6 +3856,11 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         ? Buffer.from(bytesFromBase64(object.tunnel_key))
         : Buffer.alloc(0),
       ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
+      routedSubnets: globalThis.Array.isArray(object?.routedSubnets)
+        ? object.routedSubnets.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.routed_subnets)
+        ? object.routed_subnets.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -3892,6 +3911,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.ipv6 !== false) {
       obj.ipv6 = message.ipv6;
     }
+    if (message.routedSubnets?.length) {
+      obj.routedSubnets = message.routedSubnets;
+    }
     return obj;
   },
 
@@ -3925,6 +3947,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.volumes = object.volumes?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
     message.ipv6 = object.ipv6 ?? false;
+    message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
     return message;
   },
 };

@@ -116,6 +116,8 @@ export interface InfoReply {
   tunnelKey: Buffer;
   /** the kernel has IPv6 */
   ipv6: boolean;
+  /** IPv4 CIDRs: the host's routes, without default routes and those of Creel's networks */
+  routedSubnets: string[];
 }
 
 export interface InfoReply_StorageStatusEntry {
@@ -623,6 +625,7 @@ function createBaseInfoReply(): InfoReply {
     logDrivers: [],
     tunnelKey: Buffer.alloc(0),
     ipv6: false,
+    routedSubnets: [],
   };
 }
 
@@ -690,6 +693,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     }
     if (message.ipv6 !== false) {
       writer.uint32(168).bool(message.ipv6);
+    }
+    for (const v of message.routedSubnets) {
+      writer.uint32(178).string(v!);
     }
     return writer;
   },
@@ -878,6 +884,14 @@ export const InfoReply: MessageFns<InfoReply> = {
             message.ipv6 = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.routedSubnets.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -999,6 +1013,11 @@ export const InfoReply: MessageFns<InfoReply> = {
         ? Buffer.from(bytesFromBase64(object.tunnel_key))
         : Buffer.alloc(0),
       ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
+      routedSubnets: globalThis.Array.isArray(object?.routedSubnets)
+        ? object.routedSubnets.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.routed_subnets)
+        ? object.routed_subnets.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -1073,6 +1092,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     if (message.ipv6 !== false) {
       obj.ipv6 = message.ipv6;
     }
+    if (message.routedSubnets?.length) {
+      obj.routedSubnets = message.routedSubnets;
+    }
     return obj;
   },
 
@@ -1110,6 +1132,7 @@ export const InfoReply: MessageFns<InfoReply> = {
     message.logDrivers = object.logDrivers?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
     message.ipv6 = object.ipv6 ?? false;
+    message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
     return message;
   },
 };

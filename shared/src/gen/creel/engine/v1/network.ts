@@ -61,6 +61,8 @@ export interface Network {
   gateway6: string;
   /** IPv6 alone */
   noIpv4: boolean;
+  ipRange6: string;
+  auxAddresses6: { [key: string]: string };
 }
 
 export interface Network_LabelsEntry {
@@ -79,6 +81,11 @@ export interface Network_AuxAddressesEntry {
 }
 
 export interface Network_IpamOptionsEntry {
+  key: string;
+  value: string;
+}
+
+export interface Network_AuxAddresses6Entry {
   key: string;
   value: string;
 }
@@ -226,6 +233,8 @@ function createBaseNetwork(): Network {
     subnet6: "",
     gateway6: "",
     noIpv4: false,
+    ipRange6: "",
+    auxAddresses6: {},
   };
 }
 
@@ -312,6 +321,12 @@ export const Network: MessageFns<Network> = {
     if (message.noIpv4 !== false) {
       writer.uint32(216).bool(message.noIpv4);
     }
+    if (message.ipRange6 !== "") {
+      writer.uint32(226).string(message.ipRange6);
+    }
+    globalThis.Object.entries(message.auxAddresses6).forEach(([key, value]: [string, string]) => {
+      Network_AuxAddresses6Entry.encode({ key: key as any, value }, writer.uint32(234).fork()).join();
+    });
     return writer;
   },
 
@@ -556,6 +571,25 @@ export const Network: MessageFns<Network> = {
             message.noIpv4 = reader.bool();
             continue;
           }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.ipRange6 = reader.string();
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            const entry29 = Network_AuxAddresses6Entry.decode(reader, reader.uint32());
+            if (entry29.value !== undefined) {
+              message.auxAddresses6[entry29.key] = entry29.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -701,6 +735,38 @@ export const Network: MessageFns<Network> = {
         : isSet(object.no_ipv4)
         ? globalThis.Boolean(object.no_ipv4)
         : false,
+      ipRange6: isSet(object.ipRange6)
+        ? globalThis.String(object.ipRange6)
+        : isSet(object.ip_range6)
+        ? globalThis.String(object.ip_range6)
+        : "",
+      auxAddresses6: isObject(object.auxAddresses6)
+        ? (globalThis.Object.entries(object.auxAddresses6) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : isObject(object.aux_addresses6)
+        ? (globalThis.Object.entries(object.aux_addresses6) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -811,6 +877,18 @@ export const Network: MessageFns<Network> = {
     if (message.noIpv4 !== false) {
       obj.noIpv4 = message.noIpv4;
     }
+    if (message.ipRange6 !== "") {
+      obj.ipRange6 = message.ipRange6;
+    }
+    if (message.auxAddresses6) {
+      const entries = globalThis.Object.entries(message.auxAddresses6) as [string, string][];
+      if (entries.length > 0) {
+        obj.auxAddresses6 = {};
+        entries.forEach(([k, v]) => {
+          obj.auxAddresses6[k] = v;
+        });
+      }
+    }
     return obj;
   },
 
@@ -878,6 +956,16 @@ export const Network: MessageFns<Network> = {
     message.subnet6 = object.subnet6 ?? "";
     message.gateway6 = object.gateway6 ?? "";
     message.noIpv4 = object.noIpv4 ?? false;
+    message.ipRange6 = object.ipRange6 ?? "";
+    message.auxAddresses6 = (globalThis.Object.entries(object.auxAddresses6 ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
     return message;
   },
 };
@@ -1216,6 +1304,91 @@ export const Network_IpamOptionsEntry: MessageFns<Network_IpamOptionsEntry> = {
   },
   fromPartial(object: DeepPartial<Network_IpamOptionsEntry>): Network_IpamOptionsEntry {
     const message = createBaseNetwork_IpamOptionsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseNetwork_AuxAddresses6Entry(): Network_AuxAddresses6Entry {
+  return { key: "", value: "" };
+}
+
+export const Network_AuxAddresses6Entry: MessageFns<Network_AuxAddresses6Entry> = {
+  encode(message: Network_AuxAddresses6Entry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Network_AuxAddresses6Entry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNetwork_AuxAddresses6Entry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Network_AuxAddresses6Entry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: Network_AuxAddresses6Entry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Network_AuxAddresses6Entry>): Network_AuxAddresses6Entry {
+    return Network_AuxAddresses6Entry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Network_AuxAddresses6Entry>): Network_AuxAddresses6Entry {
+    const message = createBaseNetwork_AuxAddresses6Entry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

@@ -1,0 +1,29 @@
+//! The host's own routes, which the subnets of networks should not overlap.
+
+use creel_net::Subnet;
+
+use super::ipam::parse_subnet;
+use super::{Networks, net_error};
+use crate::error::Result;
+
+impl Networks {
+    /// The destinations of the host's routes, without the routes of Creel's own networks.
+    pub fn host_routes(&self) -> Result<Vec<Subnet>> {
+        let mut routes = self.host.routed_subnets().map_err(net_error)?;
+        for entry in self.all().iter().filter(|e| e.is_bridge() || e.record.ingress) {
+            let own = parse_subnet(&entry.record.subnet).ok();
+            // Only one: the host may have its own route to the same subnet.
+            if let Some(position) = routes.iter().position(|route| Some(*route) == own) {
+                routes.remove(position);
+            }
+        }
+        Ok(routes)
+    }
+
+    /// The subnet of the ingress network and a route that it overlaps. Of all overlays, the host is only on this one.
+    pub fn ingress_overlap(&self, routes: &[Subnet]) -> Option<(Subnet, Subnet)> {
+        let ingress = self.all().into_iter().find(|entry| entry.record.ingress)?;
+        let subnet = parse_subnet(&ingress.record.subnet).ok()?;
+        Some((subnet, *routes.iter().find(|route| route.overlaps(&subnet))?))
+    }
+}
