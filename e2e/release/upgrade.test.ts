@@ -6,12 +6,13 @@ import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
-import { docker } from "../src/cli.ts";
+import { creel, docker } from "../src/cli.ts";
 import { ids, nodeState, note, type Program, pidOf, runningTasks } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { steadyTraffic } from "../src/steady-traffic.ts";
 import { until } from "../src/wait.ts";
+import { recordWire } from "../src/wire.ts";
 
 const RELEASE = "9cc26e4";
 const PREVIOUS = `/var/cache/creel-test/release-${RELEASE}`;
@@ -65,6 +66,11 @@ describe(`a cluster of ${RELEASE}`, function () {
     await docker(fixture.lab).run(["secret", "create", "token", "-"], { input: "open-sesame" });
     await run("network create -d overlay --attachable app");
     await run("service create -q --name web --replicas 4 --network app --secret token -p 8080:8080 whoami");
+    await run("network create -d overlay --opt encrypted private");
+    const onNode = (node: string) =>
+      `service create -q --network private --constraint node.hostname==${node}`;
+    await run(`${onNode("node3")} --name vault whoami`);
+    await run(`${onNode("node4")} --name asker busybox sleep 10000`);
     for (const node of ORDER) {
       await run(
         `run -d --name client --hostname ${node} --network app -v data:/data busybox sleep 10000`,
@@ -88,9 +94,11 @@ describe(`a cluster of ${RELEASE}`, function () {
     const stop = () => Promise.all(clients.map((end) => end()));
     try {
       for (const node of ORDER) {
+        if (node === ORDER.at(-1)) await assertEncryptionWaits();
         await install(node, current, "creeld");
         await assertNodesInteroperate();
       }
+      await until("the network is encrypted", async () => !(await isInClear()));
       assert.deepEqual(ids(await runningTasks(lab, "node1", "web")), tasks);
       await run("service update -q --force web");
     } catch (error) {
@@ -104,7 +112,28 @@ describe(`a cluster of ${RELEASE}`, function () {
     assert.deepEqual(failures, []);
   }
 
+  /** Whether a request on the network with `--opt encrypted` can be read on the wire between two nodes. */
+  async function isInClear(): Promise<boolean> {
+    const task = await run("ps -q -f name=asker", "node4");
+    const wire = await recordWire(fixture.lab, "node4", () =>
+      run(`exec ${task} busybox timeout 10 wget -qO- http://vault:8080/env/PAYLOAD`, "node4"),
+    );
+    return wire.includes("PAYLOAD");
+  }
+
+  /** While a node of the previous release is left, the network works in clear, and inspect and why name that node. */
+  async function assertEncryptionWaits(): Promise<void> {
+    assert.ok(await isInClear());
+    assert.match(
+      await run("network inspect -f {{.Options.encrypted}} private", "node2"),
+      /node1 cannot encrypt/,
+    );
+    assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1 cannot encrypt/);
+  }
+
   async function downgradeOneNode(): Promise<void> {
+    await run("service rm vault asker");
+    await run("network rm private");
     await run("service update -q --force --update-parallelism 0 web");
     // The previous release does not replace a running engine by itself.
     await install("node3", PREVIOUS, "creeld", "engine");

@@ -60,6 +60,11 @@ describe("the README's first command", function () {
     await nothingLeft(output);
   });
 
+  it("npm start | head: everything is removed", async () => {
+    const result = program("bash", ["-c", '"$0" "$1" start | head -n 2', node, setup], { env });
+    await nothingLeft(result.stdout);
+  });
+
   it("reports missing root rights and a missing Rust toolchain in one sentence", () => {
     const cargo = program(node, [setup, "start", "--once"], {
       env: { ...env, PATH: join(root, "node_modules/.bin") },

@@ -56,6 +56,18 @@ describe("a daemon that cannot start", function () {
     assert.ok(!existsSync(join(data, "overlay2")));
   });
 
+  it("names the cause for which the engine cannot start", () => {
+    const message = start(path("data4"), ["--userns-remap", "nobody"]);
+    assert.match(message, /\/etc\/subuid gives nobody no ids/);
+  });
+
+  it("names what has replaced aufs", () => {
+    assert.match(
+      start(path("data5"), ["-s", "aufs"]),
+      /no current kernel has aufs; overlay2 has replaced it/,
+    );
+  });
+
   it("names a file system that has no overlays", () => {
     const dir = path("overlay");
     const script = `mkdir -p ${dir}/l ${dir}/u ${dir}/w ${dir}/m

@@ -144,6 +144,30 @@ describe("nodes that are lost, disconnected and return", function () {
     }
   });
 
+  it("connections to a lost node's tasks are aborted, directly and through the virtual address", async () => {
+    const { lab } = fixture;
+    const cli = on("node1");
+    await cli.ok(
+      ..."service create -q --name pinned --network app --constraint node.hostname==node4 whoami".split(" "),
+    );
+    const [task] = await tasks("pinned");
+    const client = await cli.ok("ps", "-q", "-f", "name=client.");
+    const slowRequests = [addressOf(task!), "pinned"].map((host) =>
+      cli.fails("exec", client, "wget", "-qO-", `http://${host}:8080/slow/60000`),
+    );
+    try {
+      await until("both are connected", async () => {
+        const sockets = await cli.ok("exec", client, "busybox", "netstat", "-tn");
+        return sockets.match(/:8080 +ESTABLISHED/g)?.length === 2;
+      });
+      await lab.kill("node4");
+      for (const { stderr } of await Promise.all(slowRequests))
+        assert.match(stderr, /error getting response/);
+    } finally {
+      await cli.ok("service", "rm", "pinned");
+    }
+  });
+
   /** Kills node4, and asserts that requests fail only until its replicas run on other nodes. */
   async function loseNode4(): Promise<void> {
     const { lab } = fixture;

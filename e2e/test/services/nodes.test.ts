@@ -194,7 +194,7 @@ describe("services and the resources of their nodes", function () {
     const node = await cli().ok("node", "inspect", "--format", "{{.Description.Hostname}}", task!.NodeID);
     const expected = new RegExp(`the data of volume state is on ${node}`);
     assert.match((await creel(fixture.lab).run(["plan", "node", "drain", node])).stdout, expected);
-    await cli().ok("node", "update", "--availability", "drain", node);
+    await creel(fixture.lab).ok("node", "drain", node);
     await until("it waits", async () => expected.test(await creel(fixture.lab).ok("why", "service", "db")));
     assert.match(await cli().ok("service", "ps", "--no-trunc", "db"), expected);
     await cli().ok("node", "update", "--availability", "active", node);
