@@ -63,7 +63,7 @@ function showRunning() {
 
 const secondsSince = (started) => `${Math.round((Date.now() - started) / 1000)} s`;
 
-/** Runs a program, its output behind one line that tells how long it has taken; shows the output only when it fails. */
+/** Runs a program and shows its elapsed time in one line. Its output is shown only if it fails. */
 function step(title, program, programArgs, options = {}) {
   return new Promise((resolve) => {
     const live = process.stderr.isTTY;
@@ -90,7 +90,7 @@ function step(title, program, programArgs, options = {}) {
       if (error) {
         for (const other of running) other.child.kill();
         console.error(output);
-        fail(`${title} failed (${error}): its output stands above; mend that and run the same command again`);
+        fail(`${title} failed (${error}): see its output above, fix the cause, and run the command again`);
       }
       console.error(`✓ ${title} (${secondsSince(state.started)})`);
       resolve();

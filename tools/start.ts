@@ -65,7 +65,7 @@ async function main(): Promise<void> {
   await live(lab, hosts, PORT, interrupted.signal);
 }
 
-async function tidyUp(): Promise<void> {
+async function cleanUp(): Promise<void> {
   if (lab !== undefined) {
     if (!once) say("taking the cluster down");
     await lab.down();
@@ -80,7 +80,7 @@ try {
   if (!interrupted.signal.aborted) failure = error as Error;
 }
 try {
-  if (failure === undefined || process.env.CREEL_KEEP === undefined) await tidyUp();
+  if (failure === undefined || process.env.CREEL_KEEP === undefined) await cleanUp();
 } catch (error) {
   failure ??= error as Error;
 }

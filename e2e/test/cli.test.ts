@@ -323,10 +323,10 @@ describe("creel on one node", function () {
     });
 
     it("updates statistics in place until Ctrl-C", async () => {
-      await cli.ok("run", "-d", "--name", "figures", "busybox", "sleep", "1000");
+      await cli.ok("run", "-d", "--name", "watched", "busybox", "sleep", "1000");
       terminal.type("clear; creel stats");
-      await terminal.shows(/^CONTAINER ID +NAME[\s\S]* figures +\d+\.\d\d%/m);
-      await cli.ok("rename", "figures", "renamed");
+      await terminal.shows(/^CONTAINER ID +NAME[\s\S]* watched +\d+\.\d\d%/m);
+      await cli.ok("rename", "watched", "renamed");
       const screen = await terminal.shows(/ renamed +\d+\.\d\d%/m);
       assert.equal(screen.match(/CONTAINER ID/g)?.length, 1, screen);
       terminal.press("C-c");

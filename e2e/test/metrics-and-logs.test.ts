@@ -113,19 +113,19 @@ describe("metrics, logs and signals", function () {
     const [count, sum] = [await creations("count"), await creations("sum")];
     await createWeb();
     const all = await Promise.all(names.map(scrape));
-    for (const figures of all) {
-      assert.equal(figures.get("creel_engine_up"), 1);
-      assert.equal(figures.get('engine_daemon_container_states_containers{state="running"}'), 1);
-      assert.equal(figures.get("swarm_node_manager"), 1);
-      assert.equal(figures.get("swarm_manager_services_total"), 1);
-      assert.equal(figures.get('swarm_manager_nodes{state="ready"}'), 3);
-      assert.equal(figures.get('swarm_manager_tasks_total{state="running"}'), 3);
-      assert.equal(figures.get("creel_raft_voters"), 3);
-      assert.ok(figures.get("creel_raft_applied")! > 0);
-      assert.ok(figures.get("process_resident_memory_bytes")! > 0);
+    for (const metrics of all) {
+      assert.equal(metrics.get("creel_engine_up"), 1);
+      assert.equal(metrics.get('engine_daemon_container_states_containers{state="running"}'), 1);
+      assert.equal(metrics.get("swarm_node_manager"), 1);
+      assert.equal(metrics.get("swarm_manager_services_total"), 1);
+      assert.equal(metrics.get('swarm_manager_nodes{state="ready"}'), 3);
+      assert.equal(metrics.get('swarm_manager_tasks_total{state="running"}'), 3);
+      assert.equal(metrics.get("creel_raft_voters"), 3);
+      assert.ok(metrics.get("creel_raft_applied")! > 0);
+      assert.ok(metrics.get("process_resident_memory_bytes")! > 0);
     }
-    assert.deepEqual(all.map((figures) => figures.get("swarm_manager_leader")).sort(), [0, 0, 1]);
-    const leading = all.find((figures) => figures.get("swarm_manager_leader") === 1)!;
+    assert.deepEqual(all.map((metrics) => metrics.get("swarm_manager_leader")).sort(), [0, 0, 1]);
+    const leading = all.find((metrics) => metrics.get("swarm_manager_leader") === 1)!;
     assert.equal(leading.get("creel_dispatcher_sessions"), 3);
     assert.ok(leading.get("swarm_raft_transaction_latency_seconds_count")! > 0);
     assert.equal(await creations("count"), count + 1);

@@ -6,7 +6,7 @@ import { interleave, type Side } from "../rounds.ts";
 
 const SERVICES = 1_000;
 const TASKS = 50;
-const CROWD = 200;
+const REMOVED = 200;
 const NETWORKS = 5;
 /** A node that the tasks of the services are on. */
 const ELSEWHERE = "192.0.2.1";
@@ -97,28 +97,28 @@ export async function startMeasures(
   const on = (network: string, net: number) => (turn: number) => ({
     networks: [{ network, address: `10.${net}.0.${10 + (turn % 200)}`, defaultRoute: false }],
   });
-  const crowded = await interleave(
+  const bySize = await interleave(
     rounds,
     { large: starting(engine, on(large, 101), image), small: starting(engine, on(small, 102), image) },
     2,
   );
-  const few = { name: "with one service", samples: crowded.small };
+  const few = { name: "with one service", samples: bySize.small };
   const services = measure(
     { name: `start with ${SERVICES} services of ${TASKS} tasks`, ...ms },
-    crowded.large,
+    bySize.large,
     few,
     { of: "ratio", atMost: 1.2 },
   );
   for (const id of [large, small]) await engine.networks.remove({ id });
 
-  log(`a container's start while ${CROWD} others are removed`);
+  log(`a container's start while ${REMOVED} others are removed`);
   const disturbed: number[] = [];
   const start = starting(engine, () => bridge, image);
   const names = Array.from({ length: NETWORKS }, (_, n) => `bench-bridge-${n}`);
   for (const name of names) await engine.networks.create(Network.fromPartial({ name, driver: "bridge" }));
   for (let round = 0; round < Math.max(1, Math.round(rounds / 5)); round++) {
     const ids: string[] = [];
-    for (let n = 0; n < CROWD; n++) {
+    for (let n = 0; n < REMOVED; n++) {
       const network = {
         network: names[n % NETWORKS]!,
         address: "",
@@ -141,7 +141,7 @@ export async function startMeasures(
   for (const id of names) await engine.networks.remove({ id });
   const undisturbed = { name: "otherwise", samples: alone.bridge };
   const removal = measure(
-    { name: `start while ${CROWD} containers on ${NETWORKS} networks are removed`, ...ms },
+    { name: `start while ${REMOVED} containers on ${NETWORKS} networks are removed`, ...ms },
     disturbed,
     undisturbed,
     { of: "value", atMost: 250 },

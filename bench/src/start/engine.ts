@@ -8,7 +8,7 @@ import { type Goal, type Measure, measure, type Pace, percentile } from "../meas
 import { interleave, type Side } from "../rounds.ts";
 
 /** Starting many at once takes dockerd seconds, so that there is one such sample in this many rounds. */
-const ROUNDS_A_CROWD = 10;
+const ROUNDS_PER_BURST = 10;
 
 /**
  * Creates and starts `count` containers at once. Returns their ids, and the start by the monotonic clock in
@@ -107,9 +107,9 @@ export async function engineMeasures(
     dockerd: dockerd && toFirstInstruction(byRest(dockerd, image), dockerd, count),
   });
   const single = await interleave(rounds, all(), 2);
-  const crowds = Math.max(1, Math.round(rounds / ROUNDS_A_CROWD));
-  const fifty = await interleave(crowds, all(50));
-  const twoHundred = await interleave(crowds, ours(200));
+  const bursts = Math.max(1, Math.round(rounds / ROUNDS_PER_BURST));
+  const fifty = await interleave(bursts, all(50));
+  const twoHundred = await interleave(bursts, ours(200));
   const ms = { unit: "ms", better: "less" } as const;
   const goal = (atMost: number): Goal => ({ of: "value", atMost, ...(pace && { pace }) });
   const p99 = (values: number[]) => percentile(values, 99);

@@ -39,7 +39,7 @@ export function encodeImage(document: Json): Buffer {
   return Buffer.from(JSON.stringify(document).replace(/[<>&\u2028\u2029]/g, escaped));
 }
 
-/** Adjusts the history of base images that tell of more or fewer layers than they have. */
+/** Adjusts the history of base images that lists more or fewer layers than they have. */
 function completeHistory(history: HistoryEntry[], { diffIds }: ImageLayers): HistoryEntry[] {
   const missing = diffIds.length - history.filter((entry) => !entry.emptyLayer).length;
   if (missing === 0) return history;

@@ -5,7 +5,7 @@ import type { Scope } from "./scope.ts";
 import type { Selection } from "./select.ts";
 import type { PlannedStage, SelectedStage, Step } from "./types.ts";
 
-/** The comment of history entries, by which tools tell BuildKit's images. */
+/** The comment of history entries, by which tools recognize BuildKit's images. */
 const COMMENT = "buildkit.dockerfile.v0";
 
 /** A stage while its instructions are planned one after the other. */

@@ -72,7 +72,7 @@ function copiesFromContext(step: Step): boolean {
   );
 }
 
-/** Whether an instruction seems to read the context; the plan tells for sure. */
+/** Whether an instruction seems to read the context; only the plan is certain. */
 export function readsContext({ stages }: Dockerfile): boolean {
   return stages.some(({ instructions }) =>
     instructions.some(

@@ -23,7 +23,7 @@ export async function publishStats(
 ): Promise<void> {
   let before = new Map<string, ContainerStats>();
   while (!signal.aborted) {
-    // figures are of no use later, so they never wait for a server
+    // old stats are useless, so they are not queued for a server
     if (publisher.connection) {
       try {
         const running = await containers.list({ all: false, labels: {} });

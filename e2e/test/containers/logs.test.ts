@@ -97,8 +97,10 @@ describe("logs", function () {
           "-c",
           `${count}; echo at the end >&2; exit 3`,
         );
-        // a process that was made ahead has its log open
-        await until("it has none", async () => (await findLeaks(fixture.lab, "node1")).length === 0);
+        await until(
+          "nothing of earlier containers is left",
+          async () => (await findLeaks(fixture.lab, "node1")).length === 0,
+        );
         const folder = await folderOf("full");
         const place = driver === "local" ? join(folder, "local-logs") : folder;
         const on = (...words: string[]) => {

@@ -29,7 +29,7 @@ async function each<T>(all: T[], streams: number, work: (one: T) => Promise<unkn
 }
 
 async function create(rest: Rest, name: string): Promise<string> {
-  const body = { Image: "busybox", Cmd: ["sleep", "10000"], Labels: { crowd: "yes" } };
+  const body = { Image: "busybox", Cmd: ["sleep", "10000"], Labels: { burst: "yes" } };
   return (await rest.post<{ Id: string }>(`/containers/create?name=${name}`, body)).Id;
 }
 
@@ -76,7 +76,7 @@ describe("many containers on one node", function () {
     });
     assert.deepEqual([pids.size, addresses.size], [TOGETHER, TOGETHER]);
     const cli = docker(fixture.lab);
-    assert.equal((await cli.ok("ps", "-q", "--filter", "label=crowd")).split("\n").length, TOGETHER);
+    assert.equal((await cli.ok("ps", "-q", "--filter", "label=burst")).split("\n").length, TOGETHER);
     assert.equal(
       await cli.ok("exec", "c499", "hostname"),
       (await cli.ok("ps", "-qf", "name=^/c499$")).trim(),

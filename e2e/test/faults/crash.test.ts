@@ -26,7 +26,7 @@ const VICTIMS: ProgramKind[] = [
   ...Array<ProgramKind>(10).fill("shim"),
   "creeld",
 ];
-/** Room for as many addresses as there are users, and a few: lost ones are missed soon. */
+/** Only a few more addresses than clients, so that a leak soon exhausts them. */
 const SUBNET = "10.99.0.0/28";
 
 describe(`crashes of creeld, engine and shims (seed ${SEED})`, function () {

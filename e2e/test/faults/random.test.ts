@@ -43,7 +43,7 @@ describe(`random faults (seed ${SEED})`, function () {
     if (existsSync(file)) lab.exec(node, ["kill", "-9", readFileSync(file, "utf8")]);
   }
 
-  async function mend(): Promise<void> {
+  async function repair(): Promise<void> {
     const { lab } = fixture;
     for (const node of cutOff) lab.heal(node);
     cutOff.clear();
@@ -64,7 +64,7 @@ describe(`random faults (seed ${SEED})`, function () {
     } else if (what === 3 && up && !cutOff.has(node)) {
       lab.cut(node);
       cutOff.add(node);
-    } else if (what === 4) await mend();
+    } else if (what === 4) await repair();
     else {
       const replicas = 2 + random(6);
       const via = ALL[random(3)]!;
@@ -77,14 +77,14 @@ describe(`random faults (seed ${SEED})`, function () {
       return `scale to ${replicas} via ${via}${code === 0 ? "" : " (refused)"}`;
     }
     await delay(pause);
-    return `${["kill creeld", "kill engine", "lose", "cut", "mend"][what]} ${node}`;
+    return `${["kill creeld", "kill engine", "lose", "cut", "repair"][what]} ${node}`;
   }
 
   for (let round = 1; round <= ROUNDS; round++) {
     it(`round ${round}: the cluster reaches its desired state`, async () => {
       const { lab } = fixture;
       for (let i = 0; i < FAULTS_A_ROUND; i++) note(await happen());
-      await mend();
+      await repair();
       for (const node of ALL) await until(`${node} answers`, () => lab.rest(node).get("/info"));
       await until("all are ready", async () => {
         const states = [...(await nodesBy(lab, "node1")).values()].map(({ Status }) => Status.State);

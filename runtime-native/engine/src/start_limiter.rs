@@ -66,21 +66,21 @@ mod tests {
     #[tokio::test]
     async fn a_cleanup_waits_for_many_starts_up_to_a_limit() {
         let starts = StartLimiter::default();
-        let mut crowd: Vec<_> = (1..MANY).map(|_| starts.begin()).collect();
+        let mut burst: Vec<_> = (1..MANY).map(|_| starts.begin()).collect();
         assert!(
             is_over(pin!(starts.wait_while_busy())),
             "few starts delay no cleanup"
         );
 
-        crowd.push(starts.begin());
+        burst.push(starts.begin());
         let mut end = pin!(starts.wait_while_busy());
         assert!(!is_over(end.as_mut()), "many starts do");
-        crowd.truncate(1);
+        burst.truncate(1);
         assert!(!is_over(end.as_mut()), "until the last one is done");
-        crowd.clear();
+        burst.clear();
         assert!(is_over(end), "no start is left");
 
-        crowd.extend((0..MANY).map(|_| starts.begin()));
+        burst.extend((0..MANY).map(|_| starts.begin()));
         starts.wait_while_busy().await;
     }
 }

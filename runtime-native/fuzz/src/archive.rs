@@ -76,7 +76,7 @@ pub fn archive(rng: &mut Rng, outside: &str) -> Vec<u8> {
     if rng.once_in(2) {
         crate::bytes(rng, &mut bytes);
         if rng.once_in(2) {
-            mend_checksums(&mut bytes);
+            fix_checksums(&mut bytes);
         }
     }
     bytes
@@ -139,7 +139,7 @@ fn content(rng: &mut Rng, kind: u8, words: &[&str]) -> Vec<u8> {
 }
 
 /// Makes damaged headers valid again as far as their checksum goes, so that the rest of them is looked at.
-fn mend_checksums(bytes: &mut [u8]) {
+fn fix_checksums(bytes: &mut [u8]) {
     for block in bytes
         .chunks_exact_mut(512)
         .filter(|block| block[257..262] == *b"ustar")

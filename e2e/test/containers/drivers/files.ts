@@ -13,7 +13,7 @@ import { until } from "../../../src/wait.ts";
 import type { Own } from "./own.ts";
 
 const TAR = ["--xattrs", "--xattrs-include=*", "--sparse", "--numeric-owner"];
-/** What `treeOf` tells of a file: its owner, its extended attributes, whether it has holes. */
+/** What `treeOf` reports for a file: its owner, its extended attributes, whether it has holes. */
 const [OWNER, HOLES, ATTRIBUTES] = [2, 8, 10];
 
 /** Tests of a container's files, with any driver. `first` is the host's id of the container's root user. */

@@ -50,7 +50,7 @@ async fn an_image_comes_with_the_words_that_dockers_client_draws() {
             "Pull complete",
         ];
         let states = states(&lines, &id);
-        // What is unpacked by the time that it is there has nothing left to tell of.
+        // A layer that is unpacked as soon as it has arrived reports no progress of unpacking.
         expected.retain(|state| *state != "Extracting" || states.iter().any(|reported| reported == state));
         assert_eq!(states, expected);
     }

@@ -157,7 +157,6 @@ fn virtual_addresses_spread_drain_and_refuse() {
     nodes[0].host().apply("user", gone).unwrap();
 }
 
-/// What a bridge has learned of an address must not outlive the address's move.
 #[test]
 fn packets_that_do_not_come_from_a_node_of_the_network_are_dropped() {
     let world = World::new();
@@ -169,7 +168,7 @@ fn packets_that_do_not_come_from_a_node_of_the_network_are_dropped() {
         on_overlay(node, &id, task(n));
         netns.run(|| UdpSocket::bind("0.0.0.0:9")).unwrap().unwrap()
     });
-    let tell = |node: &Node, address, vtep| {
+    let set_peer = |node: &Node, address, vtep| {
         let update = Update {
             set_peers: vec![peer(address, vtep, false)],
             ..Update::default()
@@ -177,18 +176,19 @@ fn packets_that_do_not_come_from_a_node_of_the_network_are_dropped() {
         node.host().apply("user", update).unwrap();
     };
     let mut buffer = [0; 8];
-    tell(&nodes[1], task(10), machine_address(1));
+    set_peer(&nodes[1], task(10), machine_address(1));
     receiver.set_read_timeout(Some(SILENCE)).unwrap();
     sender.send_to(b"stranger", (task(10), 9)).unwrap();
     assert!(receiver.recv(&mut buffer).is_err());
 
-    tell(&nodes[0], task(11), machine_address(2));
+    set_peer(&nodes[0], task(11), machine_address(2));
     receiver.set_read_timeout(Some(WAIT)).unwrap();
     sender.send_to(b"a node's", (task(10), 9)).unwrap();
     receiver.recv(&mut buffer).unwrap();
     assert_eq!(&buffer, b"a node's");
 }
 
+/// What a bridge has learned of an address must not outlive the address's move.
 #[test]
 fn an_address_that_moves_is_reached_at_once() {
     let world = World::new();
