@@ -200,6 +200,34 @@ describe("overlay networks between nodes", function () {
       assert.match((await cli.fails(...create, ...words, "refused")).stderr, error);
   });
 
+  it("are pruned unless a service or a container uses them", async () => {
+    const run = (line: string, node = "node1") => on(node).ok(...line.split(" "));
+    for (const name of ["unused", "served", "attached"])
+      await run(`network create -d overlay --attachable --label prune ${name}`);
+    await run("network create -d overlay unlabelled");
+    await run("service create -d --name idle --replicas 0 --network served whoami");
+    await run("run -d --name user --network attached whoami", "node2");
+    assert.equal(await run("network prune -f --filter label=prune", "node2"), "");
+    assert.equal(await run("network prune -f --filter until=1h"), "");
+    assert.equal(await run("network prune -f --filter label=prune"), "Deleted Networks:\nunused");
+    await run("service rm idle");
+    await run("rm -f user", "node2");
+    await until("only the ingress network is left", async () => {
+      await run("network prune -f");
+      return (await run("network ls -f driver=overlay --format {{.Name}}")) === "ingress";
+    });
+  });
+
+  it("get their gateway bridge again after its removal, and their ports are refused to containers", async () => {
+    const run = (line: string) => on("node1").ok(...line.split(" "));
+    await until("it is removed", () => run("network rm creel_gwbridge"));
+    await run("service create -q --name front -p 8087:8080 --constraint node.hostname==node1 whoami");
+    await until("it answers", () => requestWhoami(fixture.lab.node("node1").address, 8087));
+    const { stderr } = await on("node1").fails(..."run --rm -p 8087:80 busybox true".split(" "));
+    assert.match(stderr, /port is already allocated: a service of the cluster publishes it/);
+    await run("service rm front");
+  });
+
   it("are replaced on a node that has missed their removal", async () => {
     const run = (line: string) => on("node1").ok(...line.split(" "));
     const deploy = async () => {

@@ -8,9 +8,8 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
-import { GATEWAY_BRIDGE } from "../src/tasks/networks.ts";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
-import { containerSpec, TASK_LABEL } from "../src/tasks/spec.ts";
+import { containerSpec, GATEWAY_BRIDGE, TASK_LABEL } from "../src/tasks/spec.ts";
 import { Tasks } from "../src/tasks/tasks.ts";
 import { SimulatedEngine } from "./simulated-engine.ts";
 import { until } from "./until.ts";

@@ -2,7 +2,7 @@ import { CreelError } from "@creel/shared";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
-import { ipv6Of, withoutHostBits } from "@creel/shared/overlay-addresses";
+import { ipv6Of } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
 import type { NetworkCreate } from "../schema/swarm.ts";
 
@@ -183,15 +183,6 @@ export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
     mtu: Number(body.Options?.["com.docker.network.driver.mtu"] ?? 0) || 0,
     scope: "local",
   });
-}
-
-/** The warning for subnets with host bits, which a network of this node accepts; empty if there are none. */
-export function hostBitsWarning(body: NetworkCreate): string {
-  const warnings = (body.IPAM?.Config ?? []).flatMap(({ Subnet }) => {
-    const exact = withoutHostBits(Subnet ?? "");
-    return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
-  });
-  return warnings.join("; ");
 }
 
 /** Converts the body of POST /networks/create to a network of the cluster. */

@@ -2,6 +2,7 @@ import { CreelError, isCreelError } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { isRetryable } from "@creel/shared/tls";
 import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
@@ -11,11 +12,11 @@ import {
   type DockerNetwork,
   fromLocalCreate,
   fromOverlayCreate,
-  hostBitsWarning,
   toLocal,
   toOverlay,
 } from "../map/network.ts";
 import { toNetworkServices } from "../map/network-services.ts";
+import { networkWarnings } from "../map/network-warnings.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { retryWhileAttached, withNetworkAttachments } from "../network-attachments.ts";
 import { bodyOf, maybe } from "../schema/body.ts";
@@ -33,6 +34,8 @@ const readConnect = bodyOf(
   }),
 );
 const BUILTIN = ["bridge", "host", "none"];
+/** The errors of networks that are in use, or already removed. */
+const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
 type WithId = { Params: { id: string }; Querystring: Query };
 
 /** The networks of this node and, on a manager, those of the cluster. */
@@ -55,6 +58,39 @@ async function findNetwork(context: ApiContext, id: string, scope = ""): Promise
     .filter(({ Scope, Driver }) => ["", Scope].includes(scope) || (scope === "swarm" && Driver === "host"))
     .map((network) => ({ id: network.Id, network }));
   return findOne(networks, id, ({ network }) => network.Name, "no_such_network").network;
+}
+
+function removeOverlay({ cluster }: ApiContext, id: string): Promise<unknown> {
+  return cluster.control(ControlRequest.fromPartial({ kind: { $case: "removeNetwork", value: id } }));
+}
+
+interface PrunableNetwork {
+  name: string;
+  labels: Record<string, string>;
+  createdNanos: string;
+  /** Fails with one of {@link NOT_PRUNED} if the network is in use. */
+  remove(): Promise<unknown>;
+}
+
+/** The networks that users have created: those of this node and, on a manager, those of the cluster. */
+async function prunableNetworks(context: ApiContext): Promise<PrunableNetwork[]> {
+  const { engine, cluster } = context;
+  const local = (await engine.networks.list({})).networks
+    .filter(
+      ({ predefined, driver, endpoints }) => !predefined && driver !== "overlay" && endpoints.length === 0,
+    )
+    .map((network) => ({ ...network, remove: () => engine.networks.remove({ id: network.id }) }));
+  if (cluster.localState() !== "active" || !cluster.isManager()) return local;
+  const overlays = (await cluster.view()).networks().filter(({ spec }) => !spec?.ingress);
+  return [
+    ...local,
+    ...overlays.map(({ id, meta, spec }) => ({
+      name: spec?.name ?? "",
+      labels: spec?.labels ?? {},
+      createdNanos: `${meta?.createdAt ?? 0}000000`,
+      remove: () => removeOverlay(context, id),
+    })),
+  ];
 }
 
 export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -102,7 +138,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
           )
         ).id
       : (await engine.networks.create(fromLocalCreate(body))).id;
-    return reply.code(201).send({ Id: id, Warning: hostBitsWarning(body) });
+    return reply.code(201).send({ Id: id, Warning: networkWarnings(body).join("; ") });
   });
 
   app.get<WithId>("/networks/:id", async ({ params, query }) => {
@@ -118,10 +154,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.delete<WithId>("/networks/:id", async (request, reply) => {
     const { Id, Scope } = await findNetwork(context, request.params.id);
-    if (Scope === "swarm")
-      await retryWhileAttached(context, () =>
-        cluster.control(ControlRequest.fromPartial({ kind: { $case: "removeNetwork", value: Id } })),
-      );
+    if (Scope === "swarm") await retryWhileAttached(context, () => removeOverlay(context, Id));
     else await engine.networks.remove({ id: Id });
     return reply.code(204).send();
   });
@@ -162,19 +195,15 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     const filters = parseFilters(text(request.query, "filters"), PRUNE_FILTERS);
     const isWanted = pruneTest(filters, context.clock.now());
     const NetworksDeleted: string[] = [];
-    for (const network of (await engine.networks.list({})).networks) {
-      if (
-        network.predefined ||
-        !["bridge", "macvlan"].includes(network.driver) ||
-        network.endpoints.length > 0
-      )
-        continue;
+    for (const network of await prunableNetworks(context)) {
       if (!isWanted(network.labels, network.createdNanos)) continue;
       try {
-        await engine.networks.remove({ id: network.id });
+        await network.remove();
         NetworksDeleted.push(network.name);
       } catch (error) {
-        if (!isCreelError(error, "network_in_use") && !isCreelError(error, "predefined_network")) throw error;
+        // The node's own networks come first, so they are pruned also while the managers have no leader.
+        if (isRetryable(error)) break;
+        if (!NOT_PRUNED.some((code) => isCreelError(error, code))) throw error;
       }
     }
     context.events.publishLocal("network", "prune", "", { reclaimed: "0" });

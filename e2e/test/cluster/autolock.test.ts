@@ -149,6 +149,14 @@ describe("autolock, and loss of the quorum", function () {
     await until("node2 is back", async () => (await state("node2")) === "active");
   });
 
+  it("a manager without a quorum prunes its own networks", async () => {
+    await createCluster(fixture.lab, ROLES);
+    await on("node2").ok("network", "create", "-d", "overlay", "shared");
+    await on("node2").ok("network", "create", "own");
+    await Promise.all([fixture.lab.kill("node1"), fixture.lab.kill("node3")]);
+    assert.equal(await on("node2").ok("network", "prune", "-f"), "Deleted Networks:\nown");
+  });
+
   it("--force-new-cluster keeps the cluster's state when the other managers are lost", async () => {
     await createCluster(fixture.lab, ROLES);
     await createWeb();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type Cli, docker } from "../../src/cli.ts";
+import { type Cli, creel, docker } from "../../src/cli.ts";
 import { setResolvConf } from "../../src/dns.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
@@ -110,6 +110,43 @@ describe("networks of single containers", function () {
     assert.notEqual(await cli.ok(...look), await cli.ok(...look));
     const unknown = await cli.fails("network", "create", "--ipam-opt", "colour=red", "bad");
     assert.match(unknown.stderr, /unknown IPAM option colour/);
+  });
+
+  it("read options as Docker does, and warn of those without an effect", async () => {
+    const option = (name: string) => ["-o", `com.docker.network.${name}`];
+    await cli.ok("network", "create", ...option("bridge.enable_icc=0"), "apart");
+    await cli.ok("run", "-d", "--name", "web", "--network", "apart", "whoami");
+    const url = `http://${await address("web", "apart")}:8080/`;
+    await until("the host gets an answer", async () => fetch(url).code === 0);
+    await cli.fails(
+      "run",
+      "--rm",
+      "--network",
+      "apart",
+      "busybox",
+      "busybox",
+      "timeout",
+      "2",
+      "wget",
+      "-qO-",
+      url,
+    );
+
+    const ignored = ["bridge.gateway_mode_ipv4=routed", "driver.mtu=big", "bridge.enable_icc=no"];
+    const { code, stderr } = await creel(fixture.lab).run([
+      "network",
+      "create",
+      ...ignored.flatMap(option),
+      "odd",
+    ]);
+    assert.equal(code, 0);
+    for (const name of ignored)
+      assert.ok(stderr.includes(`com.docker.network.${name} has no effect`), stderr);
+    for (const [name, error] of [
+      ["driver.mtu=20", /invalid MTU 20: use a number from 68/],
+      ["bridge.name=eth0", /eth0 already exists and is not a bridge: choose another name/],
+    ] as const)
+      assert.match((await cli.fails("network", "create", ...option(name), "bad")).stderr, error);
   });
 
   it("release the address of a container whose start is refused", async () => {

@@ -18,6 +18,7 @@ mod init;
 pub mod log_level;
 mod logs;
 mod network;
+mod option_values;
 mod progress;
 pub mod proto;
 mod runtimes;

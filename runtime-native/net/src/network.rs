@@ -297,11 +297,16 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
             || links
                 .addresses()?
                 .contains(&(link.index, spec.gateway, spec.subnet.prefix));
-        if link.kind != "bridge" || !ours {
-            let name = &spec.name;
+        let name = &spec.name;
+        if link.kind != "bridge" {
+            let text =
+                format!("the interface {name} already exists and is not a bridge: choose another name");
+            return Err(Error::new(Kind::Conflict, text));
+        }
+        if !ours {
             let text = format!(
-                "the interface {name} already exists and is not this network's bridge: stop the other creel-engine that \
-                 uses it, or remove it with `ip link delete {name}`"
+                "the interface {name} already exists and is not this network's bridge: choose another name, stop \
+                 the other creel-engine that uses it or, if nothing does, remove it with `ip link delete {name}`"
             );
             return Err(Error::new(Kind::Conflict, text));
         }

@@ -32,16 +32,25 @@ impl PortAllocator {
             ports.collect::<Result<Vec<_>>>()
         })?;
         endpoint.published = published;
-        let reserved = reserved.map_err(|error| match program_on(host, &endpoint.published) {
-            Some(program) if error.kind == Kind::PortInUse => Error::new(
-                error.kind,
-                format!("{error}: {program} on this host listens there"),
-            ),
+        let reserved = reserved.map_err(|error| match self.owner(host, &endpoint.published) {
+            Some(owner) if error.kind == Kind::PortInUse => {
+                Error::new(error.kind, format!("{error}: {owner}"))
+            }
             _ => error,
         })?;
         self.published
             .insert(key(endpoint), reserved.into_iter().flatten().collect());
         Ok(())
+    }
+
+    /// Says whether a service or a program of the host has one of these ports.
+    fn owner(&self, host: &Netns, ports: &[PublishedPort]) -> Option<String> {
+        let is_ingress =
+            |p: &PublishedPort| self.ingress.contains_key(&(Family::V4, p.protocol, p.host_port));
+        if ports.iter().any(is_ingress) {
+            return Some("a service of the cluster publishes it".into());
+        }
+        program_on(host, ports).map(|program| format!("{program} on this host listens there"))
     }
 
     /// Moves the reservation of an endpoint's ports to another one.

@@ -2,7 +2,6 @@ import { X509Certificate } from "node:crypto";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 import { NodeDescription, type NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { nodeTlsInfo } from "@creel/shared/tls";
 import type { Engine } from "../ports.ts";
 import type { EngineClient } from "./client.ts";
@@ -95,15 +94,8 @@ export function workerEngine(
     networks: async () => (await networks.list({})).networks,
     async createNetwork(network) {
       const { networks: known } = await networks.list({});
-      const isKnown = ({ id, name, encrypted }: Network) =>
-        network.id === "" ? name === network.name : id === network.id && encrypted === network.encrypted;
-      if (known.some(isKnown)) return;
-      try {
+      if (!known.some(({ id, encrypted }) => id === network.id && encrypted === network.encrypted))
         await networks.create(network);
-      } catch (error) {
-        if (!isCreelError(error, "network_name_taken") && !isCreelError(error, "name_in_use")) throw error;
-        if (network.id !== "") throw error;
-      }
     },
     removeNetwork: async (id) => void (await networks.remove({ id })),
     applyEndpoints: async (request) => void (await networks.apply(request)),

@@ -4,8 +4,6 @@ import { Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
 import type { Engine } from "../ports.ts";
 
-/** The bridge that connects tasks on overlay networks to the outside. */
-export const GATEWAY_BRIDGE = "creel_gwbridge";
 const RETRY_MS = 300;
 
 /** Which of the cluster's networks are special, by their ids. */
@@ -15,7 +13,7 @@ export interface NetworkKinds {
   readonly internal: ReadonlySet<string>;
 }
 
-/** Creates and removes this node's overlay networks, and the gateway bridge that connects their tasks to the outside. */
+/** Creates and removes this node's overlay networks. */
 export class Networks implements NetworkKinds {
   readonly #engine: Engine;
   readonly #clock: Clock;
@@ -32,7 +30,6 @@ export class Networks implements NetworkKinds {
   }
 
   async set(assigned: AssignedNetwork[]): Promise<void> {
-    if (assigned.length > 0) await this.#engine.createNetwork(gatewayBridge());
     for (const { network, nodeAddress } of assigned) {
       if (network?.spec === undefined) continue;
       this.#assigned.add(network.id);
@@ -98,14 +95,4 @@ export class Networks implements NetworkKinds {
     for (const id of ids) this.#assigned.add(id);
     await this.remove([]);
   }
-}
-
-function gatewayBridge(): Network {
-  return Network.fromPartial({
-    name: GATEWAY_BRIDGE,
-    driver: "bridge",
-    options: { "com.docker.network.bridge.enable_icc": "false" },
-    predefined: true,
-    scope: "local",
-  });
 }

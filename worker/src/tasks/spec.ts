@@ -1,7 +1,10 @@
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { expandTemplate, type TemplateContext, taskName } from "@creel/shared/task-template";
-import { GATEWAY_BRIDGE, type NetworkKinds } from "./networks.ts";
+import type { NetworkKinds } from "./networks.ts";
+
+/** The bridge that connects tasks on overlay networks to the outside. The engine creates it. */
+export const GATEWAY_BRIDGE = "creel_gwbridge";
 
 /** The label of a task's container that holds the task's id. */
 export const TASK_LABEL = "com.docker.swarm.task.id";

@@ -16,6 +16,10 @@ impl Engine {
     /// Creates a network.
     pub async fn network_create(&self, wanted: Network) -> Result<Network> {
         let made = self.networks.create(wanted).await?;
+        if made.ingress {
+            // Spares the first task of the cluster the time.
+            let _ = self.networks.gateway_bridge().await;
+        }
         self.emit_network(&made, "create", []);
         Ok(made)
     }

@@ -9,7 +9,6 @@ mod json;
 pub mod options;
 mod reader;
 mod tag;
-mod values;
 mod watch;
 
 pub use entry::Selection;

@@ -10,8 +10,8 @@ use crate::container::record::Definition;
 use crate::error::{EngineError, Result};
 use crate::logs::driver::Driver;
 use crate::logs::forward::{self, Destination, Origin};
-use crate::logs::values::{boolean, size};
 use crate::logs::{Source, driver, tag};
+use crate::option_values::{boolean, size};
 
 /// Options of all drivers.
 const COMMON: [&str; 6] = [

@@ -149,7 +149,8 @@ impl Networks {
         }))
     }
 
-    async fn gateway_bridge(&self) -> Result<Arc<Entry>> {
+    /// The gateway bridge, which is created if it does not exist.
+    pub async fn gateway_bridge(&self) -> Result<Arc<Entry>> {
         if let Some(entry) = self.by_name(GATEWAY_BRIDGE) {
             return Ok(entry);
         }

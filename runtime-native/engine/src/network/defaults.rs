@@ -12,6 +12,10 @@ use crate::proto::Network;
 
 impl Networks {
     pub(super) fn set_defaults(&self, network: &mut Network) -> Result<()> {
+        if !matches!(network.mtu, 0 | 68..=65_535) {
+            let text = format!("invalid MTU {}: use a number from 68 to 65535", network.mtu);
+            return Err(EngineError::invalid(text));
+        }
         match network.driver.as_str() {
             "bridge" | "macvlan" => match (network.no_ipv4, network.ipv6) {
                 (true, false) => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),

@@ -6,6 +6,7 @@ use super::ipam::parse_subnet;
 use super::{DEFAULT_BRIDGE, GATEWAY_BRIDGE, Networks, ipv6_of, local_subnet, net_error, parse_address};
 use crate::blocking::blocking;
 use crate::error::{EngineError, Result};
+use crate::option_values::boolean;
 use crate::proto::Network;
 
 impl Networks {
@@ -22,6 +23,7 @@ impl Networks {
     pub(super) async fn create_on_host(&self, network: &Network) -> Result<()> {
         let host = self.host.clone();
         let option = |key: &str| network.options.get(key).map(String::as_str);
+        let is_enabled = |key: &str| option(key).and_then(boolean).unwrap_or(true);
         match network.driver.as_str() {
             "bridge" => {
                 let default_name = match network.name.as_str() {
@@ -41,8 +43,8 @@ impl Networks {
                     no_ipv4: network.no_ipv4,
                     mtu: network.mtu,
                     internal: network.internal,
-                    icc: option("com.docker.network.bridge.enable_icc") != Some("false"),
-                    masquerade: option("com.docker.network.bridge.enable_ip_masquerade") != Some("false"),
+                    icc: is_enabled("com.docker.network.bridge.enable_icc"),
+                    masquerade: is_enabled("com.docker.network.bridge.enable_ip_masquerade"),
                 };
                 blocking(move || host.create_bridge(spec).map_err(net_error)).await
             }

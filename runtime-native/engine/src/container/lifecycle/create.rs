@@ -20,7 +20,7 @@ use crate::ids;
 use crate::images::ResolvedImage;
 use crate::logs::driver;
 use crate::logs::options;
-use crate::network::DEFAULT_BRIDGE;
+use crate::network::{DEFAULT_BRIDGE, GATEWAY_BRIDGE};
 use crate::proto::{ContainerSpec, CreateContainerRequest, ImageConfig, NetworkAttachment};
 
 impl Engine {
@@ -38,6 +38,13 @@ impl Engine {
         self.resolve_namespaces(&mut spec)?;
         self.resolve_hostname(&mut spec)?;
         self.config.runtimes.program(&spec.runtime)?;
+        if spec
+            .networks
+            .iter()
+            .any(|wanted| wanted.network == GATEWAY_BRIDGE)
+        {
+            self.networks.gateway_bridge().await?;
+        }
         let state = State {
             networks: self.attachments(&spec)?,
             links: self.resolve_links(&spec)?,

@@ -8,7 +8,7 @@ use super::address::{TlsFiles, host_and_port, split};
 use super::{Address, Batch, Destination, Encoder, Message, Origin};
 use crate::error::{EngineError, Result};
 use crate::ids;
-use crate::logs::values::{boolean, duration, size};
+use crate::option_values::{boolean, duration, size};
 
 pub const OPTIONS: [&str; 10] = [
     "fluentd-address",

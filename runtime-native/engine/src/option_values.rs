@@ -1,4 +1,4 @@
-//! Values of log options, in the forms that Docker accepts.
+//! Values of the options of log drivers and networks, in the forms that Docker accepts.
 
 use std::time::Duration;
 

@@ -1,0 +1,31 @@
+import { withoutHostBits } from "@creel/shared/overlay-addresses";
+import type { NetworkCreate } from "../schema/swarm.ts";
+
+const PREFIX = "com.docker.network.";
+const BOOLEAN = /^([01tTfF]|true|True|TRUE|false|False|FALSE)$/;
+const ANY = /^/;
+
+/** Docker's options that have an effect, with the values that do. Those that begin with `bridge.` are for bridges only. */
+const OPTIONS = new Map<string, RegExp>([
+  ["driver.mtu", /^\+?\d+$/],
+  ["bridge.name", ANY],
+  ["bridge.host_binding_ipv4", ANY],
+  ["bridge.enable_icc", BOOLEAN],
+  ["bridge.enable_ip_masquerade", BOOLEAN],
+]);
+
+/** What a new network does not take literally from POST /networks/create. */
+export function networkWarnings({ Driver, Scope, IPAM, Options }: NetworkCreate): string[] {
+  const subnets = (IPAM?.Config ?? []).flatMap(({ Subnet }) => {
+    const exact = withoutHostBits(Subnet ?? "");
+    return exact === undefined ? [] : `the subnet ${Subnet} has host bits: using ${exact}`;
+  });
+  const isBridge = (Driver || "bridge") === "bridge" && Scope !== "swarm";
+  const options = Object.entries(Options ?? {}).flatMap(([key, value]) => {
+    if (!key.startsWith(PREFIX)) return [];
+    const name = key.slice(PREFIX.length);
+    const hasEffect = OPTIONS.get(name)?.test(value) && (isBridge || !name.startsWith("bridge."));
+    return hasEffect ? [] : `the option ${key}=${value} has no effect`;
+  });
+  return [...subnets, ...options];
+}
