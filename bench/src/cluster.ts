@@ -9,7 +9,7 @@ const POLL_MS = 40;
 export interface Task {
   ID: string;
   DesiredState: string;
-  Status: { State: string; Err?: string; ContainerStatus?: { ContainerID: string } };
+  Status: { State: string; Timestamp: string; Err?: string; ContainerStatus?: { ContainerID: string } };
   NetworksAttachments?: { Network: { Spec: { Name: string } }; Addresses: string[] }[];
 }
 

@@ -69,7 +69,7 @@ export class Job {
     return this.#build;
   }
 
-  /** Tells the client something, as a step that does nothing. */
+  /** Sends the client a message, as a step that does nothing. */
   async note(text: string): Promise<void> {
     await this.step(`[internal] ${text}`, async () => {});
   }

@@ -1,4 +1,4 @@
-//! Tells of each address when it has first answered.
+//! Prints each address when it first answers.
 
 use std::io::{BufRead, Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -7,6 +7,7 @@ import { folder, startCreel } from "../creel.ts";
 import { buildLoad, loadImage } from "../load.ts";
 import { type Goal, type Measure, measure } from "../measure.ts";
 import { interleave, type Side } from "../rounds.ts";
+import { propagationMeasures } from "./propagation.ts";
 import { type Proxies, startProxies } from "./proxies.ts";
 import { startMeasures } from "./starts.ts";
 
@@ -174,6 +175,9 @@ export const network: Bench = {
     });
     await through({ name: "ingress through another node, new connection", ...us }, connecting);
     await through({ name: "ingress through another node, throughput", ...gbit }, throughput);
+    log("changes of a service, seen from another node");
+    const common = { image: image.tag, args: ["serve", "8080"], network: NETWORK };
+    measures.push(...(await propagationMeasures(lab, common, rounds)));
     const socket = join(lab.execRoot("node1"), "engine.sock");
     return [...measures, ...(await startMeasures(socket, image.tag, rounds, log))];
   },

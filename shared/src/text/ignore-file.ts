@@ -49,7 +49,7 @@ export interface IgnoreResult {
   matching: boolean[];
 }
 
-/** Tells which paths the patterns of an ignore file exclude. The last pattern that matches counts. */
+/** Decides which paths the patterns of an ignore file exclude. The last pattern that matches counts. */
 export class IgnorePatterns {
   readonly #rules: Rule[];
 
