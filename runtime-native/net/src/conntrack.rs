@@ -21,6 +21,10 @@ const TUPLE_ORIGINAL: u16 = 1;
 const TUPLE_REPLY: u16 = 2;
 const STATUS: u16 = 3;
 const SEEN_REPLY: u32 = 1 << 1;
+const PROTOCOL_INFO: u16 = 4;
+const PROTOCOL_INFO_TCP: u16 = 1;
+const TCP_STATE: u16 = 1;
+const TCP_ESTABLISHED: u8 = 3;
 const ID: u16 = 12;
 const TUPLE_IP: u16 = 1;
 const TUPLE_PROTOCOL: u16 = 2;
@@ -108,9 +112,12 @@ impl Drop for ConntrackFlusher {
 /// An entry to delete.
 struct Entry {
     family: Family,
-    /// Its original tuple.
-    tuple: Vec<u8>,
+    /// Identifies it. A client that uses its port again replaces the entry by one for another backend, which has the same
+    /// original tuple and often the same id.
+    reply_tuple: Vec<u8>,
     id: Vec<u8>,
+    /// The ends of an established TCP connection, as its client knows them.
+    established: Option<(SocketAddr, SocketAddr)>,
     /// Whether it is kept if there was an answer.
     unless_answered: bool,
 }
@@ -180,19 +187,14 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
     let dump = Message::new(GET, 0, &ALL_FAMILIES);
     socket
         .query_each(dump, true, |_, payload| {
-            if let Some(entry) = payload.get(4..).and_then(|p| obsolete.find(p)) {
-                if !entry.unless_answered {
-                    translated.extend(ends(&entry.tuple));
-                }
-                entries.push(entry);
-            }
+            entries.extend(payload.get(4..).and_then(|p| obsolete.find(p)));
         })
         .context(what)?;
     for entry in entries {
         let about = |kind| {
             let mut m = Message::new(kind, 0, &[entry.family.number(), 0, 0, 0]);
-            m.nested(TUPLE_ORIGINAL, |m| {
-                m.raw(&entry.tuple);
+            m.nested(TUPLE_REPLY, |m| {
+                m.raw(&entry.reply_tuple);
             });
             m.attribute(ID, &entry.id);
             m
@@ -210,9 +212,10 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
         if answered {
             continue;
         }
-        let m = about(DELETE);
         // The connection may have ended meanwhile.
-        let _ = socket.request(m);
+        if socket.request(about(DELETE)).is_ok() && !entry.unless_answered {
+            translated.extend(entry.established);
+        }
     }
     if obsolete.removed.is_empty() {
         return Ok(());
@@ -251,7 +254,8 @@ impl Obsolete {
     fn find(&self, payload: &[u8]) -> Option<Entry> {
         let entry = Attributes::parse(payload);
         let original = entry.get(TUPLE_ORIGINAL)?;
-        let target = address(entry.get(TUPLE_REPLY)?, IP_SOURCE)?;
+        let reply = entry.get(TUPLE_REPLY)?;
+        let target = address(reply, IP_SOURCE)?;
         let sent_to = address(original, IP_DESTINATION)?;
         let is_removed = sent_to != target && self.removed.contains(&target);
         let is_obsolete = if sent_to == target {
@@ -262,8 +266,9 @@ impl Obsolete {
         };
         is_obsolete.then_some(Entry {
             family: Family::of(target),
-            tuple: original.to_vec(),
+            reply_tuple: reply.to_vec(),
             id: entry.get(ID)?.to_vec(),
+            established: ends(original).filter(|_| tcp_state(&entry) == Some(TCP_ESTABLISHED)),
             unless_answered: sent_to != target && !is_removed,
         })
     }
@@ -273,6 +278,11 @@ impl Obsolete {
 fn is_answered(entry: &Attributes) -> bool {
     let status = entry.get(STATUS).and_then(|bytes| bytes.try_into().ok());
     status.is_some_and(|bytes| u32::from_be_bytes(bytes) & SEEN_REPLY != 0)
+}
+
+fn tcp_state(entry: &Attributes) -> Option<u8> {
+    let tcp = Attributes::parse(entry.get(PROTOCOL_INFO)?).get(PROTOCOL_INFO_TCP)?;
+    Attributes::parse(tcp).get(TCP_STATE)?.first().copied()
 }
 
 /// The addresses and ports of a TCP connection's tuple.

@@ -2,6 +2,7 @@
 
 mod bridge;
 mod common;
+mod conntrack;
 mod encryption;
 mod firewall;
 mod ipv6;

@@ -15,11 +15,11 @@ fn task(n: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 20, 0, n)
 }
 
-fn ingress(n: u8) -> Ipv4Addr {
+pub fn ingress(n: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 30, 0, n)
 }
 
-fn balancer(vip: Option<Ipv4Addr>, backends: &[Ipv4Addr], ports: Vec<IngressPort>) -> Balancer {
+pub fn balancer(vip: Option<Ipv4Addr>, backends: &[Ipv4Addr], ports: Vec<IngressPort>) -> Balancer {
     let backends = backends
         .iter()
         .map(|a| Backend {
@@ -44,7 +44,7 @@ fn only(balancer: Balancer) -> Update {
 }
 
 /// A sandbox on the gateway bridge, as tasks have it.
-fn task_on(node: &Node, id: &str, n: u8) -> Netns {
+pub fn task_on(node: &Node, id: &str, n: u8) -> Netns {
     let netns = node.sandbox(id);
     let out = endpoint(id, "gwbridge", "eth9", Ipv4Addr::new(172, 30, 1, n));
     node.host().connect(out).unwrap();
@@ -228,7 +228,7 @@ fn an_address_that_moves_is_reached_at_once() {
 }
 
 /// This node's part of the ingress network, and its bridge to the outside.
-fn join_ingress(node: &Node, n: u8) {
+pub fn join_ingress(node: &Node, n: u8) {
     let mut spec = overlay("ingress", 4096);
     spec.subnet = "10.30.0.0/24".parse().unwrap();
     spec.ingress = true;

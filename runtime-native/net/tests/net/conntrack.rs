@@ -1,0 +1,80 @@
+//! Flushing the connections of a removed backend.
+
+use crate::common::*;
+use crate::overlay::{balancer, ingress, join_ingress, task_on};
+use creel_net::netns::Netns;
+use creel_net::{IngressPort, Protocol, Update};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::ops::Range;
+use std::time::Duration;
+
+const CLIENT_PORTS: Range<u16> = 20_000..20_400;
+const VIP: Ipv4Addr = Ipv4Addr::new(10, 30, 0, 100);
+
+#[test]
+fn a_published_port_keeps_new_connections_from_the_ports_of_flushed_ones() {
+    let world = World::new();
+    let node = world.node(1);
+    join_ingress(&node, 1);
+    assert_new_connections_survive(&node, &world.machine(9), node.address, 8080);
+}
+
+#[test]
+fn a_virtual_address_keeps_new_connections_from_the_ports_of_flushed_ones() {
+    let world = World::new();
+    let node = world.node(1);
+    join_ingress(&node, 1);
+    let client = node.sandbox("client");
+    let attached = endpoint("client", "ingress", "eth0", ingress(9));
+    node.host().connect(attached).unwrap();
+    assert_new_connections_survive(&node, &client, VIP, 80);
+}
+
+/// The client uses its ports again, for the next backend, while the entries of its ended connections are flushed.
+fn assert_new_connections_survive(node: &Node, client: &Netns, address: Ipv4Addr, port: u16) {
+    let [old, new] = [10, 11].map(|n| {
+        let id = format!("t{n}");
+        let netns = task_on(node, &id, n);
+        let attached = endpoint(&id, "ingress", "eth0", ingress(n));
+        node.host().connect(attached).unwrap();
+        netns.run(|| TcpListener::bind("0.0.0.0:80")).unwrap().unwrap()
+    });
+    let serve_by = |n| {
+        let published = IngressPort {
+            published: 8080,
+            target: 80,
+            protocol: Protocol::Tcp,
+            address: None,
+        };
+        let update = Update {
+            full: true,
+            set: vec![balancer(Some(VIP), &[ingress(n)], vec![published])],
+            set_peers: vec![
+                peer(ingress(1), node.address, true),
+                peer(ingress(n), node.address, false),
+            ],
+            ..Update::default()
+        };
+        node.host().apply("ingress", update).unwrap();
+    };
+    serve_by(10);
+    for from in CLIENT_PORTS {
+        let mut stream = connect_from(client, from, address, port);
+        // The server closes first, so the client's port is free at once.
+        drop(old.accept().unwrap());
+        assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+    }
+    serve_by(11);
+    let connections: Vec<(TcpStream, TcpStream)> = CLIENT_PORTS
+        .map(|from| {
+            std::thread::sleep(Duration::from_millis(1));
+            (connect_from(client, from, address, port), new.accept().unwrap().0)
+        })
+        .collect();
+    // Like a slow answer: a packet of the client would be tracked anew.
+    for (mut stream, mut accepted) in connections {
+        accepted.write_all(b"!").unwrap();
+        stream.read_exact(&mut [0]).unwrap();
+    }
+}
