@@ -126,9 +126,9 @@ describe(`a cluster of ${RELEASE}`, function () {
     assert.ok(await isInClear());
     assert.match(
       await run("network inspect -f {{.Options.encrypted}} private", "node2"),
-      /node1 cannot encrypt/,
+      /node1.* cannot encrypt/,
     );
-    assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1 cannot encrypt/);
+    assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1.* cannot encrypt/);
   }
 
   async function downgradeOneNode(): Promise<void> {
