@@ -106,26 +106,22 @@ describe("the publisher", function () {
   });
 
   it("keeps a limited number of messages while there is no server, and reports how many it dropped", async () => {
-    await server.start();
-    const received: string[] = [];
+    // With a history, because the publisher may connect sooner than a subscriber.
+    const config = `jetstream { store_dir: "${dir}/store", max_file_store: 2G }`;
+    await server.start(config);
     const { address } = server;
     await server.kill();
-    const bus = publisher(address);
+    const bus = publisher(address, "max-size=100m");
     const body = `{"text":"${"x".repeat(100_000)}"}\n`;
     for (let n = 0; n < 1000; n++) bus.add(message("creel.c.events.container.start", body));
     assert.equal(bus.hasRoom, false);
-    await server.start();
-    const subscriber = await connect({ servers: address });
-    subscriber.subscribe("creel.>", {
-      callback: (_, { data }) => received.push(Buffer.from(data).toString()),
-    });
-    await subscriber.flush();
+    await server.start(config);
     await bus.room();
-    await until("the report", () => received.some((each) => each.includes("dropped")));
-    const { dropped } = JSON.parse(received.find((each) => each.includes("dropped"))!) as { dropped: number };
+    await new Promise<void>((onSent) => bus.add({ ...message("creel.c.end", "end\n"), onSent }));
+    const received = (await history()).slice(0, -1);
+    const { dropped } = JSON.parse(received.at(-1)!) as { dropped: number };
     assert.ok(dropped > 500 && dropped < 1000, String(dropped));
     assert.equal(received.length - 1, 1000 - dropped);
-    await subscriber.close();
   });
 
   it("splits messages that are larger than the server's max_payload", async () => {
