@@ -115,7 +115,7 @@ export class SimulatedEngine {
       waitContainer: (id) => call(0, () => this.#wait(id)),
       isListening: () => call(1, () => true),
       networks: () => call(1, () => [...this.#networks.values()]),
-      createNetwork: (network) => call(5, () => void this.#networks.set(network.id || network.name, network)),
+      createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),
       removeNetwork: (id) => call(5, () => void this.#networks.delete(id)),
       applyEndpoints: () => call(1, () => {}),
       watchContainers: (onChange, signal) => {

@@ -88,7 +88,7 @@ export class SimulatedEngine implements Engine {
     return [...this.#made.values()];
   }
   async createNetwork(network: Network) {
-    this.#made.set(network.id || network.name, network);
+    this.#made.set(network.id, network);
   }
   async removeNetwork(id: string) {
     this.#made.delete(id);
