@@ -13,6 +13,7 @@ import type { AttachmentRefusal, AttachmentRequest } from "@creel/shared/gen/clu
 import type { NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Engine } from "../ports.ts";
+import { TASK_LABEL } from "../tasks/spec.ts";
 
 const ATTACH_TIMEOUT_MS = 15_000;
 /** Container changes within this time are reported together. */
@@ -208,11 +209,16 @@ export class Attachments {
   }
 }
 
-/** Whether the container has this attachment: addresses on cluster networks are unique. */
-function usesAddress({ networks, endpoints }: Container, { networkId, address }: NodeAttachment): boolean {
+/** Whether the container has this attachment. */
+function usesAddress(
+  { spec, networks, endpoints }: Container,
+  { networkId, address }: NodeAttachment,
+): boolean {
+  // A task that is stopping may have the same address on a network that was removed; tasks name networks by id.
+  const isTask = spec?.labels[TASK_LABEL] !== undefined;
   return (
     address !== "" &&
-    (networks.some((network) => network.address === address) ||
+    (networks.some((own) => own.address === address && (!isTask || own.network === networkId)) ||
       endpoints.some((endpoint) => endpoint.networkId === networkId && endpoint.address === address))
   );
 }
