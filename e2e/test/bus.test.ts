@@ -147,9 +147,10 @@ describe("events, logs and stats on NATS", function () {
       await until("lines", async () => output.includes("n=20\n"));
       assert.match(output, /^service count: create$/m);
       await server.kill();
-      await until("a warning", async () => /bus nats:\/\/[\d.]+:4223: /.test(await warnings("node3")));
-      const { stdout } = await creel(lab, "node3").run(["doctor"]);
-      assert.match(stdout, /bus nats:\/\/[\d.]+:4223: connection refused/);
+      // Until the first attempt to reconnect, the warning is that the connection was closed.
+      const refused = /bus nats:\/\/[\d.]+:4223: connection refused/;
+      await until("a warning", async () => refused.test(await warnings("node3")));
+      assert.match((await creel(lab, "node3").run(["doctor"])).stdout, refused);
       await until("a change", async () => (await on().run(["service", "scale", "-d", "count=2"])).code === 0);
       await server.start(config);
       const returned = output.length;
