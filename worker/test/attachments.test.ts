@@ -5,6 +5,7 @@ import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.
 import { NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { Attachments } from "../src/attachments/attachments.ts";
+import { TASK_LABEL } from "../src/tasks/spec.ts";
 import { until } from "./until.ts";
 
 describe("attachments", () => {
@@ -87,6 +88,19 @@ describe("attachments", () => {
     const before = reports.length;
     attachments.onSessionOpened();
     await until("it is reported again", () => reports.length > before);
+    release();
+    await until("it is released", () => last().length === 0);
+  });
+
+  it("are released although a stopping task has the same address on another network", async () => {
+    attachments.setAssigned([]);
+    const { release } = await attach("10.5.0.3");
+    containers = [
+      Container.fromPartial({
+        spec: { labels: { [TASK_LABEL]: "t1" } },
+        networks: [{ network: "removed", address: "10.5.0.3" }],
+      }),
+    ];
     release();
     await until("it is released", () => last().length === 0);
   });
