@@ -1,5 +1,6 @@
 //! The files of a log: the current one and, after rotations, older ones `.1`, `.2`, …, which may be compressed.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -10,7 +11,9 @@ use flate2::bufread::GzDecoder;
 
 use super::driver::{Decoded, decode, last};
 
-const MAX_ROTATED: u32 = 1000;
+/// So many unused numbers in a row are the end of a log's files. A rotation renames one file after the other, so a
+/// number is unused during it, and also afterwards if the shim was killed.
+const MAX_UNUSED: usize = 8;
 const BLOCK: usize = 64 << 10;
 /// Longer than any entry of any driver.
 const WINDOW: u64 = 256 << 10;
@@ -70,6 +73,20 @@ impl LogFile {
         Ok(read)
     }
 
+    /// Goes back to the beginning, without the file's name, which a rotation may have changed.
+    fn rewind(&mut self) -> io::Result<()> {
+        self.offset = 0;
+        match &mut self.source {
+            Source::Plain(file) => file.rewind(),
+            Source::Compressed(decoder) => {
+                let mut file = decoder.get_ref().get_ref().try_clone()?;
+                file.rewind()?;
+                **decoder = GzDecoder::new(BufReader::with_capacity(BLOCK, file));
+                Ok(())
+            }
+        }
+    }
+
     fn skip(&mut self, count: u64) -> io::Result<()> {
         self.offset = count;
         match &mut self.source {
@@ -79,14 +96,15 @@ impl LogFile {
     }
 }
 
-/// The files of a log, newest first. Compressed ones are listed by their uncompressed name.
-fn newest_first(log: &Path) -> impl Iterator<Item = PathBuf> {
-    let older = (1..MAX_ROTATED).map({
-        let log = log.to_path_buf();
-        move |number| rotated(&log, number)
-    });
-    std::iter::once(log.to_path_buf())
-        .chain(older.take_while(|path| path.exists() || compressed(path).exists()))
+/// Opens the files of a log, newest first. Rotations only give files higher numbers, so those that happen meanwhile hide
+/// no file. But files can then come again, preceded by those that were begun meanwhile.
+fn newest_first(log: &Path) -> impl Iterator<Item = io::Result<LogFile>> {
+    let older = (1..).map(|number| rotated(log, number));
+    let mut paths = std::iter::once(log.to_path_buf()).chain(older);
+    std::iter::from_fn(move || {
+        let mut next = paths.by_ref().take(MAX_UNUSED);
+        next.find_map(|path| LogFile::open(&path).transpose())
+    })
 }
 
 /// A position in a log. It survives rotations, because the open file is recognized under its new name.
@@ -111,17 +129,18 @@ impl Cursor {
     /// The position before the last `tail` entries (all if negative); `None` if there is no file yet.
     pub fn at_tail(log: &Path, driver: LogDriver, tail: i64) -> io::Result<Option<Self>> {
         let mut wanted = u64::try_from(tail).ok();
-        let mut place = None;
-        for path in newest_first(log) {
-            let Some(mut file) = LogFile::open(&path)? else {
-                break;
-            };
-            if let Some(wanted) = &mut wanted {
-                let (offset, found) = tail_of(&mut file, &path, driver, *wanted)?;
+        let mut counted = HashSet::new();
+        let mut cursor = None;
+        for file in newest_first(log) {
+            let mut file = file?;
+            if let Some(wanted) = &mut wanted
+                && counted.insert(file.identity.clone())
+            {
+                let (offset, found) = tail_of(&mut file, driver, *wanted)?;
                 file.skip(offset)?;
                 *wanted -= found;
             }
-            place = Some(Self {
+            cursor = Some(Self {
                 log: log.to_path_buf(),
                 file,
                 gap: false,
@@ -130,15 +149,13 @@ impl Cursor {
                 break;
             }
         }
-        Ok(place)
+        Ok(cursor)
     }
 
     /// The cursor at `position`, or at the beginning if that file was deleted.
     pub fn at(log: &Path, driver: LogDriver, position: &Position) -> io::Result<Option<Self>> {
-        for path in newest_first(log) {
-            let Some(mut file) = LogFile::open(&path)? else {
-                break;
-            };
+        for file in newest_first(log) {
+            let mut file = file?;
             if file.identity == position.file {
                 file.skip(position.offset)?;
                 let log = log.to_path_buf();
@@ -190,10 +207,8 @@ impl Cursor {
 
     fn newer(&self) -> io::Result<Option<LogFile>> {
         let mut newer = None;
-        for path in newest_first(&self.log) {
-            let Some(file) = LogFile::open(&path)? else {
-                continue;
-            };
+        for file in newest_first(&self.log) {
+            let file = file?;
             if file.identity == self.file.identity {
                 return Ok(newer);
             }
@@ -209,19 +224,18 @@ fn is_gap(number: u64, next: &LogFile) -> bool {
     number != 0 && next.number > number + 1
 }
 
-/// The offset of the last `wanted` entries of a file, and how many it has. A compressed file is opened again for this.
-fn tail_of(file: &mut LogFile, path: &Path, driver: LogDriver, wanted: u64) -> io::Result<(u64, u64)> {
+/// The offset of the last `wanted` entries of a file, and how many it has.
+fn tail_of(file: &mut LogFile, driver: LogDriver, wanted: u64) -> io::Result<(u64, u64)> {
     if let Source::Plain(plain) = &mut file.source {
         return tail_of_plain(plain, driver, wanted);
     }
     let total = count(file, driver, u64::MAX)?.1;
-    let reopen = || LogFile::open(path)?.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound));
-    *file = reopen()?;
+    file.rewind()?;
     if total <= wanted {
         return Ok((0, total));
     }
     let (offset, _) = count(file, driver, total - wanted)?;
-    *file = reopen()?;
+    file.rewind()?;
     Ok((offset, wanted))
 }
 
@@ -274,4 +288,106 @@ fn tail_of_plain(file: &mut File, driver: LogDriver, wanted: u64) -> io::Result<
         }
     }
     Ok((end, found))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::io::Write;
+
+    use super::*;
+
+    const DRIVER: LogDriver = LogDriver::JsonFile;
+
+    fn lines(range: std::ops::Range<u32>) -> String {
+        let line =
+            |n| format!("{{\"log\":\"{n}\\n\",\"stream\":\"stdout\",\"time\":\"2026-01-01T00:00:00Z\"}}\n");
+        range.map(line).collect()
+    }
+
+    fn read_on(cursor: &mut Cursor) -> String {
+        let (mut text, mut block) = (Vec::new(), [0; 4096]);
+        while let n @ 1.. = cursor.read(&mut block).unwrap() {
+            text.extend_from_slice(&block[..n]);
+        }
+        String::from_utf8(text).unwrap()
+    }
+
+    fn name(log: &Path, number: u32) -> PathBuf {
+        match number {
+            0 => log.to_path_buf(),
+            _ => rotated(log, number),
+        }
+    }
+
+    #[test]
+    fn reads_all_files_at_each_step_of_a_rotation() {
+        const FILES: u32 = 4;
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("json.log");
+        for n in 0..FILES {
+            fs::write(name(&log, FILES - 1 - n), lines(n..n + 1)).unwrap();
+        }
+        let tail = |count| Cursor::at_tail(&log, DRIVER, count).unwrap().expect("a file");
+        let start = tail(-1).position(0);
+        let followers: Vec<_> = (0..FILES).rev().map(|step| (step, tail(-1))).collect();
+        for (step, mut follower) in followers {
+            fs::rename(name(&log, step), name(&log, step + 1)).unwrap();
+            let mut resumed = Cursor::at(&log, DRIVER, &start).unwrap().expect("a file");
+            for cursor in [&mut follower, &mut resumed, &mut tail(-1)] {
+                assert_eq!(read_on(cursor), lines(0..FILES), "without file {step}");
+            }
+            assert_eq!(read_on(&mut tail(3)), lines(1..FILES), "without file {step}");
+        }
+    }
+
+    #[test]
+    fn counts_a_file_once_that_is_found_under_two_numbers() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("json.log");
+        fs::write(&log, lines(2..4)).unwrap();
+        fs::hard_link(&log, rotated(&log, 1)).unwrap();
+        fs::write(rotated(&log, 2), lines(0..2)).unwrap();
+        let mut cursor = Cursor::at_tail(&log, DRIVER, 3).unwrap().unwrap();
+        assert_eq!(read_on(&mut cursor), lines(1..4));
+    }
+
+    #[test]
+    fn reads_without_gaps_while_another_thread_rotates() {
+        const FILES: u32 = 150;
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("json.log");
+        let file = |n: u32| lines(2 * n..2 * n + 2);
+        fs::write(&log, file(0)).unwrap();
+        let rotate = || {
+            for n in 1..FILES {
+                for number in (1..n).rev() {
+                    let packed = |number| compressed(&rotated(&log, number));
+                    fs::rename(packed(number), packed(number + 1)).unwrap();
+                }
+                let full = rotated(&log, 1);
+                fs::rename(&log, &full).unwrap();
+                fs::write(&log, file(n)).unwrap();
+                let unfinished = dir.path().join("unfinished");
+                let mut encoder = flate2::GzBuilder::new()
+                    .comment(identity(&File::open(&full).unwrap()).unwrap())
+                    .write(File::create(&unfinished).unwrap(), flate2::Compression::fast());
+                encoder.write_all(file(n - 1).as_bytes()).unwrap();
+                encoder.finish().unwrap();
+                fs::rename(&unfinished, compressed(&full)).unwrap();
+                // Kept under another name, so that no later file gets its inode within one tick of the clock.
+                fs::rename(&full, dir.path().join(n.to_string())).unwrap();
+            }
+        };
+        let all = lines(0..2 * FILES);
+        let tail = |count| read_on(&mut Cursor::at_tail(&log, DRIVER, count).unwrap().expect("a file"));
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(rotate);
+            while !writer.is_finished() {
+                assert!(all.starts_with(&tail(-1)), "lines are missing or repeated");
+                assert!(all.contains(&tail(21)), "the tail is not in one piece");
+            }
+        });
+        assert_eq!(tail(-1), all);
+    }
 }

@@ -80,7 +80,7 @@ impl LogFile {
             size: 0,
             compressing: None,
         };
-        log.reopen()?;
+        log.reopen(1)?;
         Ok(log)
     }
 
@@ -105,7 +105,7 @@ impl LogFile {
     /// Writes complete entries: all of them or none.
     pub(super) fn append(&mut self, entries: &[u8]) -> io::Result<()> {
         if self.file.is_none() {
-            self.reopen()?;
+            self.reopen(1)?;
         }
         let Some(file) = &mut self.file else { return Ok(()) };
         let written = file.write_all(entries);
@@ -141,11 +141,7 @@ impl LogFile {
             // If compression cannot be started, the file stays uncompressed.
             self.compressing = Helper::spawn(&[keep], work).ok();
         }
-        self.reopen()?;
-        if let Some(file) = &self.file {
-            set_number(file, next);
-        }
-        Ok(())
+        self.reopen(next)
     }
 
     /// Stops a helper that is still compressing a file.
@@ -156,7 +152,8 @@ impl LogFile {
         }
     }
 
-    fn reopen(&mut self) -> io::Result<()> {
+    /// Opens the current file. A new one gets the number `next`.
+    fn reopen(&mut self, next: u64) -> io::Result<()> {
         if let Some(folder) = self.config.path.parent().filter(|folder| !folder.exists()) {
             fs::create_dir(folder)?;
         }
@@ -168,7 +165,7 @@ impl LogFile {
             .open(&self.config.path)?;
         self.size = repair(&mut file, self.config.driver)?;
         if self.size == 0 && number(&file) == 0 {
-            set_number(&file, 1);
+            set_number(&file, next);
         }
         self.file = Some(file);
         Ok(())
