@@ -198,7 +198,7 @@ describe("requests to a service", function () {
       const own = failures.filter(({ target }) => !target.startsWith(address));
       const last = Math.max(cut, ...own.map(({ at }) => at));
       note(`${own.length} of ${total} requests failed; the last began ${seconds(last - cut)} after the cut`);
-      assert.ok(last < healed && last - cut < 4000, JSON.stringify(own.slice(-5)));
+      assert.ok(last < healed && last - cut < 2000, JSON.stringify(own.slice(-5)));
     }
   });
 });
