@@ -1,4 +1,4 @@
-import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
+import { append, type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 import type { ClusterBackend, ClusterEvent, EngineBackend } from "./backend.ts";
 
 /** One event in Docker's terms. */
@@ -116,7 +116,7 @@ export class EventHub {
       wake();
     };
     signal.addEventListener("abort", onAbort);
-    if (since !== "0") queue.push(...this.#since(BigInt(since), tasks));
+    if (since !== "0") append(queue, this.#since(BigInt(since), tasks));
     this.#readers.add(reader);
     const timer = end === 0n ? undefined : this.#at(end, onAbort);
     try {

@@ -1,3 +1,4 @@
+import { append, minOf } from "@creel/shared";
 import type { StatusResponse, Vertex } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import { statusOf } from "./status.ts";
 
@@ -71,10 +72,10 @@ export class Progress {
     let i = reader.position - this.#offset;
     for (; i < this.#entries.length && size < MAX_MESSAGE; i++) {
       const entry = this.#entries[i]!;
-      joined.vertexes.push(...entry.vertexes);
-      joined.statuses.push(...entry.statuses);
-      joined.logs.push(...entry.logs);
-      joined.warnings.push(...entry.warnings);
+      append(joined.vertexes, entry.vertexes);
+      append(joined.statuses, entry.statuses);
+      append(joined.logs, entry.logs);
+      append(joined.warnings, entry.warnings);
       size += sizeOf(entry);
     }
     if (i === reader.position - this.#offset) return undefined;
@@ -84,7 +85,7 @@ export class Progress {
   }
 
   #dropRead(): void {
-    const position = Math.min(...[...this.#readers].map((reader) => reader.position));
+    const position = minOf([...this.#readers].map((reader) => reader.position));
     for (const entry of this.#entries.splice(0, position - this.#offset)) this.#kept -= sizeOf(entry);
     this.#offset = position;
   }

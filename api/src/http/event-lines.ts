@@ -1,4 +1,5 @@
 import type { IncomingMessage } from "node:http";
+import { append } from "@creel/shared";
 import type { FastifyReply } from "fastify";
 import { discardBody } from "./request-body.ts";
 import { openStream, writeLine } from "./stream.ts";
@@ -30,7 +31,7 @@ export class EventLines {
   /** Sends lines, or discards them if the client does not read. */
   add(lines: unknown[]): void {
     if (lines.length === 0) return;
-    if (!this.#body.readableEnded) this.#waiting.push(...lines);
+    if (!this.#body.readableEnded) append(this.#waiting, lines);
     else this.#write(lines);
   }
 

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, maxOf } from "@creel/shared";
 import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
 import { parseFilters } from "../http/filters.ts";
 import { firstText, flag, integer, type Query } from "../http/query.ts";
@@ -43,6 +43,6 @@ export function toPruneRequest(query: Query): PruneBuildsRequest | undefined {
   return {
     filters: [...parsed].map(([key, values]) => ({ key, values })),
     all: flag(query, "all"),
-    keepBytes: Math.max(0, ...sizes),
+    keepBytes: maxOf(sizes, 0),
   };
 }

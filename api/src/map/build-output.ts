@@ -1,6 +1,6 @@
 import { StringDecoder } from "node:string_decoder";
 import type { BuildEvent, BuildFailure, StepStatus } from "@creel/builder";
-import { messageOf } from "@creel/shared";
+import { append, messageOf } from "@creel/shared";
 import { sourceLines } from "@creel/shared/source-lines";
 import { errorMessageLine } from "../http/stream.ts";
 import { progressBar } from "./progress.ts";
@@ -33,7 +33,7 @@ export class LastLines {
   #size = 0;
 
   add(lines: BuildLine[]): void {
-    this.lines.push(...lines);
+    append(this.lines, lines);
     this.#size += lines.reduce((sum, line) => sum + sizeOf(line), 0);
     while (this.#size > MAX_HELD) this.#size -= sizeOf(this.lines.shift()!);
   }
@@ -144,9 +144,9 @@ export class ClassicOutput implements BuildOutput {
     for (;;) {
       const step = [...this.#steps.values()].find((each) => each.instruction.number === this.#current);
       if (!step || (step.status.started === undefined && step.status.completed === undefined)) return lines;
-      lines.push(...show(step));
+      append(lines, show(step));
       if (step.status.completed === undefined || step.status.error !== undefined) return lines;
-      lines.push(...this.#result(step));
+      append(lines, this.#result(step));
       this.#current++;
     }
   }

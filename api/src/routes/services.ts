@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { append, CreelError } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -103,7 +103,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
         existingAuth(service, text(query, "registryAuthFrom"));
       const current = service.spec?.task?.container?.image ?? "";
       setAuth(spec, auth);
-      pinWarnings.push(...(await pinImage(context, spec, { auth, current, skip: skipsPinning(request) })));
+      append(pinWarnings, await pinImage(context, spec, { auth, current, skip: skipsPinning(request) }));
     }
     const { warnings } = await cluster.control(
       ControlRequest.fromPartial({

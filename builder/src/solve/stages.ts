@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { append } from "@creel/shared";
 import type { StepResult } from "@creel/shared/gen/engine/v1/build.ts";
 import type { Dockerfile } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
@@ -206,12 +207,16 @@ class InstructionNumbers {
 
   constructor(plan: Plan, dockerfile: Dockerfile) {
     this.globalArgs = dockerfile.globalArgs.map(({ original }) => original);
-    this.#texts.push(...this.globalArgs);
+    append(this.#texts, this.globalArgs);
     for (const { selected } of plan.stages) {
       const { from, instructions } = selected.stage;
       this.#texts.push(from.original);
       this.#first.set(selected.index, this.#texts.length);
-      if (!selected.replaced) this.#texts.push(...instructions.map(({ original }) => original));
+      if (!selected.replaced)
+        append(
+          this.#texts,
+          instructions.map(({ original }) => original),
+        );
     }
   }
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, newId } from "@creel/shared";
+import { CreelError, maxOf, newId } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { SecretSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
@@ -96,7 +96,11 @@ export function rotateSecretOrConfig(
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec!.name });
   }
   // Revision numbers are never reused, as nodes identify values by them.
-  const number = Math.max(existing.rotation?.to ?? 0, ...existing.revisions.map((r) => r.number)) + 1;
+  const number =
+    maxOf(
+      existing.revisions.map((r) => r.number),
+      existing.rotation?.to ?? 0,
+    ) + 1;
   const now = clock.now();
   const used = servicesUsing(view, kind, id).length > 0;
   const rotation = {

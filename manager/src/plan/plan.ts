@@ -1,4 +1,4 @@
-import { type Clock, CreelError, isCreelError, type Plan, type Random } from "@creel/shared";
+import { append, type Clock, CreelError, isCreelError, type Plan, type Random } from "@creel/shared";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { RaftStatus } from "node-raft-server";
 import { proposalFor } from "../control/control.ts";
@@ -47,7 +47,7 @@ export class ChangePlan {
     const { actions, id, warnings } = proposalFor(this.#withCurrentVersion(request), context);
     const [refusal] = this.#dryRun.apply(actions);
     if (refusal) throw new CreelError(refusal.code, refusal.params);
-    this.#warnings.push(...warnings);
+    append(this.#warnings, warnings);
     return { id, index: this.view().index, warnings, moves: [] };
   }
 

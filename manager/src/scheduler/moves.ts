@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { acceptsTasks, isUpdating, isWanted, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -23,7 +23,7 @@ export function planMoves(view: StoreView, max: number, now: Millis): Move[] {
     for (let before = -1; before < moves.length && moves.length < max; ) {
       before = moves.length;
       for (const info of planner.fullestFirst()) {
-        if (moves.length < max) moves.push(...planner.movesFrom(info, max - moves.length, better));
+        if (moves.length < max) append(moves, planner.movesFrom(info, max - moves.length, better));
       }
     }
   }

@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -128,7 +128,7 @@ function assignToBestNodes(
     err: "",
     ...placement,
   }));
-  assignments.push(...returned);
+  append(assignments, returned);
   if (err === "") return { assignments, complete };
   const unplaced = complete ? batch.slice(placements.length) : [...tasks.values()].slice(placements.length);
   for (const task of unplaced) {

@@ -1,4 +1,4 @@
-import type { Millis, Why, WhyCause } from "@creel/shared";
+import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
@@ -70,7 +70,7 @@ function mergeCauses(causes: WhyCause[]): WhyCause[] {
       continue;
     }
     existing.count++;
-    if (existing.tasks.length < TASKS_NAMED) existing.tasks.push(...cause.tasks);
+    if (existing.tasks.length < TASKS_NAMED) append(existing.tasks, cause.tasks);
     existing.at = Math.max(existing.at, cause.at);
     existing.until = Math.max(existing.until, cause.until);
   }

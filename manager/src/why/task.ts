@@ -1,4 +1,4 @@
-import type { Millis, Why, WhyCause } from "@creel/shared";
+import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { startTimeOf } from "../loops/restart/restart.ts";
 import { byAge, SlotFinder } from "../loops/slots.ts";
@@ -13,10 +13,10 @@ const MAX_PREDECESSORS = 20;
 export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   const service = view.service(task.serviceId);
   const causes = [...presentCauses(view, task, now)];
-  causes.push(...pastCauses(view, task));
+  append(causes, pastCauses(view, task));
   for (const before of predecessors(view, service, task)) {
     const past = pastCauses(view, before).filter(({ code }) => code !== "restarted");
-    causes.push(...endCauses(view, before), ...past);
+    append(causes, [...endCauses(view, before), ...past]);
   }
   const summary = `${taskName(view, task)} ${stateText(view, task)}`;
   return { kind: "task", id: task.id, name: taskName(view, task), now, summary, stuck: "", causes };

@@ -5,10 +5,11 @@ import { sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkPurity } from "./purity.ts";
 import { checkSizes } from "./sizes.ts";
+import { checkSpreads } from "./spreads.ts";
 
 const files = sources();
-const complaints = [checkImports, checkCycles, checkSizes, checkPurity, checkDocs].flatMap((check) =>
-  check(files),
+const complaints = [checkImports, checkCycles, checkSizes, checkPurity, checkSpreads, checkDocs].flatMap(
+  (check) => check(files),
 );
 for (const complaint of complaints) console.error(complaint);
 console.log(`tidy: ${files.length} files, ${complaints.length} complaints`);

@@ -1,4 +1,4 @@
-import type { Random } from "@creel/shared";
+import { minOf, type Random } from "@creel/shared";
 import type { ContentStat } from "@creel/shared/gen/cluster/v1/images.ts";
 import { SMALL_BLOB_BYTES } from "./transfer-tracker.ts";
 
@@ -31,14 +31,14 @@ export function selectSource<Node>(
   const shares = candidates.filter(
     ({ stat, suspect: doubtful }) => !doubtful && (stat.size >= 0 || stat.receiving),
   );
-  const leastSent = Math.min(...shares.map(({ stat }) => stat.sent));
+  const leastSent = minOf(shares.map(({ stat }) => stat.sent));
   const isOverused = ({ stat }: SourceCandidate<Node>) =>
     stat.size >= SMALL_BLOB_BYTES && stat.sent >= leastSent + MAX_EXTRA_COPIES * stat.size;
   const eligible = fair ? free.filter((candidate) => !isOverused(candidate)) : free;
   if (eligible.length === 0) return "busy";
   const rank = ({ suspect: doubtful, stat }: SourceCandidate<Node>) =>
     doubtful ? Number.MAX_SAFE_INTEGER : stat.sent;
-  const lowest = Math.min(...eligible.map(rank));
+  const lowest = minOf(eligible.map(rank));
   const best = eligible.filter((candidate) => rank(candidate) === lowest);
   const { node, stat } = best[Math.floor(random.next() * best.length)]!;
   return { node, size: stat.size };

@@ -1,5 +1,5 @@
 import type { Dockerfile, DockerfileWarning } from "@creel/builder";
-import { messageOf } from "@creel/shared";
+import { maxOf, messageOf, minOf } from "@creel/shared";
 import { sourceOf } from "../errors.ts";
 import { toRange } from "../status.ts";
 import type { Answer } from "./answer.ts";
@@ -60,7 +60,7 @@ function excerpt({ name, text }: Source, marked: Lines): string {
   if (marked.length === 0) return "";
   const lines = text.split("\n");
   const first = lineOf(marked);
-  const last = Math.max(...marked.map(({ end }) => end));
+  const last = maxOf(marked.map(({ end }) => end));
   const shown: string[] = [];
   for (let i = Math.max(1, first - AROUND); i <= Math.min(lines.length, last + AROUND); i++) {
     const mark = marked.some(({ start, end }) => start <= i && i <= end) ? ">>>" : "   ";
@@ -70,5 +70,5 @@ function excerpt({ name, text }: Source, marked: Lines): string {
 }
 
 function lineOf(lines: Lines): number {
-  return Math.min(...lines.map(({ start }) => start));
+  return minOf(lines.map(({ start }) => start));
 }

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import { append } from "@creel/shared";
 import type {
   Action,
   AllocateNetwork,
@@ -66,7 +67,7 @@ class Round {
     if (networks.length > 0 || changed.full || changed.nodes.size > 0) {
       for (const value of encryptNetworks(this.view))
         actions.push({ kind: { $case: "allocateNetwork", value } });
-      actions.push(...this.nodes(), ...this.attachments());
+      append(actions, [...this.nodes(), ...this.attachments()]);
     }
 
     const newTasks = this.view.recordsInState(TaskState.TASK_STATE_NEW).filter(isWanted);
@@ -81,7 +82,7 @@ class Round {
       if (typeof result === "string") failures.set(id, result);
       else if (result) actions.push(result);
     }
-    actions.push(...this.tasks(newTasks, failures));
+    append(actions, this.tasks(newTasks, failures));
     return actions;
   }
 

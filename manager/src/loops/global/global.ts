@@ -1,3 +1,4 @@
+import { append } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
@@ -16,7 +17,7 @@ export const global: Loop = (view, changed, context) => {
     : [...changedServices(view, changed)].flatMap((id) => view.service(id) ?? []);
   const actions: Action[] = [];
   for (const service of services) {
-    if (isGlobal(service)) actions.push(...reconcile(view, service, context));
+    if (isGlobal(service)) append(actions, reconcile(view, service, context));
   }
   return { actions };
 };

@@ -1,3 +1,4 @@
+import { append } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
@@ -47,7 +48,11 @@ function reconcileReplicated(
   let active = 0;
   for (const [slot, tasks] of slots) {
     const activeTasks = tasks.filter((t) => isActive(t) && isCurrent(service, t));
-    if (slot >= totalCompletions) surplus.push(...activeTasks.map((t) => t.id));
+    if (slot >= totalCompletions)
+      append(
+        surplus,
+        activeTasks.map((t) => t.id),
+      );
     else if (activeTasks.length > 0) active++;
   }
   const free: number[] = [];

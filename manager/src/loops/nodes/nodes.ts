@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -44,22 +44,22 @@ function stopTasks(
   const changedNodes = findChangedNodes(view, changed);
   for (const node of view.nodes()) {
     if (isDown(node)) {
-      if (changedNodes.has(node.id)) actions.push(...stopAll(view, node.id, downCause(node)));
+      if (changedNodes.has(node.id)) append(actions, stopAll(view, node.id, downCause(node)));
       const since = node.status?.since || (node.meta?.updatedAt ?? 0);
-      if (context.now >= since + ORPHAN_AFTER) actions.push(...orphan(view, node, context.now));
+      if (context.now >= since + ORPHAN_AFTER) append(actions, orphan(view, node, context.now));
       else wake(since + ORPHAN_AFTER);
     } else if (isDrained(node)) {
       const cause = newCause(CauseKind.CAUSE_NODE_DRAINED, { subject: node.id });
-      actions.push(...moveTasks(view, finder, view.recordsOnNode(node.id), cause, context, wake));
+      append(actions, moveTasks(view, finder, view.recordsOnNode(node.id), cause, context, wake));
     }
   }
   for (const task of misplaced) {
     const cause = newCause(CauseKind.CAUSE_NODE_UNFIT, { subject: task.nodeId });
-    actions.push(...moveTasks(view, finder, [task], cause, context, wake));
+    append(actions, moveTasks(view, finder, [task], cause, context, wake));
   }
   for (const id of changedNodes) {
     if (!view.node(id))
-      actions.push(...stopAll(view, id, newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id })));
+      append(actions, stopAll(view, id, newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id })));
   }
   return wakeAt === undefined ? { actions } : { actions, wakeAt };
 }
@@ -134,7 +134,7 @@ function moveTasks(
         nodeId: "",
         desiredState: replacementState(view.service(task.serviceId)!),
       };
-      actions.push(...createTasks(task.serviceId, [replacement], cause));
+      append(actions, createTasks(task.serviceId, [replacement], cause));
     } else if (handover.state === "starting") {
       wake(handover.until);
     } else {

@@ -1,3 +1,4 @@
+import { append, maxOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inBatches, isFinished, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
@@ -37,7 +38,7 @@ export function reaper(): Loop {
         } else if (isRemovable(task, service === undefined)) remove.push(task.id);
         else if (!service && task.desiredState < TaskState.TASK_STATE_REMOVE) mark.push(task.id);
       }
-      if (service) remove.push(...beyondHistory(view, service));
+      if (service) append(remove, beyondHistory(view, service));
     }
     const cause = newCause(CauseKind.CAUSE_SERVICE_REMOVED);
     const actions = [...setDesiredState(mark, TaskState.TASK_STATE_REMOVE, cause), ...removeTasks(remove)];
@@ -49,7 +50,7 @@ function retainedUntil(tasks: TaskRecord[], now: number): number {
   // Tasks that are not marked yet change with this round's actions.
   const isUnmarked = (task: TaskRecord) =>
     !isFinished(task) && task.desiredState < TaskState.TASK_STATE_REMOVE;
-  const changedAt = tasks.some(isUnmarked) ? now : Math.max(...tasks.map((task) => task.updatedAt));
+  const changedAt = tasks.some(isUnmarked) ? now : maxOf(tasks.map((task) => task.updatedAt));
   return changedAt + REMOVED_SERVICE_RETENTION_MS;
 }
 

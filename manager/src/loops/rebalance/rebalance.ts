@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Move, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isLive, isUpdating, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
@@ -111,6 +111,6 @@ class Round {
       desiredState: replacementState(service),
     };
     const cause = newCause(CauseKind.CAUSE_REBALANCE, { subject: task.nodeId });
-    this.created.push(...createTasks(service.id, [replacement], cause));
+    append(this.created, createTasks(service.id, [replacement], cause));
   }
 }

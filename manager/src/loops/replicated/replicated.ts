@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isReplicated, isUnavailable, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
@@ -14,7 +14,7 @@ export const replicated: Loop = (view, changed, context) => {
   const actions: Action[] = [];
   for (const id of servicesToReconcile(view, changed)) {
     const service = view.service(id);
-    if (service && isReplicated(service)) actions.push(...reconcile(view, service, context));
+    if (service && isReplicated(service)) append(actions, reconcile(view, service, context));
   }
   return { actions };
 };

@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, maxOf } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   isDown,
@@ -62,7 +62,12 @@ function unplacedUntil(
   const mustStop = (t: TaskRecord) =>
     occupiesNode(t) && !isDown(view.node(t.nodeId)) && !(startFirst && isWanted(t));
   if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
-  return Math.max(replacement.statusAt, ...tasks.map((t) => t.updatedAt)) + UNPLACED_TIMEOUT;
+  return (
+    maxOf(
+      tasks.map((t) => t.updatedAt),
+      replacement.statusAt,
+    ) + UNPLACED_TIMEOUT
+  );
 }
 
 /** Whether the slot still has to be updated. If the new task has failed once, the slot keeps its old task. */

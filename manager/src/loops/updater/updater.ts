@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { append, type Millis, maxOf, minOf } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   CauseKind,
@@ -33,7 +33,7 @@ export const updater: Loop = (view, changed, context) => {
     const service = view.service(id);
     if (!service || !(isReplicated(service) || isGlobal(service))) continue;
     const result = advance(view, service, context);
-    actions.push(...result.actions);
+    append(actions, result.actions);
     wakeAt = Math.min(wakeAt, result.wakeAt ?? wakeAt);
   }
   return wakeAt === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt };
@@ -95,7 +95,7 @@ function updateSlots(
     ...createTasks(service.id, replacement, cause),
     ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause),
   ];
-  const next = Math.min(...busy);
+  const next = minOf(busy);
   return outdated.length > replacement.length && Number.isFinite(next)
     ? { actions, wakeAt: next }
     : { actions };
@@ -104,7 +104,10 @@ function updateSlots(
 /** All slots are updated: completes the update after the monitoring period of the last new task. */
 function finish(service: Service, settings: UpdateSettings, slots: SlotState[], now: Millis): LoopResult {
   const watch = settings.failureAction === "continue" ? 0 : settings.monitor;
-  const until = Math.max(0, ...slots.map((s) => busyUntil(s, watch)));
+  const until = maxOf(
+    slots.map((s) => busyUntil(s, watch)),
+    0,
+  );
   if (until > now) return Number.isFinite(until) ? { actions: [], wakeAt: until } : { actions: [] };
   const rollback = isRollback(service);
   return {

@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { Sim } from "../support/sim.ts";
+import { aServiceSpec } from "../support/specs.ts";
+
+describe("a service with 150,000 replicas", function () {
+  this.timeout(180_000);
+
+  it("is removed, and other services get their tasks afterwards", () => {
+    const sim = new Sim();
+    sim.cluster();
+    const typo = aServiceSpec("typo", 150_000);
+    sim.service("typo", typo);
+    sim.settle();
+    assert.equal(sim.view.recordsOfService("typo").length, 150_000);
+    sim.apply({ kind: { $case: "removeService", value: { id: "typo" } } });
+    sim.run(1_000);
+    assert.equal(sim.view.recordsOfService("typo").length, 0);
+    sim.nodes("a");
+    sim.service("web", aServiceSpec("web", 2));
+    sim.run(5_000);
+    assert.equal(sim.live("web").length, 2);
+  });
+});
