@@ -1,8 +1,6 @@
-import { type Logger, messageOf } from "@creel/shared";
 import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Attachments } from "./attachments/attachments.ts";
-import type { Engine } from "./ports.ts";
 import type { Reporter } from "./reporter/reporter.ts";
 import type { Networks } from "./tasks/networks.ts";
 import type { SecretsAndConfigs } from "./tasks/secrets-and-configs.ts";
@@ -10,8 +8,6 @@ import type { Tasks } from "./tasks/tasks.ts";
 
 /** The parts of a worker that assignments change. */
 export interface AssignmentTargets {
-  engine: Engine;
-  logger: Logger;
   networks: Networks;
   attachments: Attachments;
   secretsAndConfigs: SecretsAndConfigs;
@@ -24,7 +20,7 @@ export interface AssignmentTargets {
  * first: a new network cannot be created while a removed one, kept by its tasks, has its name or VXLAN identifier.
  */
 export async function applyAssignments(
-  { engine, logger, networks, attachments, secretsAndConfigs, tasks, reporter }: AssignmentTargets,
+  { networks, attachments, secretsAndConfigs, tasks, reporter }: AssignmentTargets,
   assignments: Assignments,
 ): Promise<void> {
   for (const [i, task] of assignments.setTasks.entries()) {
@@ -44,15 +40,7 @@ export async function applyAssignments(
     await networks.remove(assignments.removeNetworks);
   }
   await networks.set(assignments.setNetworks);
-  for (const request of assignments.endpoints) {
-    await engine.applyEndpoints(request).catch((error: unknown) => {
-      logger.warn(
-        { network: request.networkId, error: messageOf(error) },
-        "could not apply the endpoints of a network",
-      );
-      throw error;
-    });
-  }
+  for (const request of assignments.endpoints) await networks.applyEndpoints(request);
   if (assignments.attachments) attachments.setAssigned(assignments.attachments.attachments);
   secretsAndConfigs.apply(assignments);
   for (const task of assignments.setTasks) if (!isStopping(task)) tasks.set(task);

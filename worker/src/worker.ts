@@ -36,6 +36,8 @@ export interface Worker {
   connected(): boolean;
   /** Why it has none; empty while it has one. */
   sessionError(): string;
+  /** Faults of this node that affect some of its tasks. */
+  warnings(): string[];
   /** The container of a task on this node, or undefined. */
   containerOf(taskId: string): string | undefined;
   /**
@@ -60,7 +62,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const stop = new AbortController();
   let description: NodeDescription | undefined;
   const reporter = new Reporter(() => session.scheduleReports());
-  const networks = new Networks(engine, clock, logger);
+  const networks = new Networks(engine, clock, logger, () => session.connected && session.reconnect());
   const secretsAndConfigs = new SecretsAndConfigs();
   const tasks = new Tasks({
     engine,
@@ -68,6 +70,7 @@ export function startWorker(options: WorkerOptions): Worker {
     logger,
     context: (task) => ({ task, nodeId, node: description! }),
     networks,
+    networksReady: (ids) => networks.ready(ids),
     secretsAndConfigs,
     report: (taskId, status) => reporter.report(taskId, status),
     describeNode: () => refreshDescription(),
@@ -79,7 +82,7 @@ export function startWorker(options: WorkerOptions): Worker {
     logger,
     send: (requests) => session.sendAttachments(requests),
   });
-  const targets = { engine, logger, networks, attachments, secretsAndConfigs, tasks, reporter };
+  const targets = { networks, attachments, secretsAndConfigs, tasks, reporter };
   let adopted: Promise<void> | undefined;
 
   const session = new Session({
@@ -155,7 +158,15 @@ export function startWorker(options: WorkerOptions): Worker {
     sessionError: () => session.error,
     containerOf: (taskId) => tasks.containerOf(taskId),
     refreshDescription: () => void session.sendDescription(),
-    attach: (network, address) => attachments.attach(network, address),
+    warnings: () => networks.warnings(),
+    async attach(network, address) {
+      const lease = await attachments.attach(network, address);
+      await networks.ready([lease.networkId]).catch((error: unknown) => {
+        lease.release();
+        throw error;
+      });
+      return lease;
+    },
     stop: () => end(() => session.stop()),
     leave: () => end(() => session.leave()),
   };

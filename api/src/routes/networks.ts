@@ -36,10 +36,13 @@ const readConnect = bodyOf(
 const BUILTIN = ["bridge", "host", "none"];
 /** The errors of networks that are in use, or already removed. */
 const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
+const NO_MANAGER = ["not_a_manager", "worker_not_manager"] as const;
 type WithId = { Params: { id: string }; Querystring: Query };
 
 /** The networks of this node and, on a manager, those of the cluster. */
 async function allNetworks({ engine, cluster }: ApiContext): Promise<DockerNetwork[]> {
+  // waits for a manager that is starting
+  if (cluster.localState() === "pending") await cluster.view().catch(() => {});
   const local = (await engine.networks.list({})).networks.map(toLocal);
   if (cluster.localState() !== "active" || !cluster.isManager()) return local;
   const byId = new Map(local.map((network) => [network.Id, network]));
@@ -52,7 +55,20 @@ async function allNetworks({ engine, cluster }: ApiContext): Promise<DockerNetwo
   return [...local.filter(({ Driver }) => Driver !== "overlay"), ...overlays];
 }
 
+/** A manager says that a network does not exist only if it has the cluster's current state. */
 async function findNetwork(context: ApiContext, id: string, scope = ""): Promise<DockerNetwork> {
+  try {
+    return await findKnownNetwork(context, id, scope);
+  } catch (notFound) {
+    if (!isCreelError(notFound, "no_such_network") || scope === "local") throw notFound;
+    await context.cluster.view({ linearizable: true }).catch((error: unknown) => {
+      throw NO_MANAGER.some((code) => isCreelError(error, code)) ? notFound : error;
+    });
+    return await findKnownNetwork(context, id, scope);
+  }
+}
+
+async function findKnownNetwork(context: ApiContext, id: string, scope: string): Promise<DockerNetwork> {
   const networks = (await allNetworks(context))
     // services can use the network `host` of their nodes, so that it counts as one of the cluster, too
     .filter(({ Scope, Driver }) => ["", Scope].includes(scope) || (scope === "swarm" && Driver === "host"))

@@ -7,7 +7,7 @@ import { findTask } from "../map/find.ts";
 /** `POST /creel/tasks/{id}/connect` makes the connection one to the REST API of the task's node. */
 export function taskConnectionRoutes({ cluster }: ApiContext, upgrades: UpgradeRoutes): void {
   upgrades.post("/creel/tasks/:id/connect", async ({ id }) => {
-    const task = findTask(await cluster.view(), id);
+    const task = findTask(await cluster.view({ linearizable: true }), id);
     if (task.status?.state !== TaskState.TASK_STATE_RUNNING)
       throw new CreelError("conflict", { message: `task ${id} is not running` });
     return { raw: true, open: () => cluster.connectToTask(task.id) };

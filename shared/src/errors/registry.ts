@@ -242,7 +242,18 @@ export const registry = {
     status: 503,
     grpc: UNAVAILABLE,
     text: "cannot reach {addr}: {message}",
-    hint: "compare the clocks of the two machines, and run chrony or systemd-timesyncd on both",
+    hint: "compare the clocks of the two machines, and run chrony or systemd-timesyncd on both; if they are right, docker info on that machine says why its certificate is not renewed",
+  },
+  certificate_expired: {
+    status: 503,
+    grpc: UNAUTHENTICATED,
+    text: "this node's certificate expired at {at}, and is not renewed automatically because {reason}",
+    hint: "run on this node the docker swarm join command that docker swarm join-token worker|manager prints on a manager; the node keeps its id and labels",
+  },
+  membership_failed: {
+    status: 503,
+    grpc: UNAVAILABLE,
+    text: "this node's cluster membership could not start: {message}",
   },
   clock_skew: {
     status: 400,
@@ -427,6 +438,11 @@ export const registry = {
     grpc: DENIED,
     text: "Could not attach to network {name}: rpc error: code = PermissionDenied desc = network {name} not manually attachable",
     hint: "only services can use this network; to connect single containers, create one with docker network create --driver overlay --attachable",
+  },
+  network_failed: {
+    status: 500,
+    grpc: PRECONDITION,
+    text: "network {name} cannot be set up on this node: {message}",
   },
   too_many_attachments: {
     status: 429,

@@ -23,6 +23,7 @@ const SHORT_ID = 12;
 
 /** An address on a cluster network, reserved for a container that is about to be attached. */
 export interface AddressLease {
+  networkId: string;
   address: string;
   /**
    * To be called once the container uses the address, or was not created. An address that no container uses is then
@@ -100,6 +101,7 @@ export class Attachments {
           this.#leased.add(id);
           done();
           resolve({
+            networkId: attachment.networkId,
             address: attachment.address,
             release: () => {
               this.#leased.delete(id);

@@ -1,10 +1,35 @@
-import { type Clock, type Logger, messageOf, type Timer } from "@creel/shared";
+import {
+  type Clock,
+  CreelError,
+  isCreelError,
+  type Logger,
+  type Millis,
+  messageOf,
+  sleep,
+  type Timer,
+} from "@creel/shared";
 import type { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import { Network } from "@creel/shared/gen/engine/v1/network.ts";
+import { type ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
 import type { Engine } from "../ports.ts";
 
 const RETRY_MS = 300;
+const MAX_RETRY_MS = 10_000;
+/** How long tasks wait for a network that has failed. */
+const PATIENCE_MS = 2_000;
+/** The same while a removed network with its name or VXLAN identifier is kept by tasks that are stopping. */
+const CLASH_PATIENCE_MS = 120_000;
+const POLL_MS = 50;
+/** These say nothing about one network. They end the session, and the next one assigns everything again. */
+const ENGINE_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable", "timeout"] as const;
+
+/** A network that this node could not create, or whose endpoints it could not apply. */
+interface Failure {
+  error: string;
+  since: Millis;
+  /** Until when tasks wait for it. */
+  waitUntil: Millis;
+}
 
 /** Which of the cluster's networks are special, by their ids. */
 export interface NetworkKinds {
@@ -13,17 +38,25 @@ export interface NetworkKinds {
   readonly internal: ReadonlySet<string>;
 }
 
-/** Creates and removes this node's overlay networks. */
+/** Creates and removes this node's overlay networks. One that fails affects only the containers that need it. */
 export class Networks implements NetworkKinds {
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #logger: Logger;
   #retry: Timer | undefined;
+  readonly #resync: () => void;
+  #repair: Timer | undefined;
+  #repairMs = RETRY_MS;
+  #stopped = false;
   readonly #assigned = new Set<string>();
+  readonly #wanted = new Map<string, Network>();
+  readonly #failures = new Map<string, Failure>();
   readonly ingress = new Set<string>();
   readonly internal = new Set<string>();
 
-  constructor(engine: Engine, clock: Clock, logger: Logger) {
+  /** `resync` makes the leader send all assignments again. */
+  constructor(engine: Engine, clock: Clock, logger: Logger, resync: () => void) {
+    this.#resync = resync;
     this.#engine = engine;
     this.#clock = clock;
     this.#logger = logger;
@@ -35,35 +68,115 @@ export class Networks implements NetworkKinds {
       this.#assigned.add(network.id);
       if (network.spec.ingress) this.ingress.add(network.id);
       if (network.spec.internal) this.internal.add(network.id);
-      await this.#engine.createNetwork(
-        Network.fromPartial({
-          id: network.id,
-          name: network.spec.name,
-          driver: "overlay",
-          subnet: network.subnet,
-          gateway: network.gateway,
-          ipv6: network.spec.ipv6,
-          noIpv4: network.spec.noIpv4,
-          subnet6: network.spec.subnet6,
-          gateway6: ipv6Of(network, network.gateway),
-          internal: network.spec.internal,
-          attachable: network.spec.attachable,
-          ingress: network.spec.ingress,
-          vni: network.vni,
-          encrypted: network.encrypted,
-          mtu: Number(network.spec.options["com.docker.network.driver.mtu"] ?? 0),
-          nodeAddress,
-          labels: network.spec.labels,
-          options: network.spec.options,
-          scope: "swarm",
-        }),
-      );
+      const wanted = Network.fromPartial({
+        id: network.id,
+        name: network.spec.name,
+        driver: "overlay",
+        subnet: network.subnet,
+        gateway: network.gateway,
+        ipv6: network.spec.ipv6,
+        noIpv4: network.spec.noIpv4,
+        subnet6: network.spec.subnet6,
+        gateway6: ipv6Of(network, network.gateway),
+        internal: network.spec.internal,
+        attachable: network.spec.attachable,
+        ingress: network.spec.ingress,
+        vni: network.vni,
+        encrypted: network.encrypted,
+        mtu: Number(network.spec.options["com.docker.network.driver.mtu"] ?? 0),
+        nodeAddress,
+        labels: network.spec.labels,
+        options: network.spec.options,
+        scope: "swarm",
+      });
+      this.#wanted.set(network.id, wanted);
+      await this.#engine.createNetwork(wanted).catch((error: unknown) => this.#fail(wanted, error));
     }
+  }
+
+  /** Changes the endpoints of a network. One that has failed works again once it has the whole table. */
+  async applyEndpoints(request: ApplyRequest): Promise<void> {
+    const { networkId, full } = request;
+    const wanted = this.#wanted.get(networkId);
+    const hadFailed = this.#failures.has(networkId);
+    if (!wanted || (hadFailed && !full)) return;
+    try {
+      // so that the error is the cause, and not that the network is missing
+      if (hadFailed) await this.#engine.createNetwork(wanted);
+      await this.#engine.applyEndpoints(request);
+      this.#failures.delete(networkId);
+    } catch (error) {
+      await this.#fail(wanted, error);
+    }
+  }
+
+  /** Resolves when these networks work on this node; rejects with `network_failed` if one does not in time. */
+  async ready(ids: string[]): Promise<void> {
+    for (const id of ids) {
+      for (let failure = this.#failures.get(id); failure; failure = this.#failures.get(id)) {
+        if (this.#stopped || this.#clock.now() >= failure.waitUntil) throw this.#errorOf(id, failure);
+        await sleep(this.#clock, POLL_MS);
+      }
+    }
+  }
+
+  /** What is wrong with networks on this node. */
+  warnings(): string[] {
+    return [...this.#failures].map(([id, failure]) => this.#errorOf(id, failure).message);
+  }
+
+  #errorOf(id: string, { error }: Failure): CreelError {
+    return new CreelError("network_failed", { name: this.#wanted.get(id)?.name ?? id, message: error });
+  }
+
+  async #fail({ id, name, vni }: Network, thrown: unknown): Promise<void> {
+    if (ENGINE_ERRORS.some((code) => isCreelError(thrown, code))) throw thrown;
+    const error = messageOf(thrown);
+    this.#logger.warn({ network: id, name, error }, "could not set up a network; retrying");
+    const clashes = (await this.#engine.networks()).some(
+      (other) =>
+        other.driver === "overlay" &&
+        !this.#assigned.has(other.id) &&
+        (other.name === name || other.vni === vni),
+    );
+    if (!this.#assigned.has(id)) return;
+    const { since = this.#clock.now(), waitUntil = 0 } = this.#failures.get(id) ?? {};
+    const patience = clashes ? CLASH_PATIENCE_MS : PATIENCE_MS;
+    this.#failures.set(id, { error, since, waitUntil: Math.max(waitUntil, since + patience) });
+    this.#scheduleRepair();
+  }
+
+  #scheduleRepair(resynced = false): void {
+    if (this.#stopped || this.#failures.size === 0 || this.#repair) return;
+    const isAwaited = [...this.#failures.values()].some(({ waitUntil }) => waitUntil > this.#clock.now());
+    this.#repairMs = isAwaited && !resynced ? RETRY_MS : Math.min(2 * this.#repairMs, MAX_RETRY_MS);
+    this.#repair = this.#clock.after(this.#repairMs, async () => {
+      const resynced = await this.#repairAll();
+      this.#repair = undefined;
+      this.#scheduleRepair(resynced);
+    });
+  }
+
+  /** A network that can be created now has missed changes of its endpoints. Returns whether they were asked for. */
+  async #repairAll(): Promise<boolean> {
+    const attempts = [...this.#failures.keys()].map((id) =>
+      this.#engine.createNetwork(this.#wanted.get(id)!),
+    );
+    const results = await Promise.allSettled(attempts);
+    const created = results.some(({ status }) => status === "fulfilled");
+    if (!created || this.#stopped || this.#failures.size === 0) return false;
+    this.#resync();
+    return true;
   }
 
   /** Removal is retried while a network still has containers. */
   async remove(ids: string[]): Promise<void> {
     for (const id of ids) this.#assigned.delete(id);
+    for (const id of this.#wanted.keys()) {
+      if (this.#assigned.has(id)) continue;
+      this.#wanted.delete(id);
+      this.#failures.delete(id);
+    }
     this.#retry?.cancel();
     this.#retry = undefined;
     let remaining = 0;
@@ -84,8 +197,10 @@ export class Networks implements NetworkKinds {
     if (remaining > 0) this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
   }
 
-  /** Stops retrying removals. */
+  /** Stops retrying. */
   stop(): void {
+    this.#stopped = true;
+    this.#repair?.cancel();
     this.#retry?.cancel();
   }
 

@@ -35,6 +35,8 @@ export interface TaskEnvironment {
   logger: Logger;
   context(task: Task): TemplateContext;
   networks: NetworkKinds;
+  /** Rejects with the cause if one of these networks does not work on this node. */
+  networksReady?(ids: string[]): Promise<void>;
   secretsAndConfigs: SecretsAndConfigs;
   report(taskId: string, status: TaskStatus): void;
   /** Sends the node's description to the managers if it has changed. */
@@ -139,6 +141,7 @@ export class TaskRunner {
         this.#env.networks,
         secretAndConfigFiles(context, this.#env.secretsAndConfigs),
       );
+      await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
       this.#containerId = await this.#retry(() => engine.createContainer(taskName(this.#task), spec));
     } catch (error) {
       this.#report(TaskState.TASK_STATE_REJECTED, "preparing", messageOf(error));

@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { CreelError, createLogger, systemClock } from "@creel/shared";
+import { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { ApplyRequest, type Network } from "@creel/shared/gen/engine/v1/network.ts";
+import { Networks } from "../src/tasks/networks.ts";
+import { SimulatedEngine } from "./simulated-engine.ts";
+
+class FaultyEngine extends SimulatedEngine {
+  fault: CreelError | undefined;
+  inUse = false;
+  override async createNetwork(network: Network) {
+    if ((await this.networks()).some(({ id, name }) => name === network.name && id !== network.id))
+      throw new CreelError("network_name_taken", { name: network.name });
+    await super.createNetwork(network);
+  }
+  override async removeNetwork(id: string) {
+    if (this.inUse) throw new CreelError("network_in_use");
+    await super.removeNetwork(id);
+  }
+  override async applyEndpoints() {
+    if (this.fault) throw this.fault;
+  }
+}
+
+describe("a network that fails on a node", function () {
+  this.timeout(20_000);
+  let engine: FaultyEngine;
+  let networks: Networks;
+  const apply = (networkId: string, full: boolean) =>
+    networks.applyEndpoints(ApplyRequest.fromPartial({ networkId, full }));
+  const assign = async (id: string) => {
+    await networks.retain(new Set([id]));
+    await networks.set([AssignedNetwork.fromPartial({ network: { id, spec: { name: "shop" } } })]);
+    await apply(id, true);
+  };
+  beforeEach(async () => {
+    engine = new FaultyEngine();
+    networks = new Networks(engine, systemClock, createLogger("fatal"), () => void assign("new"));
+  });
+  afterEach(() => networks.stop());
+
+  it("is waited for while a removed one with its name still has containers", async () => {
+    await assign("old");
+    engine.inUse = true;
+    await assign("new");
+    setTimeout(() => Object.assign(engine, { inUse: false }), 2_500);
+    await networks.ready(["new"]);
+    assert.deepEqual(
+      (await engine.networks()).map(({ id }) => id),
+      ["new"],
+    );
+  });
+
+  it("is refused with the cause while its endpoints cannot be applied, until it has the whole table", async () => {
+    await assign("new");
+    engine.fault = new CreelError("disk_full", { path: "/data" });
+    await apply("new", false);
+    await assert.rejects(
+      networks.ready(["new"]),
+      /network shop cannot be set up on this node: no space left/,
+    );
+    await networks.ready(["another"]);
+    engine.fault = undefined;
+    await apply("new", false);
+    assert.equal(networks.warnings().length, 1);
+    await apply("new", true);
+    assert.deepEqual(networks.warnings(), []);
+  });
+});
