@@ -19,6 +19,19 @@ function logged(script: string): Record<string, unknown>[] {
 describe("the logger", function () {
   this.timeout(20_000);
 
+  it("writes a repeated attempt 20 times, and then once a minute with the number left out", () => {
+    const lines = logged(`
+      let now = 0;
+      performance.now = () => now;
+      const logger = createLogger("info").child({ part: "a" });
+      for (; now < 86_400_000; now += 200) logger.info({ now }, "no manager; reconnecting");
+      for (let i = 0; i < 30; i++) logger.info({ i }, "other");`);
+    assert.equal(lines.filter(({ msg }) => msg === "other").length, 30);
+    const attempts = lines.filter(({ msg }) => msg !== "other");
+    assert.equal(attempts.length, 20 + 24 * 60 - 1);
+    assert.equal(attempts.at(-1)!.skipped, 299);
+  });
+
   it("changes the level of existing children", () => {
     const lines = logged(`
       const logger = createLogger("info", { program: "test" });
