@@ -116,7 +116,11 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       facts,
       metrics,
       registry,
-      warnings: () => [...dataRootWarnings(config.dataRoot), ...(bus?.warnings() ?? [])],
+      warnings: () => [
+        ...dataRootWarnings(config.dataRoot),
+        ...cluster.warnings(),
+        ...(bus?.warnings() ?? []),
+      ],
       clock,
       logger,
       hostname,

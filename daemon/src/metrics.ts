@@ -159,6 +159,9 @@ export class Metrics implements MetricsBackend {
     this.#managerGauge("swarm_manager_leader", "Whether this manager leads", [], (gauge, manager) =>
       gauge.set(manager.leading ? 1 : 0),
     );
+    this.#managerGauge("creel_loops_failing", "Loops of the leader that fail", [], (gauge, manager) =>
+      gauge.set(manager.view().cluster().failingLoops.length),
+    );
     this.#managerGauge("creel_dispatcher_sessions", "Agents with a session here", [], (gauge, manager) =>
       gauge.set(manager.metrics().sessions),
     );

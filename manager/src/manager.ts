@@ -2,6 +2,7 @@ import type { Duplex } from "node:stream";
 import { CreelError, messageOf, type Plan, Semaphore, type Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { CertificateAuthority } from "./ca/service.ts";
 import { Control } from "./control/control.ts";
@@ -66,6 +67,7 @@ export class Manager {
   readonly #raft: RaftServer;
   readonly #replica: Replica;
   readonly #control: Control;
+  readonly #ca: CertificateAuthority;
   readonly #dispatcher: Dispatcher;
   readonly #orchestrator: Orchestrator;
   readonly #membershipReconciler: MembershipReconciler;
@@ -107,10 +109,10 @@ export class Manager {
       logger,
       onRemoved: () => this.#close(),
     });
-    const ca = new CertificateAuthority({ ...common, issueCertificate });
+    this.#ca = new CertificateAuthority({ ...common, issueCertificate });
     this.#removeServices = addServices(server, {
       raft: transport.implementation,
-      ca: ca.service(),
+      ca: this.#ca.service(),
       membership: membership.service(),
       control: this.#control.service(),
       dispatcher: this.#dispatcher.service(),
@@ -181,6 +183,11 @@ export class Manager {
       await change(plan);
       return await plan.finish();
     });
+  }
+
+  /** See {@link CertificateAuthority.renewOwn}. */
+  renewOwnIdentity(): Promise<Identity | undefined> {
+    return this.#ca.renewOwn(this.#options.identity.current());
   }
 
   /** A snapshot of the cluster's state, for a backup. */

@@ -1,4 +1,12 @@
-export { type JoinOptions, type JoinResult, joinCluster, renewalDelay, renewIdentity } from "./ca/join.ts";
+export { isValidAt } from "./ca/expired.ts";
+export {
+  type JoinOptions,
+  type JoinResult,
+  joinCluster,
+  recertify,
+  renewalDelay,
+  renewIdentity,
+} from "./ca/join.ts";
 export { parseUnlockKey } from "./ca/unlock-key.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";

@@ -1,4 +1,5 @@
 import { type Clock, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
+import { isolateLoops } from "./loops/isolation.ts";
 import { createLoops, loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -36,7 +37,7 @@ export class Orchestrator {
     this.#term++;
     this.#leading = true;
     this.#running = false;
-    this.#loops = createLoops();
+    this.#loops = isolateLoops(createLoops, this.#log);
     const { index, time } = this.#replica.view();
     this.#pending = fullChange(index, time);
     this.#wake();

@@ -24,6 +24,7 @@ export type WhyCode =
   | "resources"
   | "avoided"
   | "port-taken"
+  | "loop-failed"
   | "not-encrypted";
 
 /** One cause in the chain that explains a state. */

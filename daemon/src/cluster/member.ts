@@ -2,14 +2,14 @@ import {
   type Manager,
   type NewCluster,
   type RestoredCluster,
-  renewalDelay,
+  recertify,
   renewIdentity,
   startManager,
 } from "@creel/manager";
-import { CreelError, messageOf, sleep, type Timer } from "@creel/shared";
+import { CreelError, loopFailureText, messageOf, sleep, type Timer } from "@creel/shared";
 import { NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { ClusterServer, LiveIdentity } from "@creel/shared/tls";
+import { ClusterServer, type Identity, LiveIdentity } from "@creel/shared/tls";
 import {
   type AddressLease,
   changeRole,
@@ -24,8 +24,8 @@ import { isLocal } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
+import { CertificateRenewal } from "./renewal.ts";
 
-const RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
 const POLL_MS = 50;
 
@@ -52,7 +52,7 @@ export class Member {
   #manager: Manager | undefined;
   #worker: Worker | undefined;
   #images: ImageExchange | undefined;
-  #renewal: Timer | undefined;
+  readonly #renewal: CertificateRenewal;
   #saveRetry: Timer | undefined;
   readonly #reconciler: Reconciler;
   #error = "";
@@ -71,6 +71,14 @@ export class Member {
     this.state = stored.state;
     this.identity = new LiveIdentity(stored.identity);
     this.#server = new ClusterServer({ identity: this.identity, clock: dependencies.clock });
+    const { clock, random, logger } = dependencies;
+    this.#renewal = new CertificateRenewal({
+      identity: this.identity,
+      renew: () => this.#renew(),
+      clock,
+      random,
+      logger,
+    });
     this.#reconciler = new Reconciler({
       clock: dependencies.clock,
       logger: dependencies.logger,
@@ -98,7 +106,17 @@ export class Member {
 
   /** The latest error; empty if there is none. */
   get error(): string {
-    return this.#error || (this.#worker?.sessionError() ?? "");
+    return this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
+  }
+
+  /** Faults that leave the rest of the node or the cluster working. */
+  warnings(): string[] {
+    const loops = this.#manager?.view().cluster().failingLoops ?? [];
+    return [...loops.map(loopFailureText), ...(this.#worker?.warnings() ?? [])];
+  }
+
+  get certificateExpired(): boolean {
+    return this.#renewal.expired;
   }
 
   /** Whether this node has a session with the leader. */
@@ -119,8 +137,11 @@ export class Member {
     await this.#dependencies.engineSupervisor.setDataPath({ addr: addresses.dataPath, port: dataPathPort });
     const port = await this.#server.listen(addresses.listen);
     this.#startWorker(port);
+    // a manager without a log needs a valid certificate to start
+    if (this.#renewal.expired) void this.#renewal.check();
     if (this.#isManager()) await this.#startAsManager(mode);
-    this.#scheduleRenewal();
+    const checked = this.#renewal.check();
+    if (this.#manager && this.#renewal.expired) await checked;
   }
 
   /** The node may be demoted while its manager starts. Then a failed start is ignored, and the manager is stopped. */
@@ -152,7 +173,7 @@ export class Member {
   /** Stops the member; its stored data remains. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    this.#renewal?.cancel();
+    this.#renewal.stop();
     this.#saveRetry?.cancel();
     await this.#reconciler.stop();
     await this.#worker?.stop();
@@ -337,24 +358,16 @@ export class Member {
   async #renew(): Promise<void> {
     const leader = this.#manager?.leaderAddr() ?? "";
     const managers = [...new Set([leader, ...this.state.managers])].filter((addr) => addr !== "");
-    const identity = await renewIdentity(this.identity, managers);
+    if (!this.#renewal.expired) return this.#useIdentity(await renewIdentity(this.identity, managers));
+    const own = await this.#manager?.renewOwnIdentity();
+    this.#useIdentity(own ?? (await recertify(this.identity.current(), managers, "")));
+  }
+
+  #useIdentity(identity: Identity): void {
+    // the node may have left the cluster in the meantime
+    if (this.#stopping.signal.aborted) return;
     this.#files.writeIdentity({ ...this.storedMembership(), identity });
     this.identity.replace(identity);
     this.#worker?.refreshDescription();
-    this.#scheduleRenewal();
-  }
-
-  #scheduleRenewal(): void {
-    const { clock, random, logger } = this.#dependencies;
-    this.#renewal?.cancel();
-    if (this.#stopping.signal.aborted) return;
-    const delay = renewalDelay(this.identity.current().certificate, clock.now(), random);
-    const renew = () => {
-      this.#renew().catch((error: unknown) => {
-        logger.warn({ error: messageOf(error) }, "could not renew this node's certificate; retrying");
-        this.#renewal = clock.after(MAX_RETRY_MS, renew);
-      });
-    };
-    this.#renewal = clock.after(Math.max(delay, RETRY_MS), renew);
   }
 }

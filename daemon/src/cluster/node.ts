@@ -12,7 +12,7 @@ import type {
   PlannedCluster,
   RestoreRequest,
 } from "@creel/api";
-import { joinCluster, type Manager, newCluster, restoreCluster } from "@creel/manager";
+import { joinCluster, type Manager, newCluster, recertify, restoreCluster } from "@creel/manager";
 import {
   CreelError,
   isCreelError,
@@ -138,6 +138,11 @@ export class ClusterNode implements ClusterBackend {
     return this.#error || (this.#member?.error ?? "");
   }
 
+  /** For `docker info`. */
+  warnings(): string[] {
+    return (this.#member?.warnings() ?? []).map((text) => `WARNING: ${text}`);
+  }
+
   isManager(): boolean {
     return this.#member?.manager !== undefined;
   }
@@ -176,6 +181,7 @@ export class ClusterNode implements ClusterBackend {
 
   join(request: JoinRequest): Promise<void> {
     return this.#runTransition(async () => {
+      if (this.#member?.certificateExpired) return await this.#rejoin(this.#member, request);
       this.#requireInactive();
       const remoteAddrs = request.remoteAddrs.map(managerAddress);
       const addresses = await this.#resolveAddresses(request);
@@ -321,10 +327,7 @@ export class ClusterNode implements ClusterBackend {
     const manager = this.#member?.manager;
     if (manager) return manager;
     if (this.#state === "locked") throw new CreelError("swarm_locked");
-    if (this.#state === "error")
-      throw new CreelError("internal", {
-        message: `this node's cluster membership could not start: ${this.#error}`,
-      });
+    if (this.#state === "error") throw new CreelError("membership_failed", { message: this.#error });
     throw new CreelError(this.#state === "inactive" ? "not_a_manager" : "worker_not_manager");
   }
 
@@ -349,6 +352,21 @@ export class ClusterNode implements ClusterBackend {
     await this.#restart({ ...stored, state }, { forceNewCluster: true });
     if (this.#error !== "") throw new CreelError("internal", { message: this.#error });
     return stored.identity.nodeId;
+  }
+
+  /** Starts the membership again with a new certificate, and with the managers of the request. */
+  async #rejoin(member: Member, { remoteAddrs, token }: JoinRequest): Promise<void> {
+    const stored = member.storedMembership();
+    const managers = remoteAddrs.map(managerAddress);
+    const identity = await recertify(stored.identity, managers, token);
+    const renewed = { ...stored, identity, state: { ...stored.state, managers } };
+    this.#files.writeIdentity(renewed);
+    this.#files.writeState(renewed.state);
+    this.#retry?.cancel();
+    this.#state = "pending";
+    await member.stop().catch(() => {});
+    await this.#restart(renewed, {});
+    await this.#member?.waitConnected(CONNECT_TIMEOUT_MS);
   }
 
   #requireInactive(): void {

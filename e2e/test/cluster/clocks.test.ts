@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { docker } from "../../src/cli.ts";
+import { setClock } from "../../src/clock.ts";
 import { nodeState } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { until } from "../../src/wait.ts";
@@ -13,17 +12,6 @@ describe("a machine whose clock is off by a day", function () {
   const on = (node: string) => docker(fixture.lab, node);
   const info = (node: string, field: string) => on(node).ok("info", "--format", `{{.Swarm.${field}}}`);
   let joinCommand: string[];
-
-  /** Restarts the node with libfaketime: hosts of a lab share the kernel's clock. */
-  async function setClock(node: string, offset: string): Promise<void> {
-    const installation = join(fixture.lab.dir, `clock${offset}`);
-    const preload = `LD_PRELOAD='/usr/$LIB/faketime/libfaketimeMT.so.1' FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_DISABLE_SHM=1`;
-    const script = `#!/bin/sh\n${preload} FAKETIME=${offset} exec "${root}/bin/creeld" "$@"\n`;
-    mkdirSync(join(installation, "bin"), { recursive: true });
-    writeFileSync(join(installation, "bin/creeld"), script, { mode: 0o755 });
-    fixture.lab.install(node, installation);
-    await fixture.lab.restart(node);
-  }
 
   before(async () => {
     const { address } = fixture.lab.node("node1");
@@ -38,7 +26,7 @@ describe("a machine whose clock is off by a day", function () {
   ] as const)
     it(`cannot join if it is ${direction} the manager's`, async () => {
       const nodes = await info("node1", "Nodes");
-      await setClock("node2", offset);
+      await setClock(fixture.lab, "node2", offset);
       const { stderr } = await on("node2").fails(...joinCommand);
       assert.match(stderr, new RegExp(`is 24.0 hours ${direction} that of the manager .*: set both clocks`));
       assert.equal(await info("node2", "LocalNodeState"), "inactive");
@@ -47,11 +35,11 @@ describe("a machine whose clock is off by a day", function () {
 
   it("says so if it is a node already, and returns once the clock is set", async () => {
     await on("node3").ok(...joinCommand);
-    await setClock("node3", "-1d");
+    await setClock(fixture.lab, "node3", "-1d");
     await until("docker info names the cause", async () =>
       /compare the clocks/.test(await info("node3", "Error")),
     );
-    await setClock("node3", "+0");
+    await setClock(fixture.lab, "node3", "+0");
     await until("it is connected", async () => (await info("node3", "Error")) === "");
     await nodeState(fixture.lab, "node1", "node3", "ready");
   });

@@ -20,6 +20,7 @@ import {
   unverifiedCredentials,
 } from "@creel/shared/tls";
 import { BACKDATE_MS, newCertificateRequest } from "./certificates.ts";
+import { recertifyRequest } from "./expired.ts";
 import { pinnedDigest, rootDigest } from "./tokens.ts";
 
 const CALL_TIMEOUT_MS = 10_000;
@@ -77,6 +78,26 @@ export async function renewIdentity(
   });
 }
 
+/** Requests a certificate for a node whose own has expired. `token`: a join token; empty: none. */
+export async function recertify(
+  expired: Identity,
+  managers: string[],
+  token: string,
+  clock: Clock = systemClock,
+): Promise<Identity> {
+  const { key, csr } = await newCertificateRequest();
+  const credentials = oneWayTlsCredentials(expired.root, { role: NodeRole.NODE_ROLE_MANAGER });
+  return await callLeader({ managers, clock, retryForMs: 0 }, async (addr) => {
+    const client = openClient(CaClient, addr, credentials);
+    try {
+      const request = recertifyRequest(expired, csr, token.trim());
+      return identityFrom(await callsTo(client, addr).recertify(request), key);
+    } finally {
+      client.close();
+    }
+  });
+}
+
 /** Milliseconds until a certificate should be renewed: at a random point between 50 and 80 percent of its lifetime. */
 export function renewalDelay(certificate: string, now: Millis, random: Random): Millis {
   const { validFrom, validTo } = new X509Certificate(certificate);
@@ -122,7 +143,11 @@ async function requestWithToken(addr: string, root: string, options: JoinOptions
   }
 }
 
-function identityFrom({ nodeId, role, clusterId, certificate, root }: IssueReply, key: string): Identity {
+/** The identity with an issued certificate and its `key`. */
+export function identityFrom(
+  { nodeId, role, clusterId, certificate, root }: IssueReply,
+  key: string,
+): Identity {
   const pem = (bytes: Uint8Array) => Buffer.from(bytes).toString();
   return { nodeId, role, clusterId, key, certificate: pem(certificate), root: pem(root) };
 }

@@ -1,5 +1,11 @@
+import { X509Certificate } from "node:crypto";
 import { type Clock, CreelError, type Logger, type Millis, newId, type Random } from "@creel/shared";
-import type { CaServer, IssueReply, IssueRequest } from "@creel/shared/gen/cluster/v1/ca.ts";
+import type {
+  CaServer,
+  IssueReply,
+  IssueRequest,
+  RecertifyRequest,
+} from "@creel/shared/gen/cluster/v1/ca.ts";
 import {
   Availability,
   type Node,
@@ -7,12 +13,20 @@ import {
   NodeState,
   type RootCa,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type AuthenticatedCall, type PeerIdentity, roleName } from "@creel/shared/tls";
+import {
+  type AuthenticatedCall,
+  type Identity,
+  issuerOf,
+  type PeerIdentity,
+  roleName,
+} from "@creel/shared/tls";
 import type { ServerUnaryCall } from "@grpc/grpc-js";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import type { Replica } from "../replica/replica.ts";
-import { DEFAULT_CERT_LIFE_MS, type issueCertificate } from "./certificates.ts";
+import { DEFAULT_CERT_LIFE_MS, type issueCertificate, newCertificateRequest } from "./certificates.ts";
+import { checkLatest, requester } from "./expired.ts";
+import { identityFrom } from "./join.ts";
 import { signerOf, trustedRoots } from "./root-rotation.ts";
 import { sameToken } from "./tokens.ts";
 
@@ -33,7 +47,7 @@ export class CertificateAuthority {
     this.#options = options;
   }
 
-  /** The gRPC service. Both methods accept calls without a client certificate; `issue` checks its caller itself. */
+  /** The gRPC service. Its methods accept calls without a client certificate, and check their callers themselves. */
   service(): CaServer {
     const leader = () => this.#options.replica.leaderAddr();
     return {
@@ -42,7 +56,43 @@ export class CertificateAuthority {
         time: this.#options.clock.now(),
       })),
       issue: unaryMethod(leader, (request, call) => this.#issue(request, call)),
+      recertify: unaryMethod(leader, (request) => this.#recertify(request)),
     };
+  }
+
+  /**
+   * A new identity for this manager, signed with the root in its own store: with expired certificates, the managers cannot
+   * elect a leader. Undefined while the store is behind what this node knew when it got `current`.
+   */
+  async renewOwn(current: Identity): Promise<Identity | undefined> {
+    const { replica } = this.#options;
+    const { applied, commit } = replica.status();
+    const { rootCa } = replica.view().cluster();
+    if (!rootCa || applied < commit) return undefined;
+    if (!issuerOf(new X509Certificate(current.certificate), trustedRoots(rootCa).toString()))
+      return undefined;
+    const { key, csr } = await newCertificateRequest();
+    return identityFrom(await this.#issueFor(current.nodeId, current.role, csr), key);
+  }
+
+  async #recertify(request: RecertifyRequest): Promise<IssueReply> {
+    const { replica, clock, logger } = this.#options;
+    const { nodeId, clusterId, certificate } = requester(request, trustedRoots(this.#root()).toString());
+    const view = await replica.linearizableView();
+    if (clusterId !== view.cluster().id) throw new CreelError("unauthenticated");
+    const node = view.node(nodeId);
+    if (!node) throw new CreelError("node_removed", { id: nodeId });
+    const role = effectiveRole(node);
+    if (request.token === "") checkLatest(certificate, node, clock.now());
+    else if (roleForToken(request.token, this.#root(), clock.now()) !== role)
+      throw new CreelError("invalid_parameter", {
+        message: `node ${nodeId} is a ${roleName(role)}: use the token of docker swarm join-token ${roleName(role)}`,
+      });
+    logger.info(
+      { node: nodeId, expired: certificate.validTo },
+      "replacing the expired certificate of a node",
+    );
+    return await this.#issueFor(nodeId, role, request.csr);
   }
 
   #root(): RootCa {

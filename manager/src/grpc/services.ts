@@ -27,7 +27,7 @@ const MEMBERS = [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER];
 /** Adds a manager's services with the roles that may call each method; returns a function that removes them. */
 export function addServices(server: NodeServer, services: ManagerServices): () => void {
   server.add(RaftService, services.raft, { exchange: MANAGERS });
-  server.add(CaService, services.ca, { getRoot: "anyone", issue: "anyone" });
+  server.add(CaService, services.ca, { getRoot: "anyone", issue: "anyone", recertify: "anyone" });
   // `standing` is open to workers: a manager that was removed from the Raft group is one.
   const membership = { join: MANAGERS, leave: MANAGERS, standing: MEMBERS };
   server.add(MembershipService, services.membership, membership);

@@ -82,6 +82,7 @@ export async function newCluster(
       subnetSize,
       dataPathPort,
       rebalance: undefined,
+      failingLoops: [],
     },
   };
 }

@@ -1,4 +1,4 @@
-import { CreelError, type Millis, type Why } from "@creel/shared";
+import { CreelError, loopFailureText, type Millis, type Why, type WhyCause } from "@creel/shared";
 import type { StoreView } from "../store/mod.ts";
 import { whyNode } from "./node.ts";
 import { whyService } from "./service.ts";
@@ -6,6 +6,22 @@ import { whyTask } from "./task.ts";
 
 /** Explains the state of a service, task or node from what the store holds. */
 export function why(view: StoreView, kind: Why["kind"], id: string, now: Millis): Why {
+  const explained = explain(view, kind, id, now);
+  // any object may be waiting for a loop that fails
+  const failures = view.cluster().failingLoops.map(
+    (failure): WhyCause => ({
+      code: "loop-failed",
+      at: failure.since,
+      until: 0,
+      text: loopFailureText(failure),
+      tasks: [],
+      count: 0,
+    }),
+  );
+  return { ...explained, causes: [...failures, ...explained.causes] };
+}
+
+function explain(view: StoreView, kind: Why["kind"], id: string, now: Millis): Why {
   if (kind === "service") {
     const service = view.service(id);
     if (!service) throw new CreelError("no_such_service", { id });

@@ -12,7 +12,7 @@ describe("a service with 150,000 replicas", function () {
     sim.service("typo", typo);
     sim.settle();
     assert.equal(sim.view.recordsOfService("typo").length, 150_000);
-    sim.apply({ kind: { $case: "removeService", value: { id: "typo" } } });
+    sim.apply({ kind: { $case: "removeService", value: "typo" } });
     sim.run(1_000);
     assert.equal(sim.view.recordsOfService("typo").length, 0);
     sim.nodes("a");

@@ -54,12 +54,15 @@ export class Sim {
   onApply: (view: StoreView, changed: ChangeSet) => void = () => {};
   /** Share of rounds whose actions are partly lost, as after a change of the leader. */
   lossRate = 0;
-  private loops = createLoops();
+  private readonly newLoops: typeof createLoops;
+  private loops: ReturnType<typeof createLoops>;
   private pending: ChangeSet = fullChange(0, this.now);
   private wakeAt: number | undefined;
   private index = 0;
 
-  constructor(seed = 1) {
+  constructor(seed = 1, newLoops = createLoops) {
+    this.newLoops = newLoops;
+    this.loops = newLoops();
     this.random = seededRandom(seed);
   }
 
@@ -159,7 +162,7 @@ export class Sim {
         continue;
       }
       this.apply(...actions.slice(0, Math.floor(this.random.next() * actions.length)));
-      this.loops = createLoops();
+      this.loops = this.newLoops();
       this.pending = fullChange(this.index, this.now);
     }
     throw new Error("the loops do not settle");

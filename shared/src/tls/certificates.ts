@@ -6,13 +6,20 @@ const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 /** A node's trusted root and the issuer of its certificate, which it reports to the managers. */
 export function nodeTlsInfo({ certificate, root }: { certificate: string; root: string }): NodeTls {
   const leaf = new X509Certificate(certificate);
-  const roots = (root.match(PEM) ?? []).map((pem) => new X509Certificate(pem));
-  const issuer = roots.find((candidate) => leaf.checkIssued(candidate) && leaf.verify(candidate.publicKey));
+  const issuer = issuerOf(leaf, root);
   return {
     root: Buffer.from(root),
     issuerSubject: issuer ? subjectOf(issuer) : Buffer.alloc(0),
     issuerKey: issuer ? publicKeyOf(issuer) : Buffer.alloc(0),
+    validFrom: Date.parse(leaf.validFrom),
   };
+}
+
+/** The one of `roots` (PEM) that has signed `leaf`, if any. */
+export function issuerOf(leaf: X509Certificate, roots: string): X509Certificate | undefined {
+  return (roots.match(PEM) ?? [])
+    .map((pem) => new X509Certificate(pem))
+    .find((candidate) => leaf.checkIssued(candidate) && leaf.verify(candidate.publicKey));
 }
 
 /** A certificate's public key: SubjectPublicKeyInfo in DER. */

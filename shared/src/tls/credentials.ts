@@ -1,5 +1,5 @@
 import { createSecureContext, type PeerCertificate, type SecureContextOptions } from "node:tls";
-import { ChannelCredentials, ServerCredentials, type VerifyOptions } from "@grpc/grpc-js";
+import { ChannelCredentials, type VerifyOptions } from "@grpc/grpc-js";
 import { systemClock } from "../clock.ts";
 import { CreelError } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
@@ -16,31 +16,10 @@ export const SERVER_NAME = "node.creel";
 
 const MIN_VERSION = "TLSv1.3" as const;
 
-function contextOptions(source: IdentitySource): SecureContextOptions {
+/** The TLS settings of a node with its current certificate. */
+export function contextOptions(source: IdentitySource): SecureContextOptions {
   const { certificate, key, root } = source.current();
   return { cert: certificate, key, ca: root, minVersion: MIN_VERSION };
-}
-
-/**
- * TLS 1.3 with an optional client certificate, because joining nodes do not have one yet. ClusterServer authorizes each
- * call.
- */
-class OptionalClientCertCredentials extends ServerCredentials {
-  readonly #stop: () => void;
-
-  constructor(source: IdentitySource) {
-    super({ requestCert: true, rejectUnauthorized: false, minVersion: MIN_VERSION }, contextOptions(source));
-    this.#stop = source.onChange(() => this.updateSecureContextOptions(contextOptions(source)));
-  }
-
-  /** Stops following certificate renewals. */
-  close(): void {
-    this.#stop();
-  }
-
-  _equals(other: ServerCredentials): boolean {
-    return this === other;
-  }
 }
 
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
@@ -73,11 +52,6 @@ class RenewableChannelCredentials extends ChannelCredentials {
       destroy: () => first.destroy(),
     };
   }
-}
-
-/** Credentials of a node's TLS port. */
-export function serverCredentials(source: IdentitySource): ServerCredentials & { close(): void } {
-  return new OptionalClientCertCredentials(source);
 }
 
 function verifyServer(clusterId: string | undefined, expected: ExpectedPeer): VerifyOptions {

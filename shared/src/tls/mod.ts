@@ -1,9 +1,10 @@
-export { nodeTlsInfo, publicKeyOf, subjectOf } from "./certificates.ts";
+export { issuerOf, nodeTlsInfo, publicKeyOf, subjectOf } from "./certificates.ts";
 export { type ClientConstructor, connect, LEADER_KEY, leaderOf, openClient } from "./client.ts";
 export { type ExpectedPeer, oneWayTlsCredentials, unverifiedCredentials } from "./credentials.ts";
 export {
   type Identity,
   type IdentitySource,
+  identityOfCertificate,
   LiveIdentity,
   organizationalUnitOf,
   type PeerIdentity,

@@ -1,5 +1,9 @@
+import { once } from "node:events";
+import type { AddressInfo, Socket } from "node:net";
+import { createServer } from "node:tls";
 import {
   Server,
+  ServerCredentials,
   ServerInterceptingCall,
   type ServerInterceptor,
   type ServiceDefinition,
@@ -9,7 +13,8 @@ import type { AuthContext } from "@grpc/grpc-js/build/src/auth-context.js";
 import type { Clock } from "../clock.ts";
 import { CreelError, messageOf, toGrpc } from "../errors/mod.ts";
 import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
-import { serverCredentials } from "./credentials.ts";
+import { contextOptions } from "./credentials.ts";
+import { Guests } from "./guests.ts";
 import { type IdentitySource, identityOfCertificate, type PeerIdentity, roleName } from "./identity.ts";
 
 /** Who may call a method: anyone, even without a certificate, or nodes with one of these roles. */
@@ -47,6 +52,17 @@ export const CHANNEL_OPTIONS = {
   "grpc-node.max_session_memory": 256,
 } as const;
 
+/** Callers without a valid certificate only ask for one, which takes a few kilobytes and a moment. */
+const GUEST_OPTIONS = {
+  "grpc.max_receive_message_length": 16 << 10,
+  "grpc.max_concurrent_streams": 2,
+  "grpc-node.max_session_memory": 1,
+} as const;
+const MAX_GUESTS = 512;
+/** All nodes connect at once to a new leader. */
+const MAX_HANDSHAKES = 2_048;
+const MAX_GUEST_MS = 30_000;
+
 /** The part of `ClusterServer` that services use. */
 export type NodeServer = Pick<ClusterServer, "add" | "remove" | "setRoles" | "identityOf">;
 
@@ -58,16 +74,23 @@ const STOP_GRACE_MS = 500;
  * Each call is authorized by the rule of its method.
  */
 export class ClusterServer {
-  readonly #server: Server;
+  /** Both have the same services, with other limits: for connections with a valid certificate, and for all others. */
+  readonly #members: Server;
+  readonly #guests: Server;
+  readonly #handshakes: Guests;
+  readonly #guestSockets: Guests;
   readonly #options: ClusterServerOptions;
   readonly #rules = new Map<string, Rule>();
-  #credentials: ReturnType<typeof serverCredentials> | undefined;
+  #stopListening: () => void = () => {};
   #roleOf: RoleOf;
 
   constructor(options: ClusterServerOptions) {
     this.#options = options;
     this.#roleOf = byCertificate;
-    this.#server = new Server({ ...CHANNEL_OPTIONS, interceptors: [this.#authorizer()] });
+    this.#members = new Server({ ...CHANNEL_OPTIONS, interceptors: [this.#authorizer()] });
+    this.#guests = new Server({ ...GUEST_OPTIONS, interceptors: [this.#authorizer()] });
+    this.#handshakes = new Guests(options.clock, MAX_HANDSHAKES, MAX_GUEST_MS);
+    this.#guestSockets = new Guests(options.clock, MAX_GUESTS, MAX_GUEST_MS);
   }
 
   /** Serves `implementation` under `rules`. */
@@ -77,13 +100,13 @@ export class ClusterServer {
     rules: Rules<S>,
   ): void {
     for (const [name, method] of Object.entries(service)) this.#rules.set(method.path, rules[name]!);
-    this.#server.addService(service, implementation);
+    for (const server of [this.#members, this.#guests]) server.addService(service, implementation);
   }
 
   /** Stops serving `service`; pending calls continue. */
   remove(service: ServiceDefinition): void {
     for (const method of Object.values(service)) this.#rules.delete(method.path);
-    this.#server.removeService(service);
+    for (const server of [this.#members, this.#guests]) server.removeService(service);
   }
 
   /** Sets how current roles are looked up. By default, as on workers, the role in the certificate counts. */
@@ -91,21 +114,39 @@ export class ClusterServer {
     this.#roleOf = roleOf;
   }
 
-  /** Listens on `address` (host:port; port 0 for any free port) and resolves with the port. */
+  /**
+   * Listens on `address` (host:port; port 0 for any free port) and resolves with the port. A client certificate is optional,
+   * because joining nodes do not have one yet.
+   */
   async listen(address: string): Promise<number> {
-    const credentials = serverCredentials(this.#options.identity);
+    const { identity } = this.#options;
+    // the connections that the gRPC servers get are encrypted already
+    const members = this.#members.createConnectionInjector(ServerCredentials.createInsecure());
+    const guests = this.#guests.createConnectionInjector(ServerCredentials.createInsecure());
+    const tls = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2"], noDelay: true };
+    const listener = createServer({ ...contextOptions(identity), ...tls }, (socket) => {
+      socket.on("error", () => socket.destroy());
+      this.#handshakes.release(socket);
+      if (!socket.authorized) this.#guestSockets.add(socket);
+      (socket.authorized ? members : guests).injectConnection(socket);
+    });
+    listener.on("connection", (socket: Socket) => this.#handshakes.add(socket));
+    listener.on("tlsClientError", (_, socket) => socket.destroy());
     try {
-      const port = await new Promise<number>((resolve, reject) =>
-        this.#server.bindAsync(address, credentials, (error, bound) =>
-          error ? reject(error) : resolve(bound),
-        ),
-      );
-      this.#credentials = credentials;
-      return port;
+      const at = address.lastIndexOf(":");
+      const host = address.slice(0, at).replace(/^\[(.*)\]$/, "$1");
+      await once(listener.listen({ host, port: Number(address.slice(at + 1)) }), "listening");
     } catch (error) {
-      credentials.close();
       throw new CreelError("listen_failed", { addr: address, message: messageOf(error) }, { cause: error });
     }
+    // a connection that cannot be accepted, for lack of file descriptors, does not end the listener
+    listener.on("error", () => {});
+    const unsubscribe = identity.onChange(() => listener.setSecureContext(contextOptions(identity)));
+    this.#stopListening = () => {
+      unsubscribe();
+      listener.close();
+    };
+    return (listener.address() as AddressInfo).port;
   }
 
   /** The node that made a call. Throws `unauthenticated` for callers without a valid certificate. */
@@ -122,14 +163,17 @@ export class ClusterServer {
 
   /** Lets pending calls complete for a moment, then closes all connections. */
   async stop(): Promise<void> {
-    this.#credentials?.close();
-    await new Promise<void>((resolve) => {
-      const timer = this.#options.clock.after(STOP_GRACE_MS, () => this.#server.forceShutdown());
-      this.#server.tryShutdown(() => {
-        timer.cancel();
-        resolve();
+    this.#stopListening();
+    this.#handshakes.closeAll();
+    const shutDown = (server: Server) =>
+      new Promise<void>((resolve) => {
+        const timer = this.#options.clock.after(STOP_GRACE_MS, () => server.forceShutdown());
+        server.tryShutdown(() => {
+          timer.cancel();
+          resolve();
+        });
       });
-    });
+    await Promise.all([shutDown(this.#members), shutDown(this.#guests)]);
   }
 
   #authorizer(): ServerInterceptor {

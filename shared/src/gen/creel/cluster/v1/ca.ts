@@ -31,7 +31,7 @@ export const protobufPackage = "creel.cluster.v1";
 
 export const protobufFileName = "creel/cluster/v1/ca.proto";
 
-/** Certificates of nodes. GetRoot, and Issue with a join token, need no client certificate; everything else does. */
+/** Certificates of nodes. GetRoot, Recertify, and Issue with a join token need no client certificate; everything else does. */
 
 export interface GetRootRequest {
 }
@@ -49,6 +49,15 @@ export interface IssueRequest {
   token: string;
   /** initial availability of a new node */
   availability: Availability;
+}
+
+export interface RecertifyRequest {
+  /** PEM: the expired one */
+  certificate: Buffer;
+  csr: Buffer;
+  /** of csr, by the key of the expired certificate: ECDSA with SHA-256 */
+  signature: Buffer;
+  token: string;
 }
 
 export interface IssueReply {
@@ -328,6 +337,123 @@ export const IssueRequest: MessageFns<IssueRequest> = {
     message.csr = object.csr ?? Buffer.alloc(0);
     message.token = object.token ?? "";
     message.availability = object.availability ?? 0;
+    return message;
+  },
+};
+
+function createBaseRecertifyRequest(): RecertifyRequest {
+  return { certificate: Buffer.alloc(0), csr: Buffer.alloc(0), signature: Buffer.alloc(0), token: "" };
+}
+
+export const RecertifyRequest: MessageFns<RecertifyRequest> = {
+  encode(message: RecertifyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.certificate.length !== 0) {
+      writer.uint32(10).bytes(message.certificate);
+    }
+    if (message.csr.length !== 0) {
+      writer.uint32(18).bytes(message.csr);
+    }
+    if (message.signature.length !== 0) {
+      writer.uint32(26).bytes(message.signature);
+    }
+    if (message.token !== "") {
+      writer.uint32(34).string(message.token);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RecertifyRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecertifyRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.certificate = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.csr = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.signature = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.token = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): RecertifyRequest {
+    return {
+      certificate: isSet(object.certificate) ? Buffer.from(bytesFromBase64(object.certificate)) : Buffer.alloc(0),
+      csr: isSet(object.csr) ? Buffer.from(bytesFromBase64(object.csr)) : Buffer.alloc(0),
+      signature: isSet(object.signature) ? Buffer.from(bytesFromBase64(object.signature)) : Buffer.alloc(0),
+      token: isSet(object.token) ? globalThis.String(object.token) : "",
+    };
+  },
+
+  toJSON(message: RecertifyRequest): unknown {
+    const obj: any = {};
+    if (message.certificate.length !== 0) {
+      obj.certificate = base64FromBytes(message.certificate);
+    }
+    if (message.csr.length !== 0) {
+      obj.csr = base64FromBytes(message.csr);
+    }
+    if (message.signature.length !== 0) {
+      obj.signature = base64FromBytes(message.signature);
+    }
+    if (message.token !== "") {
+      obj.token = message.token;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<RecertifyRequest>): RecertifyRequest {
+    return RecertifyRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RecertifyRequest>): RecertifyRequest {
+    const message = createBaseRecertifyRequest();
+    message.certificate = object.certificate ?? Buffer.alloc(0);
+    message.csr = object.csr ?? Buffer.alloc(0);
+    message.signature = object.signature ?? Buffer.alloc(0);
+    message.token = object.token ?? "";
     return message;
   },
 };
@@ -1029,6 +1155,16 @@ export const CaService = {
     responseSerialize: (value: IssueReply): Buffer => Buffer.from(IssueReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): IssueReply => IssueReply.decode(value),
   },
+  /** A new certificate for a node whose own has expired. Without a join token only if that is the node's latest one. */
+  recertify: {
+    path: "/creel.cluster.v1.Ca/Recertify" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RecertifyRequest): Buffer => Buffer.from(RecertifyRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RecertifyRequest => RecertifyRequest.decode(value),
+    responseSerialize: (value: IssueReply): Buffer => Buffer.from(IssueReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): IssueReply => IssueReply.decode(value),
+  },
 } as const;
 
 export interface CaServer extends UntypedServiceImplementation {
@@ -1039,6 +1175,8 @@ export interface CaServer extends UntypedServiceImplementation {
    * that the node has in the store.
    */
   issue: handleUnaryCall<IssueRequest, IssueReply>;
+  /** A new certificate for a node whose own has expired. Without a join token only if that is the node's latest one. */
+  recertify: handleUnaryCall<RecertifyRequest, IssueReply>;
 }
 
 export interface CaClient extends Client {
@@ -1070,6 +1208,22 @@ export interface CaClient extends Client {
   ): ClientUnaryCall;
   issue(
     request: IssueRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: IssueReply) => void,
+  ): ClientUnaryCall;
+  /** A new certificate for a node whose own has expired. Without a join token only if that is the node's latest one. */
+  recertify(
+    request: RecertifyRequest,
+    callback: (error: ServiceError | null, response: IssueReply) => void,
+  ): ClientUnaryCall;
+  recertify(
+    request: RecertifyRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: IssueReply) => void,
+  ): ClientUnaryCall;
+  recertify(
+    request: RecertifyRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: IssueReply) => void,

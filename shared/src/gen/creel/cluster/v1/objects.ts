@@ -446,6 +446,16 @@ export interface Cluster {
   unlockKey: string;
   /** loops/network-keys: oldest first; empty until a network is encrypted */
   networkKeys: NetworkKey[];
+  /** loops/isolation */
+  failingLoops: LoopFailure[];
+}
+
+/** One of the leader's loops throws. */
+export interface LoopFailure {
+  loop: string;
+  /** the first one */
+  error: string;
+  since: number;
 }
 
 /** The secret from which the preshared WireGuard keys of pairs of nodes are derived. */
@@ -648,6 +658,8 @@ export interface NodeTls {
   issuerSubject: Buffer;
   /** SubjectPublicKeyInfo, DER */
   issuerKey: Buffer;
+  /** of the node's certificate; 0: not reported */
+  validFrom: number;
 }
 
 export interface Platform {
@@ -1312,6 +1324,7 @@ function createBaseCluster(): Cluster {
     rebalance: undefined,
     unlockKey: "",
     networkKeys: [],
+    failingLoops: [],
   };
 }
 
@@ -1346,6 +1359,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     for (const v of message.networkKeys) {
       NetworkKey.encode(v!, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.failingLoops) {
+      LoopFailure.encode(v!, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -1443,6 +1459,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.networkKeys.push(NetworkKey.decode(reader, reader.uint32()));
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.failingLoops.push(LoopFailure.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1491,6 +1515,11 @@ export const Cluster: MessageFns<Cluster> = {
         : globalThis.Array.isArray(object?.network_keys)
         ? object.network_keys.map((e: any) => NetworkKey.fromJSON(e))
         : [],
+      failingLoops: globalThis.Array.isArray(object?.failingLoops)
+        ? object.failingLoops.map((e: any) => LoopFailure.fromJSON(e))
+        : globalThis.Array.isArray(object?.failing_loops)
+        ? object.failing_loops.map((e: any) => LoopFailure.fromJSON(e))
+        : [],
     };
   },
 
@@ -1526,6 +1555,9 @@ export const Cluster: MessageFns<Cluster> = {
     if (message.networkKeys?.length) {
       obj.networkKeys = message.networkKeys.map((e) => NetworkKey.toJSON(e));
     }
+    if (message.failingLoops?.length) {
+      obj.failingLoops = message.failingLoops.map((e) => LoopFailure.toJSON(e));
+    }
     return obj;
   },
 
@@ -1550,6 +1582,108 @@ export const Cluster: MessageFns<Cluster> = {
       : undefined;
     message.unlockKey = object.unlockKey ?? "";
     message.networkKeys = object.networkKeys?.map((e) => NetworkKey.fromPartial(e)) || [];
+    message.failingLoops = object.failingLoops?.map((e) => LoopFailure.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLoopFailure(): LoopFailure {
+  return { loop: "", error: "", since: 0 };
+}
+
+export const LoopFailure: MessageFns<LoopFailure> = {
+  encode(message: LoopFailure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.loop !== "") {
+      writer.uint32(10).string(message.loop);
+    }
+    if (message.error !== "") {
+      writer.uint32(18).string(message.error);
+    }
+    if (message.since !== 0) {
+      writer.uint32(24).int64(message.since);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoopFailure {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoopFailure();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.loop = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): LoopFailure {
+    return {
+      loop: isSet(object.loop) ? globalThis.String(object.loop) : "",
+      error: isSet(object.error) ? globalThis.String(object.error) : "",
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+    };
+  },
+
+  toJSON(message: LoopFailure): unknown {
+    const obj: any = {};
+    if (message.loop !== "") {
+      obj.loop = message.loop;
+    }
+    if (message.error !== "") {
+      obj.error = message.error;
+    }
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<LoopFailure>): LoopFailure {
+    return LoopFailure.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoopFailure>): LoopFailure {
+    const message = createBaseLoopFailure();
+    message.loop = object.loop ?? "";
+    message.error = object.error ?? "";
+    message.since = object.since ?? 0;
     return message;
   },
 };
@@ -4038,7 +4172,7 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
 };
 
 function createBaseNodeTls(): NodeTls {
-  return { root: Buffer.alloc(0), issuerSubject: Buffer.alloc(0), issuerKey: Buffer.alloc(0) };
+  return { root: Buffer.alloc(0), issuerSubject: Buffer.alloc(0), issuerKey: Buffer.alloc(0), validFrom: 0 };
 }
 
 export const NodeTls: MessageFns<NodeTls> = {
@@ -4051,6 +4185,9 @@ export const NodeTls: MessageFns<NodeTls> = {
     }
     if (message.issuerKey.length !== 0) {
       writer.uint32(26).bytes(message.issuerKey);
+    }
+    if (message.validFrom !== 0) {
+      writer.uint32(32).int64(message.validFrom);
     }
     return writer;
   },
@@ -4092,6 +4229,14 @@ export const NodeTls: MessageFns<NodeTls> = {
             message.issuerKey = Buffer.from(reader.bytes());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.validFrom = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4117,6 +4262,11 @@ export const NodeTls: MessageFns<NodeTls> = {
         : isSet(object.issuer_key)
         ? Buffer.from(bytesFromBase64(object.issuer_key))
         : Buffer.alloc(0),
+      validFrom: isSet(object.validFrom)
+        ? globalThis.Number(object.validFrom)
+        : isSet(object.valid_from)
+        ? globalThis.Number(object.valid_from)
+        : 0,
     };
   },
 
@@ -4131,6 +4281,9 @@ export const NodeTls: MessageFns<NodeTls> = {
     if (message.issuerKey.length !== 0) {
       obj.issuerKey = base64FromBytes(message.issuerKey);
     }
+    if (message.validFrom !== 0) {
+      obj.validFrom = Math.round(message.validFrom);
+    }
     return obj;
   },
 
@@ -4142,6 +4295,7 @@ export const NodeTls: MessageFns<NodeTls> = {
     message.root = object.root ?? Buffer.alloc(0);
     message.issuerSubject = object.issuerSubject ?? Buffer.alloc(0);
     message.issuerKey = object.issuerKey ?? Buffer.alloc(0);
+    message.validFrom = object.validFrom ?? 0;
     return message;
   },
 };
