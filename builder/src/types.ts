@@ -2,6 +2,7 @@ import type { Readable } from "node:stream";
 import type { Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Dockerfile, DockerfileWarning, LineRange } from "./parse/types.ts";
+import type { Platform } from "./values/platform.ts";
 
 /** Where files come from. */
 export type ContextSource =
@@ -17,6 +18,14 @@ export type ContextSource =
   /** The result of another build that still runs. */
   | { kind: "result"; result: BuildResult }
   | { kind: "empty" };
+
+/** Something that a build reads, as BuildKit names it for source policies. */
+export interface BuildSource {
+  /** `docker-image://…`, `git://…`, `local://…`, or a URL. */
+  identifier: string;
+  attributes?: Record<string, string>;
+  platform?: Platform;
+}
 
 /** What a client asks for; both APIs translate to it. */
 export interface BuildRequest {
@@ -43,6 +52,12 @@ export interface BuildRequest {
   pull: boolean;
   /** Classic `--cache-from`: without any of these images here, nothing is taken from the cache. */
   cacheFrom: string[] | undefined;
+  /** `--cache-from`: images, here or in a registry, whose inline cache is used. */
+  cacheImages?: string[];
+  /** Whether the image gets an inline cache; also with the build argument BUILDKIT_INLINE_CACHE. */
+  inlineCache?: boolean;
+  /** Rejects if the client's policy does not allow a source; called before each is used. */
+  checkSource?(source: BuildSource): Promise<void>;
   run: RunOptions;
   /** The client's credentials for a registry; Docker Hub is `registry-1.docker.io`. */
   credentials(host: string): Promise<RegistryAuth | undefined>;

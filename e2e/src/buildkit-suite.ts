@@ -1,12 +1,15 @@
 import { mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { buildImage } from "../../tools/src/image.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
 import { root } from "../../tools/src/root.ts";
 import { compiled, type GoTest, goTests } from "./go.ts";
+import { busyboxFiles, withLibraries } from "./images.ts";
 import { takeOffline } from "./offline.ts";
 import { REGISTRY_PORT, registryWith } from "./suite-images.ts";
 
 const SOURCE = join(root, "e2e/buildkit-suite");
+const RUNC = "/usr/sbin/runc";
 const MODULE = "github.com/moby/buildkit";
 
 /** Flags for the lab's daemon: it takes base images from the suite's registry. */
@@ -18,6 +21,22 @@ export function buildkitSuite(): string {
     go(["build", "-o", join(folder, "buildctl"), `${MODULE}/cmd/buildctl`]);
     go(["test", "-c", "-vet=off", "-o", join(folder, "dockerfile.test"), `${MODULE}/frontend/dockerfile`]);
   });
+}
+
+/** An image like moby/buildkit, with BuildKit as Go compiles it, and Debian's runc. */
+export function buildkitImage(tag: string): Promise<Buffer> {
+  const programs = compiled("buildkitd", SOURCE, (go, folder) => {
+    go(["build", "-o", `${folder}/`, `${MODULE}/cmd/buildkitd`, `${MODULE}/cmd/buildctl`], {
+      CGO_ENABLED: "0",
+    });
+  });
+  const file = (path: string, from: string) => ({ path, content: readFileSync(from), mode: 0o755 });
+  const files = [
+    ...busyboxFiles(),
+    ...withLibraries(RUNC),
+    ...["buildkitd", "buildctl"].map((name) => file(`bin/${name}`, join(programs, name))),
+  ];
+  return buildImage({ tag, files, entrypoint: ["/bin/buildkitd"] });
 }
 
 /** Runs the tests whose names match `pattern` on a lab's first host, one after the other. Tests are listed without their parts. */

@@ -1,4 +1,13 @@
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { unpackPackages } from "../../tools/src/debian-packages.ts";
 import type { Lab } from "../../tools/src/lab/lab.ts";
@@ -11,6 +20,8 @@ import { CACHE, compiled } from "./go.ts";
 export const PROGRAMS = join(root, "e2e/clients");
 const NODE = ["dockerode@5.0.1", "testcontainers@12.2.2", "@devcontainers/cli@0.89.0"];
 const PYTHON = ["docker==7.2.0", "testcontainers==4.15.0"];
+const BUILDX = "0.34.1";
+const NEWEST_DOCKER = ["docker-cli=29.5.2", `docker-buildx=${BUILDX}`, "docker-compose=5.5.1"];
 const ANSIBLE = "ansible==12.3.0";
 /** The collections of Ansible that its docker modules need, of some hundred. */
 const COLLECTIONS = ["docker", "library_inventory_filtering_v1"];
@@ -64,6 +75,26 @@ function ansible(): string {
       for (const name of owner === "community" ? readdirSync(join(collections, owner)) : [""])
         if (!COLLECTIONS.includes(name)) rmSync(join(collections, owner, name), { recursive: true });
   });
+}
+
+/**
+ * Installs the newest docker, buildx and compose from conda-forge, which needs micromamba. Returns the environment in which
+ * `docker` is that one; `config` becomes its configuration directory.
+ */
+export function newestDocker(config: string): NodeJS.ProcessEnv {
+  const folder = installed(NEWEST_DOCKER.join("-"), (folder) =>
+    must("micromamba", "create", "-qy", "-p", join(folder, "env"), "-c", "conda-forge", ...NEWEST_DOCKER),
+  );
+  const bin = join(folder, "env/bin");
+  mkdirSync(join(config, "cli-plugins"), { recursive: true });
+  // this build of buildx does not know its version, which compose asks for
+  const buildx = `#!/bin/sh
+[ "$1" = docker-cli-plugin-metadata ] || exec ${bin}/docker-buildx "$@"
+${bin}/docker-buildx "$@" | sed s/0.0.0+unknown/${BUILDX}/
+`;
+  writeFileSync(join(config, "cli-plugins/docker-buildx"), buildx, { mode: 0o755 });
+  symlinkSync(join(bin, "docker-compose"), join(config, "cli-plugins/docker-compose"));
+  return { PATH: `${bin}:${process.env.PATH}`, DOCKER_CONFIG: config };
 }
 
 function java(): string {

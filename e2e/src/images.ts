@@ -72,9 +72,14 @@ export async function bashImage(tag = "bash:latest"): Promise<Buffer> {
 
 /** This machine's bash and its libraries. */
 export function bashFiles(): ImageFile[] {
-  const output = execFileSync("ldd", ["/bin/bash"], { encoding: "utf8" });
+  return withLibraries("/bin/bash");
+}
+
+/** A program of this machine and its libraries. */
+export function withLibraries(program: string): ImageFile[] {
+  const output = execFileSync("ldd", [program], { encoding: "utf8" });
   const libraries = [...output.matchAll(/(?:=> )?(\/\S+) \(0x/g)].map(([, path]) => path!);
-  return ["/bin/bash", ...libraries].map((path) => ({
+  return [program, ...libraries].map((path) => ({
     path: path.slice(1),
     content: readFileSync(path),
     mode: 0o755,

@@ -195,7 +195,6 @@ describe("overlay networks between nodes", function () {
       [["--subnet", "10.78.0.1/24"], /it should be 10\.78\.0\.0\/24/],
       [["--subnet", "10.0.0.0/16"], /Pool overlaps with other one/],
       [["--opt", "com.docker.network.driver.mtu=big"], /use a number from 68/],
-      [["--ipam-opt", "color=red"], /unknown IPAM option color/],
     ] as const)
       assert.match((await cli.fails(...create, ...words, "refused")).stderr, error);
   });

@@ -3,9 +3,10 @@
 use std::env;
 use std::path::PathBuf;
 
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "filesync.proto",
     "health.proto",
+    "policy.proto",
     "secrets.proto",
     "ssh.proto",
     "upload.proto",

@@ -16,7 +16,7 @@ const FRONTEND = [
   "gateway.solve.evaluate",
 ];
 
-/** What definitions in LLB may have: files from URLs, and archives that are unpacked. */
+/** What definitions in LLB may have: files from URLs, and archives that are unpacked. Clients also look for other features here. */
 const LLB = [
   "source.http",
   "source.http.checksum",
@@ -31,6 +31,8 @@ const LLB = [
   "platform",
   "meta.description",
   "exporter.multiple",
+  "gc.freespacefilter",
+  "source.policy.session",
 ];
 
 const enabled = (id: string): Capability => ({ id, enabled: true });

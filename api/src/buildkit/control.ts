@@ -6,12 +6,14 @@ import type {
   SolveResponse,
 } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import type { handleBidiStreamingCall } from "@grpc/grpc-js";
+import { bytesToKeep } from "../build-cache-limit.ts";
 import type { ApiContext } from "../context.ts";
 import type { AwaitableMap } from "./awaitable-map.ts";
 import { toServiceError } from "./errors.ts";
 import { exportResult, readOutputs } from "./exports.ts";
 import type { Caller, Handlers } from "./grpc.ts";
 import { Job } from "./job.ts";
+import { OTHER_BUILDER } from "./other-builder.ts";
 import { readSessionHeaders, type Sessions } from "./sessions.ts";
 import type { Solver } from "./solver.ts";
 import { parseFilters, toPruneRequests, toUsageRecord } from "./usage.ts";
@@ -20,8 +22,6 @@ import { buildkitVersion, describeWorker } from "./worker.ts";
 /** How long a finished build can still be asked for its progress: the client's calls come in any order. */
 const KEEP_MS = 10_000;
 const INSECURE = "security.insecure";
-
-const CACHE = "the node keeps its own build cache";
 
 /** What both services of BuildKit's API share. */
 export interface Shared {
@@ -51,7 +51,7 @@ export function controlService(shared: Shared): ControlServer {
       return { records: [...records.values()].map(toUsageRecord) };
     }),
     prune: handlers.stream(async function* (request) {
-      for (const each of toPruneRequests(request)) {
+      for (const each of toPruneRequests(request, await bytesToKeep(context.engine, request))) {
         const { records } = await builds.prune(each);
         yield* records.map(toUsageRecord);
       }
@@ -76,7 +76,12 @@ async function solve(
     checkEntitlements(context, request.entitlements);
     job.allowInsecure = request.entitlements.includes(INSECURE);
     checkSourcePolicy(request);
-    if (request.cache?.exports.length) await job.note(`--cache-to is ignored: ${CACHE}`);
+    job.policySession = request.sourcePolicySession;
+    job.cacheImports = request.cache?.imports ?? [];
+    for (const { type } of request.cache?.exports ?? []) {
+      if (type === "inline") job.inlineCache = true;
+      else await job.note(`--cache-to type=${type} is ignored: use type=inline, or ${OTHER_BUILDER}`);
+    }
     if (frontend === "" && definition === undefined) {
       const reference = await job.returned;
       return {
@@ -107,12 +112,11 @@ function checkEntitlements({ allowInsecureBuilds }: ApiContext, entitlements: st
   });
 }
 
-/** Rules for the sources of a build are not known here: to ignore them would let in what they forbid. */
-function checkSourcePolicy({ sourcePolicy, sourcePolicySession }: SolveRequest): void {
-  if (sourcePolicy.length === 0 && sourcePolicySession === "") return;
+/** Rules that come with the request are not evaluated here: to ignore them would let in what they forbid. */
+function checkSourcePolicy({ sourcePolicy }: SolveRequest): void {
+  if (sourcePolicy.length === 0) return;
   throw new CreelError("unsupported", {
-    message:
-      "source policies are not supported: build without --policy and without EXPERIMENTAL_BUILDKIT_SOURCE_POLICY",
+    message: `source policies in JSON are not supported: build without EXPERIMENTAL_BUILDKIT_SOURCE_POLICY, or ${OTHER_BUILDER}`,
   });
 }
 

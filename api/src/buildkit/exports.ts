@@ -3,6 +3,7 @@ import { CreelError } from "@creel/shared";
 import type { Exporter, SolveRequest } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import { fullName } from "../map/reference.ts";
 import type { Job } from "./job.ts";
+import { OTHER_BUILDER } from "./other-builder.ts";
 
 /** An output of a build, `docker build --output`. */
 export interface Output {
@@ -27,7 +28,7 @@ export function readOutputs(request: SolveRequest): Output[] {
 function readType(type: string, attributes: Exporter["attributes"]): Output["type"] {
   if (type !== "moby" && type !== "local" && type !== "tar") {
     throw new CreelError("unsupported", {
-      message: `exporter "${type}" could not be found: there are moby (the node's images), local and tar`,
+      message: `exporter "${type}" could not be found: there are moby (the node's images), local and tar. For others, ${OTHER_BUILDER}`,
     });
   }
   if (attributes["platform-split"] === "true") {

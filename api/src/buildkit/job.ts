@@ -1,11 +1,12 @@
 import { createHash } from "node:crypto";
-import type { Build, BuildResult } from "@creel/builder";
+import type { Build, BuildResult, BuildSource } from "@creel/builder";
 import { messageOf } from "@creel/shared";
 import type { FileSource } from "@creel/shared/gen/engine/v1/build.ts";
-import type { Vertex, VertexStatus } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
+import type { CacheOptionsEntry, Vertex, VertexStatus } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import type { ApiContext } from "../context.ts";
 import type { DefinitionTarget } from "./definition.ts";
 import { ClientFiles } from "./files.ts";
+import { checkPolicy } from "./policy.ts";
 import { Progress } from "./progress.ts";
 import { statusOf, toStatusResponse, withDigests } from "./status.ts";
 
@@ -35,6 +36,12 @@ export class Job {
   readonly signal: AbortSignal;
   /** Whether the client and the node have granted `security.insecure`. */
   allowInsecure = false;
+  /** The session that has to allow each source; empty: there is no policy. */
+  policySession = "";
+  /** `--cache-from`. */
+  cacheImports: CacheOptionsEntry[] = [];
+  /** `--cache-to type=inline`. */
+  inlineCache = false;
   /** What the client returns by LLBBridge.Return; undefined for an empty result. */
   readonly returned: Promise<Reference | undefined>;
   readonly return: (reference: Reference | undefined) => void;
@@ -67,6 +74,12 @@ export class Job {
       if (status) this.progress.add(withDigests(status, (digest) => this.#digestOf(digest)));
     }, this.signal);
     return this.#build;
+  }
+
+  /** Rejects if the client's source policy does not allow a source. */
+  async checkSource(source: BuildSource): Promise<void> {
+    if (this.policySession === "") return;
+    await checkPolicy(this.#context.engine.builds, this.policySession, source, this.signal);
   }
 
   /** Sends the client a message, as a step that does nothing. */

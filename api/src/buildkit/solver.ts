@@ -1,8 +1,9 @@
-import type { ContextSource } from "@creel/builder";
+import { type ContextSource, gitSource } from "@creel/builder";
 import { CreelError, newId, systemRandom } from "@creel/shared";
 import type { Definition } from "@creel/shared/gen/moby/buildkit/v1/definition.ts";
 import { repositoryOf } from "../map/reference.ts";
 import { type DefinitionTarget, readDefinition } from "./definition.ts";
+import { cacheImages } from "./frontend/cache.ts";
 import { type Inputs, sharedSessions } from "./frontend/contexts.ts";
 import { toBuildRequest } from "./frontend/request.ts";
 import type { Options } from "./frontend/values.ts";
@@ -56,9 +57,9 @@ export class Solver {
       allowInsecure: job.allowInsecure,
       credentials: (host) => this.#sessions.credentials(job.session, host),
     });
-    if (options.get("cache-from") || (options.get("cache-imports") ?? "[]") !== "[]") {
-      await job.note("--cache-from is ignored: the node keeps its own build cache");
-    }
+    request.checkSource = (source) => job.checkSource(source);
+    request.inlineCache = job.inlineCache;
+    request.cacheImages = await cacheImages(job, options);
     await this.#waitForSession(job, sharedSessions(options));
     const build = await job.build();
     const question = options.get("requestid") ?? "";
@@ -79,7 +80,8 @@ export class Solver {
   async #solveTarget(job: Job, target: DefinitionTarget): Promise<Reference | undefined> {
     if (target.kind === "empty") return undefined;
     if (target.kind === "result") return this.reference(target.id);
-    if (target.kind === "git") await this.#waitForSession(job);
+    if (target.kind === "git" || job.policySession !== "") await this.#waitForSession(job);
+    await job.checkSource(target.kind === "git" ? gitSource(target) : { identifier: target.url });
     const files = await job.step(target.description || `load ${target.url}`, async (step) => {
       let received = { current: 0, total: 0 };
       const fetched = await job.files.fetch(target, job.session, (current, total) => {
@@ -126,8 +128,8 @@ export class Solver {
     }
   }
 
-  async #waitForSession({ session, signal }: Job, others: string[] = []): Promise<void> {
-    const ids = [session, ...others].filter((id) => id !== "");
+  async #waitForSession({ session, policySession, signal }: Job, others: string[] = []): Promise<void> {
+    const ids = [session, policySession, ...others].filter((id) => id !== "");
     await Promise.all(ids.map((id) => this.#sessions.wait(id, signal)));
   }
 }

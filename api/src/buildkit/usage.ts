@@ -23,18 +23,13 @@ export function toUsageRecord(record: BuildCacheRecord): UsageRecord {
 }
 
 /** Converts `docker buildx prune`: to several requests if it has several filters, one of which must match. */
-export function toPruneRequests(request: PruneRequest): PruneBuildsRequest[] {
-  if (request.minFreeSpace > 0) {
-    throw new CreelError("invalid_parameter", {
-      message: "--min-free-space is not supported: limit the size of the cache with --max-used-space",
-    });
-  }
+export function toPruneRequests(request: PruneRequest, keepBytes: number): PruneBuildsRequest[] {
   const seconds = BigInt(request.keepDuration || "0") / NANOS_PER_SECOND;
   const age = seconds > 0n ? [{ key: "unused-for", values: [`${seconds}s`] }] : [];
   return parseFilters(request.filter).map((filters) => ({
     filters: [...filters, ...age],
     all: request.all,
-    keepBytes: Math.max(0, request.reservedSpace, request.maxUsedSpace),
+    keepBytes,
   }));
 }
 

@@ -15,11 +15,19 @@ export interface Hijack {
   open(): Promise<Duplex>;
 }
 
-/** Proxies a connection whose headers are sent. Errors can only be reported within the stream. */
-export async function serveHijack(client: Duplex, hijack: Hijack, head?: Buffer): Promise<void> {
+/**
+ * Proxies a connection whose headers are sent, once the client has `read` them. Errors can only be reported within the
+ * stream.
+ */
+export async function serveHijack(
+  client: Duplex,
+  hijack: Hijack,
+  read?: Promise<void>,
+  head?: Buffer,
+): Promise<void> {
   let engine: Duplex;
   try {
-    engine = await hijack.open();
+    engine = await hijack.open().finally(() => read);
   } catch (error) {
     const text = Buffer.from(`${errorText(toCreelError(error))}\r\n`);
     return endWithMessage(client, hijack.raw ? text : frame(1, text));

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import { CreelError } from "@creel/shared";
 import { createWebSocketStream, WebSocketServer } from "ws";
 import type { ApiContext } from "../context.ts";
+import { headerRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";
 import { MAX_BODY, parseJson } from "./json-body.ts";
 import type { Query } from "./query.ts";
@@ -25,7 +26,7 @@ export interface UpgradeRequest {
 export type UpgradeHandler = (request: UpgradeRequest) => Promise<Hijack>;
 
 /** Serves a connection from the end of the response's headers on; `head` is what the client has already sent. */
-export type ServeConnection = (client: Duplex, head: Buffer) => Promise<void>;
+export type ServeConnection = (client: Duplex, head: Buffer, headerRead?: Promise<void>) => Promise<void>;
 
 interface UpgradeRoute {
   method: "GET" | "POST";
@@ -52,7 +53,7 @@ export class UpgradeRoutes {
     const prepare: UpgradeRoute["prepare"] = async (request, version) => {
       const hijack = await handler(request);
       const type = !hijack.raw && !isBefore(version, "1.42") ? MULTIPLEXED_STREAM : RAW_STREAM;
-      const serve: ServeConnection = (client, head) => serveHijack(client, hijack, head);
+      const serve: ServeConnection = (client, head, read) => serveHijack(client, hijack, read, head);
       return { status: "101 UPGRADED", headers: { "content-type": type }, serve };
     };
     this.#routes.push({ method: "POST", url, pattern, protocol: "tcp", prepare });
@@ -63,7 +64,11 @@ export class UpgradeRoutes {
     const pattern = new RegExp(`^${url.replace(":id", "([^/]+)")}$`);
     const prepare: UpgradeRoute["prepare"] = async (request) => {
       const hijack = await handler(request);
-      return { status: "", headers: {}, serve: (client, head) => serveHijack(client, hijack, head) };
+      return {
+        status: "",
+        headers: {},
+        serve: (client, head) => serveHijack(client, hijack, undefined, head),
+      };
     };
     this.#routes.push({ method: "GET", url, pattern, protocol: "websocket", prepare });
   }
@@ -138,7 +143,7 @@ async function upgrade(
       upgrade: protocol,
     });
     record(101);
-    await upgraded.serve(socket, head);
+    await upgraded.serve(socket, head, protocol === "tcp" ? headerRead(context, request) : undefined);
   } catch (thrown) {
     const error = toCreelError(thrown);
     const body = JSON.stringify({ message: errorText(error) });

@@ -1,5 +1,6 @@
-import { CreelError, maxOf } from "@creel/shared";
+import { CreelError } from "@creel/shared";
 import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
+import type { CacheLimits } from "../build-cache-limit.ts";
 import { parseFilters } from "../http/filters.ts";
 import { firstText, flag, integer, type Query } from "../http/query.ts";
 import { fromNanos } from "../http/time.ts";
@@ -26,7 +27,7 @@ export function toBuildCacheEntry(record: BuildCacheRecord) {
  * The query of `POST /build/prune`. Undefined if it selects nothing: the build cache has no labels, so that
  * `docker system prune --filter label=…` keeps it.
  */
-export function toPruneRequest(query: Query): PruneBuildsRequest | undefined {
+export function toPruneRequest(query: Query): Omit<PruneBuildsRequest, "keepBytes"> | undefined {
   const parsed = parseFilters(firstText(query, "filters"), [...FILTERS, "label", "label!"]);
   if (parsed.has("label")) return undefined;
   if (parsed.has("until") && parsed.has("unused-for"))
@@ -35,14 +36,18 @@ export function toPruneRequest(query: Query): PruneBuildsRequest | undefined {
   for (const [key, values] of parsed)
     if (values.length > 1)
       throw new CreelError("invalid_parameter", { message: `the filter "${key}" expects only one value` });
-  if (integer(query, "min-free-space", 0) > 0)
-    throw new CreelError("invalid_parameter", {
-      message: "min-free-space is not supported: limit the size of the cache with max-used-space",
-    });
-  const sizes = ["keep-storage", "reserved-space", "max-used-space"].map((name) => integer(query, name, 0));
   return {
     filters: [...parsed].map(([key, values]) => ({ key, values })),
     all: flag(query, "all"),
-    keepBytes: maxOf(sizes, 0),
+  };
+}
+
+/** The sizes in the query of `POST /build/prune`. */
+export function toCacheLimits(query: Query): CacheLimits {
+  const size = (name: string) => integer(query, name, 0);
+  return {
+    reservedSpace: Math.max(size("keep-storage"), size("reserved-space")),
+    maxUsedSpace: size("max-used-space"),
+    minFreeSpace: size("min-free-space"),
   };
 }

@@ -59,6 +59,7 @@ export function toBuildOptions(query: Query): BuildOptions {
       pull: flag(query, "pull"),
       // BuildKit's clients name images in a registry here, which do not restrict what is taken from the local cache
       cacheFrom: version === "1" && cacheFrom.length > 0 ? cacheFrom : undefined,
+      cacheImages: cacheFrom,
       run: toRunOptions(query),
     },
   };

@@ -43,7 +43,8 @@ export function toConfig(container: Container): Json {
     User: container.mergedUser || spec.user,
     Tty: spec.tty,
     OpenStdin: spec.openStdin,
-    Env: container.mergedEnv,
+    // a name without a value removes a variable, so that the container does not have it
+    Env: [...container.mergedEnv, ...spec.env.filter((entry) => !entry.includes("="))],
     Cmd: container.mergedCmd.length > 0 ? container.mergedCmd : null,
     Image: spec.image,
     WorkingDir: container.mergedWorkingDir,

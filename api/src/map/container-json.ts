@@ -143,19 +143,19 @@ function toState(state: ContainerState): Json {
 function toMountPoints(container: Container): Json[] {
   const tmpfs = Object.keys(originalBody(container.spec!).HostConfig?.Tmpfs ?? {});
   const own = container.mounts.filter(({ type, target }) => type !== "tmpfs" || !tmpfs.includes(target));
-  const named = container.spec!.mounts.filter(({ source }) => source !== "").map(({ target }) => target);
-  return own.map((mount) => toMountPoint(mount, named.includes(mount.target)));
+  const names = new Map(container.spec!.mounts.map(({ target, source }) => [target, source]));
+  return own.map((mount) => toMountPoint(mount, names.get(mount.target) ?? ""));
 }
 
-function toMountPoint(mount: Mount, isNamed: boolean): Json {
+function toMountPoint(mount: Mount, requested: string): Json {
   const volume = mount.type === "volume";
   return {
     Type: mount.type,
-    Name: volume ? nameOfVolume(mount) : undefined,
+    Name: volume ? nameOfVolume(mount) : mount.type === "image" ? requested : undefined,
     Source: mount.type === "tmpfs" ? "" : mount.source,
     Destination: mount.target,
     Driver: volume ? "local" : undefined,
-    Mode: mount.readOnly ? "ro" : volume && isNamed ? "z" : "",
+    Mode: mount.readOnly ? "ro" : volume && requested !== "" ? "z" : "",
     RW: !mount.readOnly,
     Propagation: mount.type === "bind" ? mount.propagation || "rprivate" : "",
   };
@@ -175,9 +175,9 @@ function networksOf(container: Container): Json {
     ...endpoints.map((end) => [end.networkName, toEndpoint(end, container)]),
     ...networks
       .filter(({ network }) => !isConnected(network))
-      .map(({ network, aliases, mac }) => [
+      .map(({ network, networkId, aliases, mac }) => [
         network,
-        toEndpoint({ ...NOT_CONNECTED, networkName: network, aliases, mac }, container),
+        toEndpoint({ ...NOT_CONNECTED, networkId, networkName: network, aliases, mac }, container),
       ]),
   ]);
 }
@@ -217,7 +217,7 @@ function toEndpoint(endpoint: Endpoint, container: Container): Json {
     Links: wanted?.links.length ? wanted.links : null,
     Aliases: aliases,
     MacAddress: endpoint.mac,
-    DriverOpts: null,
+    DriverOpts: wanted && Object.keys(wanted.driverOptions).length > 0 ? wanted.driverOptions : null,
     GwPriority: wanted?.gatewayPriority ?? 0,
     NetworkID: endpoint.networkId,
     EndpointID: endpoint.id,

@@ -135,6 +135,8 @@ function networksOf(body: CreateContainer, host: HostConfig): NetworkAttachment[
       gatewayPriority: endpoint?.GwPriority ?? 0,
       address6: endpoint?.IPAMConfig?.IPv6Address ?? "",
       linkLocal: endpoint?.IPAMConfig?.LinkLocalIPs ?? [],
+      driverOptions: endpoint?.DriverOpts ?? {},
+      networkId: "",
     };
   });
 }

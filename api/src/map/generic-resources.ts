@@ -1,4 +1,6 @@
-import type { GenericResource, NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CreelError } from "@creel/shared";
+import type { GenericResource, NodeResources, Reservations } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ReservedResource } from "../schema/service.ts";
 
 type Json = Record<string, unknown>;
 
@@ -20,11 +22,47 @@ export function toTaskGeneric(resources: GenericResource[]): Json[] | undefined 
   );
 }
 
+/** What a service reserves: for each kind the number of any resources, and those that it names. */
+export function toReservedGeneric({ generic, named }: Reservations): Json[] | undefined {
+  return nonEmpty(
+    Object.entries(generic).flatMap(([kind, count]) => {
+      const names = named.find((each) => each.kind === kind)?.names ?? [];
+      const any = count > names.length ? [toDiscrete(kind, count - names.length)] : [];
+      return [...any, ...names.map((name) => toNamed(kind, name))];
+    }),
+  );
+}
+
+/** Converts what a service reserves. Named resources also count for their kind. */
+export function fromReservedGeneric(resources: ReservedResource[]): Pick<Reservations, "generic" | "named"> {
+  const kinds = new Map<string, GenericResource>();
+  for (const { DiscreteResourceSpec: any, NamedResourceSpec: one } of resources) {
+    const kind = (any ?? one)?.Kind;
+    if (kind === undefined || (any && any.Value < 1)) {
+      throw new CreelError("invalid_parameter", {
+        message: `invalid generic-resource ${kind ?? ""}=${any?.Value ?? ""}: the number must be at least 1`,
+      });
+    }
+    const reserved = kinds.get(kind) ?? { kind, count: 0, names: [] };
+    kinds.set(kind, reserved);
+    if (any) reserved.count += any.Value;
+    else if (one && !reserved.names.includes(one.Value)) {
+      reserved.count += 1;
+      reserved.names.push(one.Value);
+    }
+  }
+  const all = [...kinds.values()];
+  return {
+    generic: Object.fromEntries(all.map(({ kind, count }) => [kind, count])),
+    named: all.filter(({ names }) => names.length > 0).map((each) => ({ ...each, count: each.names.length })),
+  };
+}
+
 function nonEmpty(list: Json[]): Json[] | undefined {
   return list.length > 0 ? list : undefined;
 }
 
-export function toDiscrete(kind: string, count: number): Json {
+function toDiscrete(kind: string, count: number): Json {
   return { DiscreteResourceSpec: { Kind: kind, Value: count } };
 }
 

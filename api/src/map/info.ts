@@ -1,23 +1,25 @@
 import { arch } from "node:os";
+import { append } from "@creel/shared";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApiContext } from "../context.ts";
 import { toNodeGeneric } from "./generic-resources.ts";
 import { toRegistryConfig, withoutUser } from "./registry-config.ts";
-import { toCluster } from "./swarm.ts";
+import { swarmWarnings, toCluster } from "./swarm.ts";
 
 /** The response to GET /info. */
 export async function toInfo(context: ApiContext): Promise<Record<string, unknown>> {
   const { engine, facts, clock } = context;
   const registry = context.registry();
+  const ofCluster: string[] = [];
   const [info, listed, swarm] = await Promise.all([
     engine.engine.info({}),
     engine.containers.list({ all: true, labels: {} }),
-    swarmInfo(context),
+    swarmInfo(context, ofCluster),
   ]);
   const count = (...states: string[]) =>
     listed.containers.filter((container) => states.includes(container.state!.status)).length;
-  const warnings = [...info.warnings, ...context.warnings()];
+  const warnings = [...info.warnings, ...context.warnings(), ...ofCluster];
   const running = count("running", "restarting");
   const paused = count("paused");
   return {
@@ -85,7 +87,8 @@ export async function toInfo(context: ApiContext): Promise<Record<string, unknow
   };
 }
 
-async function swarmInfo({ cluster }: ApiContext): Promise<Record<string, unknown>> {
+/** Adds the cluster's problems to `warnings`. */
+async function swarmInfo({ cluster }: ApiContext, warnings: string[]): Promise<Record<string, unknown>> {
   const state = cluster.localState();
   const remote = cluster.remoteManagers().map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }));
   const swarm: Record<string, unknown> = {
@@ -104,6 +107,7 @@ async function swarmInfo({ cluster }: ApiContext): Promise<Record<string, unknow
     swarm.Nodes = nodes.length;
     swarm.Managers = nodes.filter((node) => node.spec?.role === NodeRole.NODE_ROLE_MANAGER).length;
     swarm.Cluster = toCluster(view.cluster());
+    append(warnings, swarmWarnings(view.cluster().spec));
   } catch (error) {
     swarm.Error = (error as Error).message;
   }

@@ -74,10 +74,11 @@ export function fromMount(mount: DockerMount): Mount {
   const type = mount.Type || "bind";
   const bad = (why: string) =>
     new CreelError("invalid_parameter", { message: `invalid mount config for type "${type}": ${why}` });
-  if (!["bind", "volume", "tmpfs"].includes(type)) throw bad("mount type unknown");
+  if (!["bind", "volume", "tmpfs", "image"].includes(type)) throw bad("mount type unknown");
   rejectOptionsOfOtherTypes(mount, type);
   const source = mount.Source ?? "";
   if (type === "tmpfs" && source !== "") throw bad("field Source must not be specified");
+  if (type === "image" && source === "") throw bad("field Source must not be empty");
   if (type === "volume" && source === "") {
     if (mount.VolumeOptions?.Subpath) throw bad("must not set Subpath when using anonymous volumes");
     if (mount.ReadOnly) throw bad("must not set ReadOnly mode when using anonymous volumes");
@@ -117,7 +118,7 @@ export function fromMount(mount: DockerMount): Mount {
       );
     }),
     noCopy: mount.VolumeOptions?.NoCopy ?? false,
-    subpath: mount.VolumeOptions?.Subpath ?? "",
+    subpath: (mount.VolumeOptions ?? mount.ImageOptions)?.Subpath ?? "",
     createSource: bind?.CreateMountpoint ?? false,
     volumeOptions: mount.VolumeOptions?.DriverConfig?.Options ?? {},
     volumeLabels: mount.VolumeOptions?.Labels ?? {},
@@ -133,6 +134,7 @@ function rejectOptionsOfOtherTypes(mount: DockerMount, type: string): void {
     ["VolumeOptions", "volume"],
     ["BindOptions", "bind"],
     ["TmpfsOptions", "tmpfs"],
+    ["ImageOptions", "image"],
   ] as const) {
     if (mount[name] && type !== owner)
       throw new CreelError("invalid_parameter", {

@@ -4,6 +4,8 @@ import type { NetworkCreate } from "../schema/swarm.ts";
 const PREFIX = "com.docker.network.";
 const BOOLEAN = /^([01tTfF]|true|True|TRUE|false|False|FALSE)$/;
 const ANY = /^/;
+/** Addresses are given in turn, so that a released one is not used again at once. */
+const SERIAL = "com.docker.network.ipam.serial";
 
 /** Docker's options that have an effect, with the values that do. Those that begin with `bridge.` are for bridges only. */
 const OPTIONS = new Map<string, RegExp>([
@@ -27,5 +29,6 @@ export function networkWarnings({ Driver, Scope, IPAM, Options }: NetworkCreate)
     const hasEffect = OPTIONS.get(name)?.test(value) && (isBridge || !name.startsWith("bridge."));
     return hasEffect ? [] : `the option ${key}=${value} has no effect`;
   });
-  return [...subnets, ...options];
+  const unknown = Object.keys(IPAM?.Options ?? {}).filter((name) => name !== SERIAL);
+  return [...subnets, ...options, ...unknown.map((name) => `the IPAM option ${name} has no effect`)];
 }

@@ -13,9 +13,6 @@ interface Subnet {
   AuxiliaryAddresses?: Record<string, string>;
 }
 
-/** Addresses are given in turn, so that a released one is not used again at once. */
-const SERIAL = "com.docker.network.ipam.serial";
-
 /** A network in Docker's format. */
 export interface DockerNetwork {
   Name: string;
@@ -142,8 +139,6 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
   if (body.IPAM?.Driver && body.IPAM.Driver !== "default")
     throw unsupported(`the IPAM driver ${body.IPAM.Driver} is not supported: use the default driver`);
   const ipamOptions = body.IPAM?.Options ?? {};
-  const unknown = Object.keys(ipamOptions).find((name) => name !== SERIAL);
-  if (unknown !== undefined) throw unsupported(`unknown IPAM option ${unknown}: there is only ${SERIAL}`);
   const config = body.IPAM?.Config ?? [];
   const isIpv6 = ({ Subnet }: { Subnet?: string | null }) => Subnet?.includes(":") === true;
   const [ipv4, ...others] = config.filter((each) => !isIpv6(each));

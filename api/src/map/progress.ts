@@ -11,6 +11,11 @@ export async function* toProgressMessages(progress: AsyncIterable<Progress>): As
   }
 }
 
+/** The messages of an import: clients take the image's id from the last `status`. */
+export async function* toImportMessages(progress: AsyncIterable<Progress>): AsyncGenerator<unknown> {
+  for await (const { kind } of progress) if (kind?.$case === "done") yield { status: kind.value.ids[0] };
+}
+
 /** Converts the engine's progress to Docker's JSON message; undefined if clients do not get one. */
 export function toProgressMessage({ kind }: Progress): Record<string, unknown> | undefined {
   if (kind?.$case === "line") return toLine(kind.value);

@@ -6,8 +6,10 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { ServiceBody, ServiceContainer, TaskTemplate, UpdateBody } from "../schema/service.ts";
 import { checkCapabilities } from "./capabilities.ts";
+import { fromReservedGeneric } from "./generic-resources.ts";
 import { fromMount } from "./mounts.ts";
 import { restOfMillis, toMillis } from "./nanoseconds.ts";
 import { toDevice, toHealthcheck, toResources, toUlimit } from "./resources.ts";
@@ -33,6 +35,7 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
     rollback: fromUpdateConfig(body.RollbackConfig),
     endpoint: endpointOf(body.EndpointSpec),
     absentSections: absentSections(body),
+    emptySections: emptySections(body),
   };
 }
 
@@ -40,6 +43,16 @@ function absentSections({ TaskTemplate }: ServiceBody): string[] {
   const { Resources, Placement } = TaskTemplate ?? {};
   const sections = { Resources, Placement, Limits: Resources?.Limits, Reservations: Resources?.Reservations };
   return Object.entries(sections).flatMap(([name, section]) => (section ? [] : [name]));
+}
+
+function emptySections({ TaskTemplate }: ServiceBody): string[] {
+  const { DNSConfig, Privileges } = TaskTemplate?.ContainerSpec ?? {};
+  const sent = {
+    Window: TaskTemplate?.RestartPolicy?.Window === 0,
+    DNSConfig,
+    Privileges,
+  };
+  return Object.entries(sent).flatMap(([name, isSent]) => (isSent ? [name] : []));
 }
 
 /** Replaces the network `host`, which is not one of the cluster. */
@@ -127,7 +140,7 @@ function fromTemplate(template: TaskTemplate, legacy: ServiceBody["Networks"]): 
     reservations: unlessEmpty({
       nanoCpus: reservations?.NanoCPUs ?? 0,
       memoryBytes: reservations?.MemoryBytes ?? 0,
-      generic: Object.fromEntries((reservations?.GenericResources ?? []).map(genericOf)),
+      ...fromReservedGeneric(reservations?.GenericResources ?? []),
     }),
     restart: restart
       ? {
@@ -174,12 +187,9 @@ function unlessEmpty<T extends object>(section: T): T | undefined {
   return Object.values(section).every(isEmpty) ? undefined : section;
 }
 
-function genericOf(entry: {
-  DiscreteResourceSpec?: { Kind: string; Value: number } | null;
-}): [string, number] {
-  const { DiscreteResourceSpec: resource } = entry;
-  if (!resource) throw unsupported("only discrete generic resources (KIND=NUMBER) can be reserved");
-  return [resource.Kind, resource.Value];
+function fromServiceMount(mount: NonNullable<ServiceContainer["Mounts"]>[number]): Mount {
+  if (mount.Type === "image") throw unsupported("services cannot mount images: only single containers can");
+  return fromMount(mount);
 }
 
 function fromContainer(container: ServiceContainer): ContainerSpec {
@@ -197,10 +207,10 @@ function fromContainer(container: ServiceContainer): ContainerSpec {
     tty: container.TTY ?? false,
     openStdin: container.OpenStdin ?? false,
     readOnly: container.ReadOnly ?? false,
-    mounts: (container.Mounts ?? []).map((mount) => fromMount(mount)),
+    mounts: (container.Mounts ?? []).map(fromServiceMount),
     stopSignal: container.StopSignal ?? "",
     stopGracePeriod: toMillis(container.StopGracePeriod),
-    stopGracePeriodNanos: restOfMillis(container.StopGracePeriod),
+    stopGracePeriodNanos: container.StopGracePeriod === 0 ? 0 : restOfMillis(container.StopGracePeriod),
     healthcheck: toHealthcheck(container.Healthcheck),
     hosts: container.Hosts ?? [],
     dns: unlessEmpty({

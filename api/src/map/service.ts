@@ -12,7 +12,7 @@ import type {
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
-import { toDiscrete } from "./generic-resources.ts";
+import { toReservedGeneric } from "./generic-resources.ts";
 import { toDockerMount } from "./mounts.ts";
 import { toNanos } from "./nanoseconds.ts";
 import { fromDevice, fromHealthcheck } from "./resources.ts";
@@ -25,11 +25,15 @@ const nonEmptyMap = (map: Record<string, unknown>) => (Object.keys(map).length >
 
 const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 
-/** The addresses for an allocated one with their prefix lengths, as Docker formats addresses on overlay networks. */
+/**
+ * The addresses for an allocated one with their prefix lengths, as Docker formats addresses on overlay networks. Without its
+ * network, an address stands for itself alone.
+ */
 export function withPrefixes(allocated: string, network: Network | undefined): string[] {
+  if (allocated === "") return [];
   return addressesOf(network, allocated).map((address) => {
     const prefix = (address.includes(":") ? network?.spec?.subnet6 : network?.subnet)?.split("/")[1];
-    return prefix === undefined ? address : `${address}/${prefix}`;
+    return `${address}/${prefix ?? (address.includes(":") ? 128 : 32)}`;
   });
 }
 
@@ -107,7 +111,7 @@ function toServiceSpec(spec: ServiceSpec, defaults: boolean): Json {
   return {
     Name: spec.name,
     Labels: spec.labels,
-    TaskTemplate: toTemplate(spec.task!, defaults, spec.absentSections),
+    TaskTemplate: toTemplate(spec.task!, defaults, spec),
     Mode: toMode(spec),
     UpdateConfig: toUpdateConfig(spec.update, defaults),
     RollbackConfig: toUpdateConfig(spec.rollback, defaults),
@@ -162,12 +166,16 @@ export function toPort(port: PortConfig): Json {
 }
 
 /** A task's spec in Docker's format. */
-export function toTemplate(task: TaskSpec, defaults: boolean, absent: string[] = []): Json {
+export function toTemplate(
+  task: TaskSpec,
+  defaults: boolean,
+  { absentSections: absent = [], emptySections: empty = [] }: Partial<ServiceSpec> = {},
+): Json {
   const { limits, reservations, restart, placement } = task;
   const section = (name: string, value: Json, hasDefault = false) =>
     absent.includes(name) && !hasDefault ? undefined : value;
   return {
-    ContainerSpec: toContainer(task.container!, defaults),
+    ContainerSpec: toContainer(task.container!, defaults, empty),
     Resources: section(
       "Resources",
       {
@@ -179,9 +187,7 @@ export function toTemplate(task: TaskSpec, defaults: boolean, absent: string[] =
         Reservations: section("Reservations", {
           NanoCPUs: reservations?.nanoCpus || undefined,
           MemoryBytes: reservations?.memoryBytes || undefined,
-          GenericResources: nonEmpty(
-            Object.entries(reservations?.generic ?? {}).map(([kind, count]) => toDiscrete(kind, count)),
-          ),
+          GenericResources: reservations && toReservedGeneric(reservations),
         }),
       },
       defaults,
@@ -190,9 +196,17 @@ export function toTemplate(task: TaskSpec, defaults: boolean, absent: string[] =
       restart || defaults
         ? {
             Condition: restart?.condition || "any",
-            Delay: toNanos(restart?.delaySet ? restart.delay : restart?.delay || 5000, restart?.delayNanos),
+            Delay:
+              restart?.delaySet || restart?.delay
+                ? toNanos(restart.delay, restart.delayNanos)
+                : defaults
+                  ? toNanos(5000)
+                  : undefined,
             MaxAttempts: restart?.maxAttempts ?? 0,
-            Window: restart?.window ? toNanos(restart.window, restart.windowNanos) : undefined,
+            Window:
+              restart && (restart.window || empty.includes("Window"))
+                ? toNanos(restart.window, restart.windowNanos)
+                : undefined,
           }
         : undefined,
     Placement: section(
@@ -224,9 +238,9 @@ export function toTemplate(task: TaskSpec, defaults: boolean, absent: string[] =
   };
 }
 
-function toContainer(container: ContainerSpec, defaults: boolean): Json {
+function toContainer(container: ContainerSpec, defaults: boolean, empty: string[]): Json {
   const { dns } = container;
-  const privileged = container.noNewPrivileges || container.seccomp !== "";
+  const privileged = container.noNewPrivileges || container.seccomp !== "" || empty.includes("Privileges");
   return {
     Image: container.image,
     Labels: nonEmptyMap(container.labels),
@@ -246,15 +260,17 @@ function toContainer(container: ContainerSpec, defaults: boolean): Json {
     Mounts: nonEmpty(container.mounts.map(toDockerMount)),
     StopSignal: container.stopSignal || undefined,
     StopGracePeriod:
-      container.stopGracePeriod || defaults
-        ? toNanos(container.stopGracePeriod || 10_000, container.stopGracePeriodNanos)
-        : undefined,
+      container.stopGracePeriod || container.stopGracePeriodNanos === 0
+        ? toNanos(container.stopGracePeriod, container.stopGracePeriodNanos)
+        : defaults
+          ? toNanos(10_000)
+          : undefined,
     Healthcheck: fromHealthcheck(container.healthcheck),
     Hosts: nonEmpty(container.hosts),
     Secrets: nonEmpty(container.secrets.map(toSecretReference)),
     Configs: nonEmpty(container.configs.map(toConfigReference)),
     DNSConfig:
-      dns || defaults
+      dns || defaults || empty.includes("DNSConfig")
         ? {
             Nameservers: nonEmpty(dns?.servers ?? []),
             Search: nonEmpty(dns?.search ?? []),

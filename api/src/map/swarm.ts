@@ -1,6 +1,6 @@
 import type { Cluster, ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
-import { RAFT, type SwarmSpec } from "../schema/swarm.ts";
+import type { SwarmSpec } from "../schema/swarm.ts";
 import { restOfMillis, toMillis, toNanos } from "./nanoseconds.ts";
 import { clusterTls } from "./tls-info.ts";
 
@@ -9,6 +9,26 @@ const DEFAULT_TASK_HISTORY = 5;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 const DEFAULT_HEARTBEAT_MS = 5_000;
 const DEFAULT_CERT_EXPIRY_MS = 90 * 24 * 3_600_000;
+/** The values that the managers use, whatever the spec says. */
+const RAFT = { LogEntriesForSlowFollowers: 500, ElectionTick: 10, HeartbeatTick: 1 };
+
+function toRaftTuning(spec: ClusterSpec | undefined): typeof RAFT {
+  return {
+    LogEntriesForSlowFollowers: spec?.logEntriesForSlowFollowers ?? RAFT.LogEntriesForSlowFollowers,
+    ElectionTick: spec?.electionTick ?? RAFT.ElectionTick,
+    HeartbeatTick: spec?.heartbeatTick ?? RAFT.HeartbeatTick,
+  };
+}
+
+/** Names the settings of a cluster that have no effect. */
+export function swarmWarnings(spec: ClusterSpec | undefined): string[] {
+  return Object.entries(toRaftTuning(spec)).flatMap(([name, value]) => {
+    const used = RAFT[name as keyof typeof RAFT];
+    return value === used
+      ? []
+      : `WARNING: Raft.${name}=${value} has no effect: the managers always use ${used}`;
+  });
+}
 
 /** The cluster as Docker's `Swarm` without its join tokens. */
 export function toCluster(cluster: Cluster): Json {
@@ -53,7 +73,7 @@ function toSwarmSpec(spec: ClusterSpec | undefined): Json {
     Raft: {
       SnapshotInterval: spec?.snapshotInterval || DEFAULT_SNAPSHOT_INTERVAL,
       KeepOldSnapshots: spec?.oldSnapshots ?? 0,
-      ...RAFT,
+      ...toRaftTuning(spec),
     },
     Dispatcher: {
       HeartbeatPeriod: toNanos(spec?.heartbeatPeriod || DEFAULT_HEARTBEAT_MS, spec?.heartbeatPeriodNanos),
@@ -90,5 +110,8 @@ export function fromSwarmSpec(body: SwarmSpec, before?: ClusterSpec): ClusterSpe
     oldSnapshots: body.Raft?.KeepOldSnapshots ?? before?.oldSnapshots ?? 0,
     allowHostAccess: body.ServiceConfig?.AllowHostAccess ?? before?.allowHostAccess ?? false,
     forceRotate: body.CAConfig?.ForceRotate ?? before?.forceRotate ?? 0,
+    logEntriesForSlowFollowers: body.Raft?.LogEntriesForSlowFollowers || before?.logEntriesForSlowFollowers,
+    electionTick: body.Raft?.ElectionTick || before?.electionTick,
+    heartbeatTick: body.Raft?.HeartbeatTick || before?.heartbeatTick,
   };
 }

@@ -50,10 +50,10 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
     NetworksAttachments: task.attachments.map(({ networkId, address }) => {
       const network = networkOf(networkId);
       return {
-        Network: network && {
-          ID: network.id,
-          Version: { Index: network.meta?.version ?? 0 },
-          ...attachedNetwork(network),
+        Network: {
+          ID: networkId,
+          Version: { Index: network?.meta?.version ?? 0 },
+          ...(network && attachedNetwork(network)),
         },
         Addresses: withPrefixes(address, network),
       };

@@ -1,6 +1,7 @@
 import { CreelError } from "@creel/shared";
 import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
+import { headerRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { flag, type Query, text } from "../http/query.ts";
@@ -24,7 +25,7 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext, upgrades
   });
   app.post<WithId>(url, async ({ params, query }, reply) => {
     const hijack = await attach(context, params.id, query);
-    await serveHijack(takeSocket(reply, RAW_STREAM), hijack);
+    await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
   });
 }
 

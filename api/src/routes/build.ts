@@ -3,6 +3,7 @@ import type { Build, BuildRequest } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import { bytesToKeep } from "../build-cache-limit.ts";
 import type { Sessions } from "../buildkit/sessions.ts";
 import { BuildkitOutput } from "../buildkit/trace-output.ts";
 import type { ApiContext } from "../context.ts";
@@ -13,7 +14,7 @@ import { firstText, type Query } from "../http/query.ts";
 import { CONFIG_HEADER, readRegistryConfig, registryKey } from "../http/registry-auth.ts";
 import { closableBody, discardBody } from "../http/request-body.ts";
 import { disconnectSignal } from "../http/stream.ts";
-import { toPruneRequest } from "../map/build-cache.ts";
+import { toCacheLimits, toPruneRequest } from "../map/build-cache.ts";
 import {
   type BuildLine,
   type BuildOutput,
@@ -61,7 +62,8 @@ export function buildRoutes(app: FastifyInstance, context: ApiContext, sessions:
   app.post<{ Querystring: Query }>("/build/prune", async ({ query }) => {
     const request = toPruneRequest(query);
     if (!request) return { CachesDeleted: [], SpaceReclaimed: 0 };
-    const { records, size } = await context.engine.builds.prune(request);
+    const keepBytes = await bytesToKeep(context.engine, toCacheLimits(query));
+    const { records, size } = await context.engine.builds.prune({ ...request, keepBytes });
     return { CachesDeleted: records.map((record) => record.id), SpaceReclaimed: size };
   });
 }

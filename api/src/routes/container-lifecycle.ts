@@ -4,6 +4,7 @@ import type { ApiContext } from "../context.ts";
 import { integer, type Query, text } from "../http/query.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { toRestartPolicy } from "../map/container-spec.ts";
+import { splitUpdate } from "../map/container-warnings.ts";
 import { limitWarnings, toResources } from "../map/resources.ts";
 import { bodyOf } from "../schema/body.ts";
 import { UpdateContainerSchema } from "../schema/container.ts";
@@ -49,13 +50,14 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
   });
 
   app.post<WithId>("/containers/:id/update", async (request) => {
-    const { RestartPolicy: policy, ...resources } = readUpdate(request.body);
+    const { changes, warnings: ignored } = splitUpdate(readUpdate(request.body));
+    const { RestartPolicy: policy, ...resources } = changes;
     const update = await containers.update({
       id: request.params.id,
       resources: toResources(resources),
       restart: policy?.Name ? toRestartPolicy(policy) : undefined,
     });
-    const warnings = [...limitWarnings(resources), ...update.warnings];
+    const warnings = [...ignored, ...limitWarnings(resources), ...update.warnings];
     return { Warnings: warnings.length > 0 ? warnings : null };
   });
 

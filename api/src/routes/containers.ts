@@ -12,6 +12,7 @@ import { checkImagePlatform } from "../image-platform.ts";
 import { CONTAINER_FILTERS, containerTest, wantsAll } from "../map/container-filter.ts";
 import { nameOfVolume, toInspect, toListEntry } from "../map/container-json.ts";
 import { toContainerSpec } from "../map/container-spec.ts";
+import { createWarnings } from "../map/container-warnings.ts";
 import { logsRequest } from "../map/logs.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
@@ -59,7 +60,8 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
       if (!isCreelError(error, "no_such_network")) throw error;
       throw CreelError.withText("invalid_parameter", error.message);
     });
-    return reply.code(201).send({ Id: id, Warnings: [...limitWarnings(body.HostConfig ?? {}), ...warnings] });
+    const Warnings = [...createWarnings(body), ...limitWarnings(body.HostConfig ?? {}), ...warnings];
+    return reply.code(201).send({ Id: id, Warnings });
   });
 
   app.get<WithId>("/containers/:id/json", async (request) => {

@@ -3,6 +3,7 @@ import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
 import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { forwardedRequests } from "../http/forwarded.ts";
+import { headerRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { integer, type Query } from "../http/query.ts";
@@ -82,7 +83,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext, upgrades: 
       return reply.code(200).send();
     }
     const hijack = await prepareExec(context, request.params.id, request.body);
-    await serveHijack(takeSocket(reply, RAW_STREAM), hijack);
+    await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
   });
 
   app.post<WithId>("/exec/:id/resize", async (request, reply) => {

@@ -7,7 +7,7 @@ import { sendProgress } from "../http/progress.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { checkImagePlatform, checkNodePlatform } from "../image-platform.ts";
-import { toProgressMessages } from "../map/progress.ts";
+import { toImportMessages, toProgressMessages } from "../map/progress.ts";
 import { pullImage } from "./pull-push.ts";
 
 /** Image load, import and save. The archives are streamed between the client and the engine. */
@@ -44,7 +44,7 @@ export function imageArchiveRoutes(app: FastifyInstance, context: ApiContext): v
         },
         { signal },
       );
-      await sendProgress(toProgressMessages(receiveArchive(progress, body)), reply);
+      await sendProgress(toImportMessages(receiveArchive(progress, body)), reply);
     });
   });
 

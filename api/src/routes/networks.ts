@@ -7,6 +7,7 @@ import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text } from "../http/query.ts";
+import { endpointWarnings } from "../map/container-warnings.ts";
 import { findOne } from "../map/find.ts";
 import {
   type DockerNetwork,
@@ -187,7 +188,10 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
       gatewayPriority: endpoint.GwPriority ?? 0,
       address6: endpoint.IPAMConfig?.IPv6Address ?? "",
       linkLocal: endpoint.IPAMConfig?.LinkLocalIPs ?? [],
+      driverOptions: endpoint.DriverOpts ?? {},
     });
+    // the response has no place for warnings
+    for (const warning of endpointWarnings(endpoint.DriverOpts)) context.logger.warn(warning);
     const containerId = body.Container ?? "";
     await containers.inspect({ id: containerId });
     await withNetworkAttachments(context, [attachment], () =>

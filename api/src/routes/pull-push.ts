@@ -24,6 +24,7 @@ export async function pullImage(
     registry: context.registry(),
     peerSocket: "",
     onlyPeers: false,
+    cacheKey: "",
   };
   await sendProgress(
     toProgressMessages(context.engine.images.pull(request, { signal: disconnectSignal(reply.raw) })),

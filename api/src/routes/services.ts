@@ -82,7 +82,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post<WithId>("/services/:id/update", async (request) => {
     const { query } = request;
     const rollbackTo = text(query, "rollback");
-    if (rollbackTo !== "" && rollbackTo !== "previous") {
+    if (!["", "none", "previous"].includes(rollbackTo)) {
       throw new CreelError("invalid_parameter", { message: `unrecognized rollback option ${rollbackTo}` });
     }
     if (text(query, "version") === "") {

@@ -48,7 +48,7 @@ export const MountSchema = Type.Object({
       Options: maybe(Type.Array(Strings)),
     }),
   ),
-  ImageOptions: Type.Unsupported("images cannot be mounted; copy the files to a volume"),
+  ImageOptions: maybe(Type.Object({ Subpath: maybe(Type.String()) })),
 });
 
 export const DeviceSchema = Type.Object({
@@ -158,7 +158,7 @@ export const HostConfigSchema = Type.Object({
   LogConfig: maybe(Type.Object({ Type: maybe(Type.String()), Config: maybe(StringMap) })),
   ConsoleSize,
   ContainerIDFile: maybe(Type.String()),
-  Cgroup: Type.Unsupported("set CgroupParent"),
+  Cgroup: maybe(Type.String()),
 });
 export type HostConfig = Static<typeof HostConfigSchema>;
 
@@ -174,7 +174,7 @@ export const EndpointSchema = Type.Object({
   Links: maybe(Strings),
   MacAddress: maybe(Type.String()),
   GwPriority: maybe(Type.Integer()),
-  DriverOpts: Type.Unsupported("the network drivers have no options for a single container"),
+  DriverOpts: maybe(StringMap),
 });
 
 export const CreateContainerSchema = Type.Object({
@@ -210,24 +210,9 @@ export const CreateContainerSchema = Type.Object({
 /** The body of POST /containers/create. */
 export type CreateContainer = Static<typeof CreateContainerSchema>;
 
-const AtCreation = Type.Unsupported("it can only be set when the container is created");
-
 /** The body of POST /containers/{id}/update. */
 export const UpdateContainerSchema = Type.Object({
   ...ResourcesSchema.fields,
-  BlkioWeightDevice: AtCreation,
-  BlkioDeviceReadBps: AtCreation,
-  BlkioDeviceWriteBps: AtCreation,
-  BlkioDeviceReadIOps: AtCreation,
-  BlkioDeviceWriteIOps: AtCreation,
-  MemorySwappiness: maybe(Type.Union([Type.Literal(-1), AtCreation])),
-  OomKillDisable: AtCreation,
-  Ulimits: AtCreation,
-  Devices: AtCreation,
-  DeviceCgroupRules: AtCreation,
-  DeviceRequests: AtCreation,
-  CgroupParent: AtCreation,
-  Init: AtCreation,
   RestartPolicy: maybe(RestartPolicySchema),
 });
 

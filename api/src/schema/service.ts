@@ -75,14 +75,11 @@ const ServiceContainerSchema = Type.Object({
   ),
 });
 
-const Generic = maybe(
-  Type.Array(
-    Type.Object({
-      NamedResourceSpec: maybe(Type.Object({ Kind: Type.String(), Value: Type.String() })),
-      DiscreteResourceSpec: maybe(Type.Object({ Kind: Type.String(), Value: Type.Integer() })),
-    }),
-  ),
-);
+const ReservedResourceSchema = Type.Object({
+  NamedResourceSpec: maybe(Type.Object({ Kind: Type.String(), Value: Type.String() })),
+  DiscreteResourceSpec: maybe(Type.Object({ Kind: Type.String(), Value: Type.Integer() })),
+});
+export type ReservedResource = Static<typeof ReservedResourceSchema>;
 
 const TaskTemplateSchema = Type.Object({
   ContainerSpec: maybe(ServiceContainerSchema),
@@ -93,7 +90,7 @@ const TaskTemplateSchema = Type.Object({
         Type.Object({
           NanoCPUs: Amount,
           MemoryBytes: Amount,
-          GenericResources: Generic,
+          GenericResources: maybe(Type.Array(ReservedResourceSchema)),
         }),
       ),
     }),

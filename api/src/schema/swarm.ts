@@ -3,15 +3,6 @@ import { type Static, Type } from "./type.ts";
 
 const Count = maybe(Type.Integer({ minimum: 0 }));
 
-/** Raft's settings that cannot be changed. */
-export const RAFT = { LogEntriesForSlowFollowers: 500, ElectionTick: 10, HeartbeatTick: 1 };
-
-/** A number that clients send back as they got it. */
-function fixed(value: number) {
-  const other = Type.Unsupported(`the managers always use ${value}`);
-  return maybe(Type.Union([Type.Literal(value), other]));
-}
-
 const CaSchema = Type.Object({
   NodeCertExpiry: Nanos,
   ExternalCAs: Type.Unsupported("the managers issue the certificates; leave out --external-ca"),
@@ -28,9 +19,9 @@ export const SwarmSpecSchema = Type.Object({
     Type.Object({
       SnapshotInterval: Count,
       KeepOldSnapshots: Count,
-      LogEntriesForSlowFollowers: fixed(RAFT.LogEntriesForSlowFollowers),
-      ElectionTick: fixed(RAFT.ElectionTick),
-      HeartbeatTick: fixed(RAFT.HeartbeatTick),
+      LogEntriesForSlowFollowers: Count,
+      ElectionTick: Count,
+      HeartbeatTick: Count,
     }),
   ),
   Dispatcher: maybe(Type.Object({ HeartbeatPeriod: Nanos })),
@@ -70,7 +61,6 @@ export const SwarmInitSchema = Type.Object({
           ...CaSchema.fields,
           SigningCACert: AfterInit,
           SigningCAKey: AfterInit,
-          ForceRotate: AfterInit,
         }),
       ),
     }),

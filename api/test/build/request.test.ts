@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { readRegistryConfig } from "../../src/http/registry-auth.ts";
-import { toPruneRequest } from "../../src/map/build-cache.ts";
+import { toCacheLimits, toPruneRequest } from "../../src/map/build-cache.ts";
 import { toBuildOptions } from "../../src/map/build-request.ts";
 import { newImageName } from "../../src/map/reference.ts";
 
@@ -44,6 +44,7 @@ describe("the query of POST /build", () => {
       noCache: true,
       pull: true,
       cacheFrom: ["app:0"],
+      cacheImages: ["app:0"],
     });
     assert.deepEqual([run.network, run.shmSize, run.cgroupParent], ["backend", 1000, "/builds"]);
     assert.deepEqual(run.extraHosts, ["db:10.0.0.1", "web:10.0.0.2"]);
@@ -133,15 +134,15 @@ describe("the header X-Registry-Config", () => {
 describe("the query of POST /build/prune", () => {
   it("selects what to remove", () => {
     const filters = '{"until":["24h"],"type":{"regular":true}}';
-    assert.deepEqual(toPruneRequest({ all: "1", "keep-storage": "5", filters }), {
+    assert.deepEqual(toPruneRequest({ all: "1", filters }), {
       all: true,
-      keepBytes: 5,
       filters: [
         { key: "until", values: ["24h"] },
         { key: "type", values: ["regular"] },
       ],
     });
-    assert.deepEqual(toPruneRequest({}), { all: false, keepBytes: 0, filters: [] });
+    assert.deepEqual(toPruneRequest({}), { all: false, filters: [] });
+    assert.equal(toCacheLimits({ "keep-storage": "5" }).reservedSpace, 5);
   });
 
   it("selects nothing by label, because the build cache has none", () => {

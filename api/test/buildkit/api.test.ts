@@ -225,8 +225,10 @@ describe("BuildKit's API", function () {
         /security\.insecure is not allowed/,
       ],
       [{ frontend: "dockerfile.v0", sourcePolicy: Buffer.from("rule") }, /source policies/],
-      [{ frontend: "dockerfile.v0", sourcePolicySession: "s" }, /source policies/],
-      [{ frontend: "dockerfile.v0", frontendAttributes: { platform: "linux/a,linux/b" } }, /one platform/],
+      [
+        { frontend: "dockerfile.v0", frontendAttributes: { platform: "linux/a,linux/b" } },
+        /one platform.*docker buildx create/,
+      ],
       [
         { frontend: "dockerfile.v0", frontendAttributes: { "frontend.caps": "moby.new" } },
         /unsupported frontend capability moby\.new/,
@@ -239,6 +241,28 @@ describe("BuildKit's API", function () {
     for (const [request, message] of refused) {
       await assert.rejects(control({ ref: "refused", ...request }), message);
     }
+  });
+
+  it("asks the client's policy about each source, and uses only what it allows", async () => {
+    const session = await openSession("policy");
+    const build = (identifier: string) => {
+      builder.work = () => builder.requests.at(-1)!.checkSource!({ identifier });
+      return control({ ref: identifier, frontend: "dockerfile.v0", sourcePolicySession: "policy" });
+    };
+    try {
+      await build("local://allowed");
+      await assert.rejects(build("local://denied"), /"local:\/\/denied" not allowed by policy: because/);
+      await assert.rejects(build("local://converted"), /replaces the source/);
+      await assert.rejects(build("local://unknown"), /needs more than the name/);
+    } finally {
+      builder.work = async () => {};
+      session.destroy();
+    }
+  });
+
+  it("has what buildx needs for prune --max-used-space", async () => {
+    const { llbCapabilities } = await call(client.bridge, client.bridge.ping, {});
+    assert.ok(llbCapabilities.some(({ id }) => id === "gc.freespacefilter"));
   });
 
   it("joins a session with the engine, on a connection of its own and within /grpc", async () => {

@@ -3,7 +3,8 @@ import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Build, BuildEvent, Builder, BuildRequest, BuildResult } from "@creel/builder";
-import type { OpenSessionRequest } from "@creel/shared/gen/engine/v1/build.ts";
+import type { CheckPolicyRequest, OpenSessionRequest } from "@creel/shared/gen/engine/v1/build.ts";
+import { PolicyDecision, PolicySource } from "@creel/shared/gen/moby/buildkit/v1/policy.ts";
 import type { EngineBackend } from "../../src/mod.ts";
 
 const TIME = 1_700_000_000_000;
@@ -80,6 +81,13 @@ export class FakeEngine {
           return { file: path === "/bake.json" ? { ...file, name: "bake.json" } : undefined, entries: [] };
         },
         credentials: async () => ({ username: "", password: "", identityToken: "", registryToken: "" }),
+        // the source's name says what the policy answers
+        checkPolicy: async ({ source }: CheckPolicyRequest) => {
+          const name = PolicySource.decode(source).source?.identifier.replace("local://", "") ?? "";
+          const action = ["allowed", "denied", "converted"].indexOf(name);
+          const decision = PolicyDecision.encode({ action, denyMessages: [{ message: "because" }] }).finish();
+          return action < 0 ? {} : { decision };
+        },
         prune: unused,
         diskUsage: unused,
       },

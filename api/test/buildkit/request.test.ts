@@ -138,12 +138,14 @@ describe("requests about the build cache", () => {
   };
 
   it("have filters in containerd's syntax", () => {
-    const [pruned, other] = toPruneRequests({
-      ...request,
-      filter: ["type==regular,inuse,id~=3f"],
-      keepDuration: "9000000000000000000",
-      reservedSpace: 5,
-    });
+    const [pruned, other] = toPruneRequests(
+      {
+        ...request,
+        filter: ["type==regular,inuse,id~=3f"],
+        keepDuration: "9000000000000000000",
+      },
+      5,
+    );
     assert.deepEqual(pruned, {
       filters: [
         { key: "type", values: ["regular"] },
@@ -155,7 +157,7 @@ describe("requests about the build cache", () => {
       keepBytes: 5,
     });
     assert.equal(other, undefined);
-    assert.throws(() => toPruneRequests({ ...request, filter: ["type!=regular"] }), /invalid filter/);
+    assert.throws(() => toPruneRequests({ ...request, filter: ["type!=regular"] }, 0), /invalid filter/);
   });
 });
 

@@ -47,6 +47,13 @@ export const IGNORED: Record<string, string> = {
   "POST /containers/create AttachStdin": ATTACH,
   "POST /containers/create AttachStdout": ATTACH,
   "POST /containers/create AttachStderr": ATTACH,
+  ...all(
+    [
+      ...["Devices[].PathInContainer", "Devices[].CgroupPermissions", "DeviceRequests[].Driver"],
+      ...["Count", "DeviceIDs[]", "Capabilities[][]", "Options.*"].map((name) => `DeviceRequests[].${name}`),
+    ].map((field) => `POST /containers/{id}/update ${field}`),
+    "devices cannot be changed, as a warning says",
+  ),
   ...all(STATE, "the state of a connection, which clients send back as they got it"),
   ...all(OF_CONTAINER, "belongs to a container, not to its image"),
 };

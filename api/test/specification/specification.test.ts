@@ -85,7 +85,7 @@ const NEEDED: Record<string, object> = {
 const MOUNTS: [string, object][] = [
   ["BindOptions", { Type: "bind", Source: "/x", Target: "/x" }],
   ["TmpfsOptions", { Type: "tmpfs", Target: "/x" }],
-  ["ImageOptions", { Type: "volume", Target: "/x" }],
+  ["ImageOptions", { Type: "image", Source: "x", Target: "/x" }],
 ];
 
 /** A body with only the field `path` and what it needs; without `value`, only the latter. */

@@ -16,7 +16,9 @@ export function planCopy(state: StageState, instruction: CopyInstruction, trigge
   const sources = instruction.sources.map(expand);
   const target = expand(instruction.target);
   checkMode(state, mode, instruction);
-  if (instruction.link && owner !== "" && !/^\d+(:\d+)?$/.test(owner)) {
+  // with --chmod, BuildKit copies onto the files below, and Dockerfiles rely on their links and modes
+  const link = instruction.link && mode === "";
+  if (link && owner !== "" && !/^\d+(:\d+)?$/.test(owner)) {
     throw state.scope.error(
       `--chown=${owner}: user and group names can't be resolved when used with --link, use numeric uid[:gid] instead`,
       lines,
@@ -33,7 +35,7 @@ export function planCopy(state: StageState, instruction: CopyInstruction, trigge
     lines,
     noCache: state.selected.noCache,
     actions,
-    link: instruction.link,
+    link,
   };
   const flags = [
     instruction.parents ? " --parents" : "",

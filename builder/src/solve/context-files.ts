@@ -3,6 +3,7 @@ import { parseGitSource } from "../plan/git-source.ts";
 import { absolute } from "../plan/paths.ts";
 import type { ContextSource } from "../types.ts";
 import { type EngineFiles, imageSource, NO_FILES, receive } from "./engine-files.ts";
+import { gitSource } from "./git-identifier.ts";
 import type { ImageLoader } from "./images.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
@@ -43,7 +44,7 @@ export class ContextFiles {
     return files;
   }
 
-  #receive(
+  async #receive(
     { name, session = this.#context.request.session }: ContextSource & { kind: "session" },
     filter: FileFilter,
     report: StepReport,
@@ -54,6 +55,7 @@ export class ContextFiles {
         message: `the build needs the directory "${name}" of the client, which has opened no session`,
       });
     }
+    await this.#context.request.checkSource?.({ identifier: `local://${name}` });
     const replies = engine.builds.receiveFiles({ build, session, name, include: [], ...filter }, { signal });
     return receive(replies, report, `transferring ${name}:`, signal);
   }
@@ -72,6 +74,7 @@ export class ContextFiles {
       }
       case "upload": {
         const { session } = request;
+        await request.checkSource?.({ identifier: `http://buildkit-session/${source.id}` });
         const replies = engine.builds.receiveArchive({ build, session, upload: source.id }, { signal });
         return receive(replies, report, "transferring context:", signal);
       }
@@ -89,7 +92,7 @@ export class ContextFiles {
     }
   }
 
-  #fetchUrl(url: string, report: StepReport): Promise<EngineFiles> {
+  async #fetchUrl(url: string, report: StepReport): Promise<EngineFiles> {
     const { build, request, engine, signal, registry } = this.#context;
     // github.com/OWNER/REPOSITORY without a scheme is a repository, too
     const git = parseGitSource(
@@ -97,6 +100,7 @@ export class ContextFiles {
         ? url.replace(/^(github\.com\/[^#?]*?)(\.git)?(?=[#?]|$)/, "https://$1.git")
         : url,
     );
+    await request.checkSource?.(git ? gitSource(git) : { identifier: url });
     if (git) {
       const keep = request.buildArgs.BUILDKIT_CONTEXT_KEEP_GIT_DIR;
       const keepGitDir = git.keepGitDir ?? (keep === "1" || keep === "true");

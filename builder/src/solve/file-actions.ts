@@ -2,6 +2,7 @@ import { CreelError } from "@creel/shared";
 import type { FileAction, Selection } from "@creel/shared/gen/engine/v1/build.ts";
 import type { CopyTarget, FileOrigin, FilesAction } from "../plan/types.ts";
 import { below, type EngineFiles, literal, receive } from "./engine-files.ts";
+import { gitSource } from "./git-identifier.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
 
@@ -43,8 +44,10 @@ export async function resolveAction(
       };
     }
     case "url":
+      await context.request.checkSource?.({ identifier: action.url });
       return resolveUrl(context, action, report);
     case "git":
+      await context.request.checkSource?.(gitSource(action));
       return resolveGit(context, action, report);
   }
 }

@@ -1,9 +1,10 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, isCreelError, messageOf } from "@creel/shared";
 import type { Image as EngineImage } from "@creel/shared/gen/engine/v1/engine.ts";
 import { type Image, readImage } from "../plan/image.ts";
 import { fitsPlatform, formatPlatform, type Platform } from "../values/platform.ts";
-import { formatReference, parseReference } from "../values/reference.ts";
+import { formatReference, parseReference, type Reference } from "../values/reference.ts";
 import { throwIfCanceled } from "./canceled.ts";
+import { cacheKey } from "./keys.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
 
@@ -14,9 +15,11 @@ export interface LoadedImage {
   diffIds: string[];
   /** Of its manifest, if it was pulled for this build; else empty. */
   pulledDigest: string;
+  /** Its configuration with all fields. */
+  document?: Record<string, unknown>;
 }
 
-/** Finds images in the engine, and pulls those that are missing. */
+/** Finds images in the engine, and pulls those that are missing into the build cache. */
 export class ImageLoader {
   readonly #context: SolveContext;
   /** The platform of the build, for images that name no other. */
@@ -28,26 +31,56 @@ export class ImageLoader {
   }
 
   /**
-   * The image of this name: the node's, if it has one for the platform and the build was not asked to pull. `step` names the
-   * search for it.
+   * The image of this name: the node's, if it has one for the platform and the build was not asked to pull, or else the
+   * registry's, which only the build cache keeps. `step` names the search for it.
    */
   async load(name: string, step: string, platform = this.#platform): Promise<LoadedImage> {
     const reference = parseReference(name);
     if (!reference) throw new CreelError("invalid_reference", { ref: name });
     const ref = formatReference(reference);
     const { progress, request } = this.#context;
+    await request.checkSource?.({ identifier: `docker-image://${ref}`, platform });
     const local = request.pull
       ? undefined
       : await progress.step(step).during(() => this.find(name, platform));
     if (local) return local;
+    return await progress
+      .step(`pull ${ref}`)
+      .during((report) => this.#fromRegistry(reference, platform, report));
+  }
+
+  /** An image of `--cache-from`: the node's, or else the registry's. */
+  async loadCache(name: string, report: StepReport): Promise<LoadedImage> {
+    const reference = parseReference(name);
+    if (!reference) throw new CreelError("invalid_reference", { ref: name });
+    return (await this.find(name)) ?? this.#fromRegistry(reference, this.#platform, report);
+  }
+
+  async #fromRegistry(reference: Reference, platform: Platform, report: StepReport): Promise<LoadedImage> {
+    const { request } = this.#context;
     const { domain } = reference;
+    const ref = formatReference(reference);
     const host = domain === "docker.io" ? "registry-1.docker.io" : domain;
-    return await progress.step(`pull ${ref}`).during(async (report) => {
-      const id = await this.#pull(ref, host, platform, report);
-      const image = await this.#context.engine.images.inspect({ ref: id || ref });
-      const [digest = ""] = image.repoDigests.map((each) => each.slice(each.indexOf("@") + 1));
-      return { ...toLoaded(image), pulledDigest: reference.digest || digest };
-    });
+    const key = cacheKey({ kind: "image", ref, platform: formatPlatform(platform) });
+    try {
+      const pinned = await this.#pull({ ref, host, key }, platform, report);
+      // an engine of an earlier release adds it to the node's images
+      const image = (await this.#pulled(key)) ?? toLoaded(await this.#context.engine.images.inspect({ ref }));
+      return { ...image, pulledDigest: reference.digest || (pinned.split("@")[1] ?? "") };
+    } catch (error) {
+      const earlier =
+        !request.pull && isCreelError(error, "registry_unavailable") && (await this.#pulled(key));
+      if (!earlier) throw error;
+      report.output(2, Buffer.from(`WARNING: using the image of an earlier build: ${messageOf(error)}\n`));
+      return earlier;
+    }
+  }
+
+  /** The image that was last pulled into the build cache under a key. */
+  async #pulled(key: string): Promise<LoadedImage | undefined> {
+    const { build, engine, signal } = this.#context;
+    const { image: id, diffIds, config } = await engine.builds.findStep({ build, key }, { signal });
+    return id === "" ? undefined : toLoaded({ id, diffIds, configJson: config });
   }
 
   /** The node's image of this name for the platform; undefined if it has none. */
@@ -72,7 +105,12 @@ export class ImageLoader {
     }
   }
 
-  async #pull(ref: string, host: string, platform: Platform, report: StepReport): Promise<string> {
+  /** Returns the name with its digest. */
+  async #pull(
+    { ref, host, key }: Record<"ref" | "host" | "key", string>,
+    platform: Platform,
+    report: StepReport,
+  ): Promise<string> {
     const { engine, request, registry, signal } = this.#context;
     const auth = await request.credentials(host);
     const pull = {
@@ -83,10 +121,11 @@ export class ImageLoader {
       registry: registry(),
       peerSocket: "",
       onlyPeers: false,
+      cacheKey: key,
     };
-    let id = "";
+    let pinned = "";
     for await (const { kind } of engine.images.pull(pull, { signal })) {
-      if (kind?.$case === "done") id = kind.value.ids[0] ?? "";
+      if (kind?.$case === "done") pinned = kind.value.refs[0] ?? "";
       if (kind?.$case !== "line" || kind.value.id === "") continue;
       const { id: layer, status, current, total } = kind.value;
       if (status === "Downloading") report.transfer(layer, current, total);
@@ -95,10 +134,15 @@ export class ImageLoader {
       else if (status === "Pull complete") report.endTransfer(`extracting ${layer}`);
     }
     throwIfCanceled(signal);
-    return id;
+    return pinned;
   }
 }
 
-function toLoaded({ id, diffIds, configJson }: EngineImage): LoadedImage {
-  return { id, diffIds, pulledDigest: "", image: readImage(JSON.parse(Buffer.from(configJson).toString())) };
+function toLoaded({
+  id,
+  diffIds,
+  configJson,
+}: Pick<EngineImage, "id" | "diffIds" | "configJson">): LoadedImage {
+  const document = JSON.parse(Buffer.from(configJson).toString());
+  return { id, diffIds, pulledDigest: "", image: readImage(document), document };
 }

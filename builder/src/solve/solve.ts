@@ -12,6 +12,7 @@ import { ContextFiles } from "./context-files.ts";
 import { type Definition, loadDefinition } from "./definition.ts";
 import type { StepFlights } from "./flights.ts";
 import { ImageLoader } from "./images.ts";
+import { importCaches } from "./inline-cache.ts";
 import { Origins } from "./origins.ts";
 import { createScope, nodePlatform, plan, readsContext, warningsOf } from "./planning.ts";
 import type { BuilderPorts } from "./ports.ts";
@@ -54,11 +55,12 @@ export async function solve(
   if (refused) throw refused;
   const epoch = epochOf(scope);
   const useCache = await mayUseCache(context.request, images);
+  const imported = await importCaches(context, images);
   const runner = new StageRunner(
     context,
     steps,
     origins,
-    (filesOf) => new StepRunner(context, shared, filesOf, { useCache, epoch }),
+    (filesOf) => new StepRunner(context, shared, filesOf, { useCache, epoch, imported }),
     dockerfile,
     epoch,
   );

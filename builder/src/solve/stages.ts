@@ -11,6 +11,7 @@ import { CanceledError, isCanceled } from "./canceled.ts";
 import { type EngineFiles, imageSource, NO_FILES } from "./engine-files.ts";
 import { addLines } from "./failures.ts";
 import type { LoadedImage } from "./images.ts";
+import { type CachedLayer, INLINE_CACHE, wantsInlineCache } from "./inline-cache.ts";
 import type { Origins } from "./origins.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
@@ -25,6 +26,8 @@ interface Layers {
   step: string | undefined;
   /** Whether the cache had all steps so far. */
   cached: boolean;
+  /** The steps that made layers, for an inline cache. */
+  made: CachedLayer[];
 }
 
 /** Runs the stages of a plan: all at the same time, the steps of each in order. */
@@ -71,8 +74,10 @@ export class StageRunner {
     for (const stage of this.#plan.stages) this.#stages.set(stage.selected.index, this.#runStage(stage));
     await Promise.all([...this.#stages.values()].map((stage) => stage.catch(fail)));
     if (failures.length > 0) throw failures.find((error) => !isCanceled(error)) ?? failures[0];
-    const { image, diffIds } = await this.#stages.get(this.#plan.target.selected.index)!;
-    return { layers: image, config: writeImage(this.#plan.image, this.#layersOf(diffIds)) };
+    const { image, diffIds, made } = await this.#stages.get(this.#plan.target.selected.index)!;
+    const config = writeImage(this.#plan.image, this.#layersOf(diffIds));
+    if (wantsInlineCache(this.#context.request)) config[INLINE_CACHE] = made;
+    return { layers: image, config };
   }
 
   async #runStage(stage: PlannedStage): Promise<Layers> {
@@ -107,7 +112,7 @@ export class StageRunner {
   async #external(stage: PlannedStage, image: LoadedImage | undefined, report: StepReport): Promise<Layers> {
     const { selected } = stage;
     const { base } = selected;
-    const nothing = { image: "", diffIds: [], step: undefined, cached: true };
+    const nothing = { image: "", diffIds: [], step: undefined, cached: true, made: [] };
     if (base.kind !== "external") return nothing;
     if (image) return { ...nothing, image: image.id, diffIds: image.diffIds };
     // files of --build-context as a root file system
@@ -128,7 +133,7 @@ export class StageRunner {
       actions: [{ ...copy, unpack: "never" as const }],
       link: false,
     };
-    const below = { image: "", platform: platformKey(stage) };
+    const below = { image: "", diffIds: [], platform: platformKey(stage) };
     const { result } = await this.#steps.run(step, below, report);
     return { ...nothing, image: result.image, diffIds: result.diffIds };
   }
@@ -149,8 +154,13 @@ export class StageRunner {
       return below;
     }
     try {
-      const start = { image: below.image, platform: platformKey(stage) };
-      const { result, cached } = await this.#steps.run(step, start, report);
+      const start = {
+        image: below.image,
+        diffIds: below.diffIds,
+        previous: below.made.at(-1),
+        platform: platformKey(stage),
+      };
+      const { result, cached, entries } = await this.#steps.run(step, start, report);
       this.#results.set(step, result);
       report.complete({ cached, image: this.#imageId(image, result.diffIds) });
       return {
@@ -158,6 +168,7 @@ export class StageRunner {
         diffIds: result.diffIds,
         step: report.digest,
         cached: below.cached && cached,
+        made: [...below.made, ...entries.map((entry) => ({ ...entry, layer: below.diffIds.length }))],
       };
     } catch (error) {
       report.fail(error);

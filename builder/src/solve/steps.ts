@@ -7,6 +7,7 @@ import type { EngineFiles } from "./engine-files.ts";
 import { CommandFailedError } from "./failures.ts";
 import { resolveAction } from "./file-actions.ts";
 import type { StepFlights } from "./flights.ts";
+import type { CachedLayer, ImportedSteps } from "./inline-cache.ts";
 import { cacheKey } from "./keys.ts";
 import type { StepReport } from "./progress.ts";
 import { runKey, runMounts, runSpec } from "./run-request.ts";
@@ -16,6 +17,10 @@ import type { SolveContext } from "./solve-context.ts";
 export interface Below {
   /** The id of the engine's image; empty: no files. */
   image: string;
+  /** Of its layers: unlike the id, they are the same on all nodes. */
+  diffIds: string[];
+  /** The step before: if that runs again, so does this one, even on the same files. */
+  previous?: CachedLayer | undefined;
   /** `os/arch[/variant]`. */
   platform: string;
 }
@@ -24,6 +29,8 @@ export interface Below {
 export interface StepOutcome {
   result: StepResult;
   cached: boolean;
+  /** The entries of the cache that have its layer. */
+  entries: Omit<CachedLayer, "layer">[];
 }
 
 type Replies = AsyncIterable<BuildReply>;
@@ -38,12 +45,13 @@ export class StepRunner {
   readonly #useCache: boolean;
   /** SOURCE_DATE_EPOCH; 0: none. */
   readonly #epoch: number;
+  readonly #imported: ImportedSteps;
 
   constructor(
     context: SolveContext,
     shared: { flights: StepFlights; stepLimit: Semaphore },
     filesOf: (origin: FileOrigin) => Promise<EngineFiles>,
-    options: { useCache: boolean; epoch: number },
+    options: { useCache: boolean; epoch: number; imported: ImportedSteps },
   ) {
     this.#context = context;
     this.#flights = shared.flights;
@@ -51,6 +59,7 @@ export class StepRunner {
     this.#filesOf = filesOf;
     this.#useCache = options.useCache;
     this.#epoch = options.epoch;
+    this.#imported = options.imported;
   }
 
   /** Whether steps of a stage can be taken from the cache. */
@@ -68,7 +77,7 @@ export class StepRunner {
     const { build, engine, request, signal } = this.#context;
     const spec = runSpec(this.#context, step);
     const key = this.#key(below, await runKey(this.#context, step, this.#filesOf));
-    return this.#cached(key, step, report, async () => {
+    return this.#cached(key, step, below.image, report, async () => {
       const mounts = await runMounts(step, await this.#writeScript(step), this.#filesOf);
       return engine.builds.run(
         {
@@ -91,12 +100,10 @@ export class StepRunner {
     const actions = await Promise.all(
       step.actions.map((action) => resolveAction(this.#context, action, this.#filesOf, report)),
     );
-    const image = step.link ? "" : below.image;
-    const key = this.#key(
-      { ...below, image },
-      { kind: "files", actions: actions.map((action) => action.key) },
-    );
-    const written = await this.#cached(key, step, report, async () => {
+    const start = step.link ? { image: "", diffIds: [], platform: below.platform } : below;
+    const { image } = start;
+    const key = this.#key(start, { kind: "files", actions: actions.map((action) => action.key) });
+    const written = await this.#cached(key, step, image, report, async () => {
       const messages = await Promise.all(actions.map((action) => action.message()));
       const record = recordOf(key, step);
       return engine.builds.writeFiles(
@@ -110,16 +117,16 @@ export class StepRunner {
   /** Puts the layer of `COPY --link` on what is below it. */
   async #rebase(step: Step, below: Below, layer: StepOutcome, report: StepReport): Promise<StepOutcome> {
     const { build, engine, signal } = this.#context;
-    const key = this.#key(below, { kind: "link", layer: layer.result.image });
-    const found = step.noCache || !this.#useCache ? undefined : await this.#find(key);
-    if (found) return { result: found, cached: layer.cached };
+    const key = this.#key(below, { kind: "link", layer: layer.entries });
+    const found = step.noCache || !this.#useCache ? undefined : await this.#find(key, step, below.image);
+    if (found) return outcomeOf(key, found, layer.cached, layer);
     report.start();
     const record = recordOf(key, step);
     const result = await engine.builds.rebase(
       { build, record, image: below.image, layer: layer.result.image },
       { signal },
     );
-    return { result, cached: layer.cached };
+    return outcomeOf(key, result, layer.cached, layer);
   }
 
   /** Writes the script of a here-document to an image that the command gets mounted. */
@@ -145,6 +152,7 @@ export class StepRunner {
   async #cached(
     key: string,
     step: Step,
+    below: string,
     report: StepReport,
     execute: () => Promise<Replies>,
   ): Promise<StepOutcome> {
@@ -160,8 +168,8 @@ export class StepRunner {
         if (error instanceof CommandFailedError) throw new CommandFailedError(error);
         shared = true;
       }
-      const result = await this.#find(key);
-      if (result) return { result, cached: !shared };
+      const result = await this.#find(key, step, below);
+      if (result) return outcomeOf(key, result, !shared);
       if (!this.#flights.get(key)) break;
     }
     const result = await this.#flights.lead(key, (share) =>
@@ -174,7 +182,7 @@ export class StepRunner {
         return this.#resultOf(await execute(), listen, step);
       }),
     );
-    return { result, cached: false };
+    return outcomeOf(key, result, false);
   }
 
   /** Runs `action` once few enough other steps run. */
@@ -188,10 +196,16 @@ export class StepRunner {
     }
   }
 
-  async #find(key: string): Promise<StepResult | undefined> {
+  /** A step's result from the node's cache, or else from an image of `--cache-from`. */
+  async #find(key: string, step: Step, below: string): Promise<StepResult | undefined> {
     const { build, engine, signal } = this.#context;
     const result = await engine.builds.findStep({ build, key }, { signal });
-    return result.image === "" ? undefined : result;
+    if (result.image !== "") return result;
+    const imported = this.#imported.get(key);
+    if (!imported) return undefined;
+    const { source, layer, createdNanos } = imported;
+    const request = { build, record: recordOf(key, step), image: below, source, layer, createdNanos };
+    return engine.builds.importStep(request, { signal });
   }
 
   async #resultOf(replies: Replies, listen: (reply: BuildReply) => void, step?: Step): Promise<StepResult> {
@@ -212,9 +226,23 @@ export class StepRunner {
   }
 
   /** With SOURCE_DATE_EPOCH the files of a layer have other times, so it is another layer. */
-  #key(below: Below, description: unknown): string {
-    return cacheKey({ below, description, ...(this.#epoch > 0 && { epoch: this.#epoch }) });
+  #key({ diffIds, previous, platform }: Below, description: unknown): string {
+    return cacheKey({
+      diffIds,
+      previous,
+      platform,
+      description,
+      ...(this.#epoch > 0 && { epoch: this.#epoch }),
+    });
   }
+}
+
+function outcomeOf(key: string, result: StepResult, cached: boolean, linked?: StepOutcome): StepOutcome {
+  return {
+    result,
+    cached,
+    entries: [...(linked?.entries ?? []), { key, createdNanos: result.createdNanos }],
+  };
 }
 
 function recordOf(key: string, { name }: Step): StepRecord {

@@ -13,7 +13,7 @@ import type {
   StepResult,
   WriteFilesRequest,
 } from "@creel/shared/gen/engine/v1/build.ts";
-import { Image, type ImagesServer } from "@creel/shared/gen/engine/v1/engine.ts";
+import { Image, type ImagesServer, type PullRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 
 type Files = Record<string, string>;
 type Calls = PromiseClient<BuildsServer>;
@@ -78,12 +78,13 @@ export class MemoryEngine {
       if (!found) throw new CreelError("no_such_image", { ref });
       return found;
     },
-    pull: async function* (this: MemoryEngine, { ref }: { ref: string }) {
+    pull: async function* (this: MemoryEngine, { ref, cacheKey }: PullRequest) {
       const found = this.remote.get(ref);
       this.executed.push(`pull ${ref}`);
       if (!found) throw new CreelError("registry_not_found", { message: `manifest for ${ref} not found` });
-      this.local.set(ref, found);
-      yield { kind: { $case: "done" as const, value: { ids: [found.id], refs: [ref] } } };
+      const { id: image, diffIds, configJson: config } = found;
+      this.#cache.set(cacheKey, { image, diffIds, config, size: 1, createdNanos: "0" });
+      yield { kind: { $case: "done" as const, value: { ids: [], refs: found.repoDigests } } };
     }.bind(this),
   } as unknown as PromiseClient<ImagesServer>;
 
@@ -126,7 +127,7 @@ export class MemoryEngine {
       return { digest: hash(found), files: found.length };
     },
     findStep: async ({ key }) =>
-      this.#cache.get(key) ?? { image: "", diffIds: [], size: 0, createdNanos: "0" },
+      this.#cache.get(key) ?? { image: "", diffIds: [], size: 0, createdNanos: "0", config: Buffer.alloc(0) },
     run: async function* (this: MemoryEngine, request: RunStepRequest, { signal }: { signal: AbortSignal }) {
       this.commands.push(request);
       this.executed.push(request.record!.description);
@@ -178,6 +179,7 @@ export class MemoryEngine {
       image: hash("image", diffIds),
       diffIds,
       size: 1,
+      config: Buffer.alloc(0),
       createdNanos: `${1_600_000_000 + this.#count}000000000`,
     };
     this.#diffIds.set(value.image, diffIds);

@@ -9,7 +9,8 @@ export interface Mount {
   Target: string;
   ReadOnly?: boolean;
   BindOptions?: { Propagation?: string };
-  VolumeOptions?: { NoCopy?: boolean };
+  VolumeOptions?: { NoCopy?: boolean; Subpath?: string };
+  ImageOptions?: { Subpath: string };
   TmpfsOptions?: { SizeBytes?: number; Mode?: number };
 }
 
@@ -40,7 +41,13 @@ export function parseMount(text: string): Mount {
         found.BindOptions = { Propagation: value };
         break;
       case "volume-nocopy":
-        found.VolumeOptions = { NoCopy: value !== "false" };
+        found.VolumeOptions = { ...found.VolumeOptions, NoCopy: value !== "false" };
+        break;
+      case "volume-subpath":
+        found.VolumeOptions = { ...found.VolumeOptions, Subpath: value };
+        break;
+      case "image-subpath":
+        found.ImageOptions = { Subpath: value };
         break;
       case "tmpfs-size":
         found.TmpfsOptions = { ...found.TmpfsOptions, SizeBytes: parseBytes(value, invalidMount) };

@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Cli, cliFor } from "../../src/cli.ts";
+import { newestDocker } from "../../src/clients.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
@@ -56,6 +57,17 @@ const FILES = {
 };
 
 describe("build clients that use BuildKit's API", function () {
+  testClients.call(this, () => ({ DOCKER_CONFIG: dockerPlugins() }));
+});
+
+if (process.env.CREEL_TEST_LONG !== undefined) {
+  describe("the newest build clients", function () {
+    testClients.call(this, newestDocker);
+  });
+}
+
+/** `client` returns the client's environment; it gets a directory for its configuration. */
+function testClients(this: Mocha.Suite, client: (config: string) => NodeJS.ProcessEnv): void {
   this.timeout(180_000);
   const fixture = useLab({ nodes: 1, managers: 1, join: false });
   let cli: Cli;
@@ -63,7 +75,12 @@ describe("build clients that use BuildKit's API", function () {
 
   before(async () => {
     const { lab } = fixture;
-    const env = { DOCKER_CONFIG: dockerPlugins(), BUILDKIT_PROGRESS: "plain", TOKEN: "s3cret" };
+    const env = {
+      ...client(join(lab.dir, "docker")),
+      BUILDKIT_PROGRESS: "plain",
+      TOKEN: "s3cret",
+      BUILDX_BAKE_ENTITLEMENTS_FS: "0",
+    };
     cli = cliFor("docker", lab.socket("node1"), env);
     await lab.rest("node1").post("/images/load", await busyboxImage());
   });
@@ -97,7 +114,7 @@ describe("build clients that use BuildKit's API", function () {
     assert.match(stderr, /\n {3}3 \| >>> RUN exit 3\n/);
     assert.match(
       stderr,
-      /ERROR: failed to solve: process "\/bin\/sh -c exit 3" did not complete successfully: exit code: 3/,
+      /ERROR: (failed to build: )?failed to solve: process "\/bin\/sh -c exit 3" did not complete successfully: exit code: 3/,
     );
   });
 
@@ -153,7 +170,8 @@ describe("build clients that use BuildKit's API", function () {
     const { code, stderr } = await build("--build-arg", "GREETING=pruned", join(dir, "compose/web"));
     assert.equal(code, 0, stderr);
     assert.match(await cli.ok("buildx", "du"), /\nTotal:/);
+    assert.match(await cli.ok("buildx", "prune", "-af", "--keep-storage", "1tb"), /Total:\s+0B/);
     assert.match(await cli.ok("builder", "prune", "-af"), /Total:\s+[1-9]/);
     assert.match(await cli.ok("buildx", "du"), /Total:\s+0B/);
   });
-});
+}

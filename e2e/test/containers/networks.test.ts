@@ -108,8 +108,6 @@ describe("networks of single containers", function () {
     await cli.ok("network", "create", "--ipam-opt", serial, "turns");
     const look = ["run", "--rm", "--network", "turns", "busybox", "hostname", "-i"];
     assert.notEqual(await cli.ok(...look), await cli.ok(...look));
-    const unknown = await cli.fails("network", "create", "--ipam-opt", "colour=red", "bad");
-    assert.match(unknown.stderr, /unknown IPAM option colour/);
   });
 
   it("read options as Docker does, and warn of those without an effect", async () => {

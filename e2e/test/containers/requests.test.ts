@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { type Cli, docker } from "../../src/cli.ts";
+import { mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Cli, creel, docker, program } from "../../src/cli.ts";
+import { PROGRAMS } from "../../src/clients.ts";
+import { killProgram } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { findLeaks } from "../../src/host-leaks.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { raw } from "../../src/raw.ts";
 import { until } from "../../src/wait.ts";
@@ -68,14 +73,10 @@ describe("requests for containers", function () {
   });
 
   it("options that Creel does not have are refused by name", async () => {
-    const create = (HostConfig: object, more = {}) =>
-      post("/containers/create", { Image: "busybox", HostConfig, ...more });
-    const endpoint = (options: object) => ({ NetworkingConfig: { EndpointsConfig: { bridge: options } } });
+    const create = (HostConfig: object) => post("/containers/create", { Image: "busybox", HostConfig });
     for (const [answer, status, message] of [
       [create({ CapAdd: ["FLY"] }), 400, /^invalid capability: "CAP_FLY"$/],
-      [create({}, endpoint({ DriverOpts: { a: "b" } })), 501, /bridge\.DriverOpts is not supported/],
       [post("/volumes/create", { Name: "v", ClusterVolumeSpec: { Group: "g" } }), 501, /ClusterVolumeSpec/],
-      [post("/containers/live/update", { Devices: [{ PathOnHost: "/dev/null" }] }), 501, /Devices/],
     ] as const) {
       const found = await answer;
       assert.match(found.message, message);
@@ -89,6 +90,138 @@ describe("requests for containers", function () {
     const platform = await cli.fails("rmi", "--platform", "linux/s390x", "busybox");
     assert.match(platform.stderr, /does not match the specified platform/);
     await cli.ok("image", "inspect", "busybox");
+  });
+
+  it("options without an effect are taken and given back, with a warning", async () => {
+    const rest = fixture.lab.rest("node1");
+    const NetworkingConfig = { EndpointsConfig: { bridge: { DriverOpts: { a: "b" } } } };
+    const body = { Image: "busybox", HostConfig: { Cgroup: "c" }, NetworkingConfig };
+    const { Id, Warnings } = await rest.post<Json>("/containers/create", body);
+    assert.match(Warnings.join(), /^Cgroup has no effect.*option a has no effect$/);
+    const { HostConfig, NetworkSettings } = await inspect(Id);
+    assert.deepEqual([HostConfig.Cgroup, NetworkSettings.Networks.bridge.DriverOpts], ["c", { a: "b" }]);
+    const update = {
+      Devices: [{ PathOnHost: "/dev/null" }],
+      Ulimits: [],
+      MemorySwappiness: -1,
+      PidsLimit: 9,
+    };
+    const updated = await rest.post<Json>(`/containers/${Id}/update`, update);
+    assert.match(updated.Warnings.join(), /^Devices is not changed[^,]*$/);
+    assert.equal((await inspect(Id)).HostConfig.PidsLimit, 9);
+    const network = await rest.post<Json>("/networks/create", { Name: "odd", IPAM: { Options: { a: "b" } } });
+    assert.match(network.Warning, /IPAM option a has no effect/);
+    assert.equal(await cli.ok("network", "inspect", "-f", "{{.IPAM.Options.a}}", "odd"), "b");
+    await cli.ok("network", "rm", "odd");
+    await cli.ok("rm", Id);
+  });
+
+  it("an endpoint's interface has the name and the sysctls that it asks for", async () => {
+    const option = (text: string) => `com.docker.network.endpoint.${text}`;
+    const martians = (value: string) => option(`sysctls=net.ipv4.conf.IFNAME.log_martians=${value}`);
+    for (const name of ["one", "two", "three"]) await cli.ok("network", "create", name);
+    const networks = ["--network", "one", "--network", `name=two,driver-opt=${option("ifname=eth0")}`];
+    await cli.ok("run", "-d", "--name", "named", ...networks, "busybox", "sleep", "1000");
+    const connect = (...options: string[]) => [
+      ...["network", "connect", ...options.flatMap((each) => ["--driver-opt", each]), "three", "named"],
+    ];
+    for (const [wrong, message] of [
+      [option("ifname=a/b"), /invalid interface name/],
+      [option("ifname=eth0"), /already has an interface eth0/],
+      [option("sysctls=kernel.hostname=x"), /invalid sysctl/],
+      [martians("word"), /cannot set the sysctl/],
+    ] as const)
+      assert.match((await cli.fails(...connect(wrong))).stderr, message);
+    await cli.ok(...connect(option("ifname=db0"), martians("1")));
+    await cli.ok("restart", "-t0", "named");
+    const { Networks } = (await inspect("named")).NetworkSettings;
+    for (const [network, name] of Object.entries({ one: "eth1", two: "eth0", three: "db0" })) {
+      const shown = await cli.ok("exec", "named", "ip", "-4", "address", "show", name);
+      assert.ok(shown.includes(` ${Networks[network].IPAddress}/`), shown);
+    }
+    assert.equal(await cli.ok("exec", "named", "cat", "/proc/sys/net/ipv4/conf/db0/log_martians"), "1");
+    await cli.ok("rm", "-f", "named");
+    await cli.ok("network", "rm", "one", "two", "three");
+  });
+
+  it("inspect keeps names without values, and the networks of stopped containers and of the host", async () => {
+    await cli.ok(
+      "run",
+      "-d",
+      "--name",
+      "hosted",
+      "--network",
+      "host",
+      "-e",
+      "NOT_SET",
+      "busybox",
+      "sleep",
+      "1000",
+    );
+    const host = async () => JSON.parse(await cli.ok("network", "inspect", "host"))[0];
+    const { Id, Config } = await inspect("hosted");
+    assert.ok(Config.Env.includes("NOT_SET"), Config.Env);
+    assert.equal((await host()).Containers[Id].Name, "hosted");
+    await cli.ok("stop", "-t0", "hosted");
+    assert.deepEqual((await host()).Containers, {});
+    await cli.ok("run", "--name", "ended", "busybox", "true");
+    const { NetworkID } = (await inspect("ended")).NetworkSettings.Networks.bridge;
+    assert.equal(NetworkID, await cli.ok("network", "inspect", "-f", "{{.Id}}", "bridge"));
+    await cli.ok("rm", "hosted", "ended");
+  });
+
+  /** An archive of a private directory with one file. */
+  const privateArchive = () => {
+    const dir = mkdtempSync(join(fixture.lab.dir, "private-"));
+    writeFileSync(join(dir, "file"), "text");
+    return execFileSync("tar", ["-c", "-C", dir, "./", "-C", "/", "--dereference", "bin/busybox"], {
+      maxBuffer: 16 << 20,
+    });
+  };
+
+  it("import tells the id as status, and the archive's own directory locks out nobody", async () => {
+    const path = "/images/create?fromSrc=-&repo=private";
+    const { message } = await raw(fixture.lab.socket("node1"), "POST", path, privateArchive());
+    assert.deepEqual(JSON.parse(message), { status: (await inspect("private")).Id });
+    assert.equal(await cli.ok("run", "--rm", "-u", "5", "private", "/bin/busybox", "cat", "/file"), "text");
+    await cli.ok("rmi", "private");
+  });
+
+  it("a container mounts images, and keeps them", async () => {
+    await cli.run(["import", "-", "data"], { input: privateArchive() });
+    const mounts = ["dst=/all", "dst=/one,image-subpath=file"].flatMap((more) => [
+      "--mount",
+      `type=image,src=data,${more}`,
+    ]);
+    const script = "ls /all; cat /one; touch /all/new 2>&1";
+    await creel(fixture.lab).ok("create", "--name", "mounting", ...mounts, "busybox", "sh", "-c", script);
+    const [{ Type, Name, RW }] = (await inspect("mounting")).Mounts;
+    assert.deepEqual([Type, Name, RW], ["image", "data", false]);
+    assert.match(await cli.ok("cp", "mounting:/all/file", "-"), /text/);
+    assert.match((await cli.fails("rmi", "data")).stderr, /is using its referenced image/);
+    await cli.ok("rmi", "-f", "data");
+    await killProgram(fixture.lab, "node1", "engine");
+    await until("the engine is back", async () => (await cli.run(["ps"])).code === 0);
+    assert.match((await cli.fails("start", "-a", "mounting")).stdout, /^bin\nfile\ntexttouch: .*Read-only/);
+    await cli.ok("rm", "mounting");
+    for (const [mount, message] of [
+      ["src=data", /No such image: data/],
+      ["src=busybox,image-subpath=../x", /relative path within the image/],
+      ["src=busybox,image-subpath=missing", /cannot access the subpath/],
+    ] as const) {
+      const args = ["--rm", "--pull=never", "--mount", `type=image,dst=/x,${mount}`, "busybox", "true"];
+      assert.match((await cli.fails("run", ...args)).stderr, message);
+    }
+    await until("nothing is left", async () => (await findLeaks(fixture.lab, "node1")).length === 0);
+  });
+
+  it("output waits until the client has read the response's header", async () => {
+    const { code, stdout, stderr } = program("python3", [
+      join(PROGRAMS, "late-reader.py"),
+      fixture.lab.socket("node1"),
+    ]);
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(JSON.parse(stdout), ["early", "early", "early"]);
   });
 
   it("until= keeps what is younger", async () => {

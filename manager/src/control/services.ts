@@ -16,6 +16,7 @@ import {
   withRequestedPorts,
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
+import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { pinReferences } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
@@ -26,7 +27,7 @@ export function createService(spec: ServiceSpec, { view, random }: RequestContex
   checkServiceSpec(spec);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
-  const resolved = resolveSpec(spec, view);
+  const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(spec, view));
   checkPublishedPorts("", resolved, view);
   if (publishesOnInternal(resolved, view))
     throw invalid(
@@ -46,7 +47,7 @@ export function createService(spec: ServiceSpec, { view, random }: RequestContex
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [],
+    warnings,
   };
 }
 
@@ -68,11 +69,8 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
     throw new CreelError("unsupported", { message: "service mode change is not allowed" });
   }
   checkHostAccess(requested, existing.spec, view);
-  const { spec: resolved, warnings } = withAwaitedPorts(
-    existing.id,
-    resolveSpec(withRequestedPorts(requested), view),
-    view,
-  );
+  const oneMode = withOneModePerPort(resolveSpec(withRequestedPorts(requested), view), existing.spec);
+  const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
   checkPublishedPorts(existing.id, resolved, view);
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
   const rollback = request.rollback && !existing.jobStatus;
@@ -88,7 +86,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings,
+    warnings: [...oneMode.warnings, ...warnings],
   };
 }
 

@@ -65,8 +65,16 @@ export class NodeInfo {
   }
 
   hasResources(requirements: Requirements): boolean {
-    for (const { resource, count } of requirements.amounts) if (count > this.free(resource)) return false;
+    for (const { resource, count, names } of requirements.amounts) {
+      if (count > this.free(resource)) return false;
+      if (names?.some((name) => !this.freeNames(resource).includes(name))) return false;
+    }
     return true;
+  }
+
+  private freeNames(kind: string): string[] {
+    const used = this.takenNames?.get(kind);
+    return (this.node.description?.resources?.named[kind]?.names ?? []).filter((name) => !used?.has(name));
   }
 
   /** The amount of the resource that is not reserved. */
@@ -97,12 +105,9 @@ export class NodeInfo {
   /** Selects generic resources for one more task, by name if the node names them. */
   private pick({ amounts }: Requirements): GenericResource[] {
     let assigned = NO_RESOURCES;
-    for (const { resource: kind, count, generic } of amounts) {
+    for (const { resource: kind, count, generic, names: wanted = [] } of amounts) {
       if (!generic) continue;
-      const used = this.takenNames?.get(kind);
-      const names = (this.node.description?.resources?.named[kind]?.names ?? [])
-        .filter((name) => !used?.has(name))
-        .slice(0, count);
+      const names = [...new Set([...wanted, ...this.freeNames(kind)])].slice(0, count);
       assigned = [...assigned, { kind, count, names }];
     }
     return assigned;

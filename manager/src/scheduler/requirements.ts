@@ -8,6 +8,8 @@ export interface ResourceAmount {
   resource: string;
   count: number;
   generic: boolean;
+  /** Generic resources that have to be among them. */
+  names?: string[] | undefined;
 }
 
 /** What a task reserves on its node. */
@@ -90,7 +92,12 @@ function amountsOf({ reservations }: TaskSpec): ResourceAmount[] {
   return [
     { resource: "cpu", count: reservations.nanoCpus, generic: false },
     { resource: "memory", count: reservations.memoryBytes, generic: false },
-    ...Object.entries(reservations.generic).map(([resource, count]) => ({ resource, count, generic: true })),
+    ...Object.entries(reservations.generic).map(([resource, count]) => ({
+      resource,
+      count,
+      generic: true,
+      names: reservations.named.find(({ kind }) => kind === resource)?.names,
+    })),
   ].filter(({ count }) => count > 0);
 }
 

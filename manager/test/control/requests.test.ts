@@ -85,10 +85,10 @@ describe("control", () => {
       s.task!.placement = { constraints: ["node.role=manager"], spread: [], maxReplicas: 0, platforms: [] };
     });
     badSpec(/Must be at least 4MiB/, (s) => {
-      s.task!.reservations = { nanoCpus: 0, memoryBytes: 1024, generic: {} };
+      s.task!.reservations = { nanoCpus: 0, memoryBytes: 1024, generic: {}, named: [] };
     });
     badSpec(/invalid cpu reservation/, (s) => {
-      s.task!.reservations = { nanoCpus: -1, memoryBytes: 0, generic: {} };
+      s.task!.reservations = { nanoCpus: -1, memoryBytes: 0, generic: {}, named: [] };
     });
     badSpec(/duplicate published ports/, (s) => s.endpoint!.ports.push({ ...s.endpoint!.ports[0]! }));
     badSpec(/dnsrr/, (s) => Object.assign(s.endpoint!, { mode: "dnsrr" }));

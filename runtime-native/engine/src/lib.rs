@@ -25,6 +25,7 @@ mod runtimes;
 pub mod server;
 mod start_limiter;
 mod stream_socket;
+mod unread;
 mod user_namespaces;
 mod volume;
 mod write_file;

@@ -75,6 +75,11 @@ pub struct StoredManifest {
 }
 
 impl ImageRecord {
+    /// Whether it is an image that was pulled into the build cache.
+    pub fn is_pulled_step(&self) -> bool {
+        self.step.is_some() && !self.indexes.is_empty()
+    }
+
     /// The blobs that must be kept as long as the image exists.
     pub(crate) fn blobs<'a>(&'a self, id: &'a Digest) -> impl Iterator<Item = &'a Digest> {
         self.links().map(|link| &link.digest).chain(std::iter::once(id))

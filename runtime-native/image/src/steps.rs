@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use creel_storage::{Digest, chain_id};
 use serde_json::Value;
 
+use crate::add::NewImage;
 use crate::compress::Compression;
 use crate::config::{ImageConfig, RootFs};
 use crate::error::{ErrorKind, ImageError, Result};
@@ -20,7 +21,7 @@ use crate::lease::Lease;
 use crate::load::host_architecture;
 use crate::metadata::{Descriptor, ImageRecord, Step};
 use crate::reference::Reference;
-use crate::store::{ImageStore, MAX_DOCUMENT};
+use crate::store::{ImageStore, MAX_DOCUMENT, read_config};
 use crate::time;
 
 /// The field of a result's configuration that makes its id unique.
@@ -32,7 +33,7 @@ const BUFFER: usize = 256 * 1024;
 pub struct CachedStep {
     pub id: Digest,
     pub step: Step,
-    /// Bytes of its top layer, unpacked and as a blob.
+    /// Bytes of its top layer, or of all of a pulled image, unpacked and as a blob.
     pub size: u64,
     /// Whether an image has the same layer.
     pub shared: bool,
@@ -85,19 +86,25 @@ impl ImageStore {
         self.record_step(container, below, layer, step, lease)
     }
 
-    /// Puts the top layer of `from` on top of `below`, and records this as the result of `step`. `unique` is a random
+    /// Puts the layer `index` of `from` on top of `below`, and records this as the result of `step`. `unique` is a random
     /// name for it.
     pub fn rebase_step(
         &self,
         unique: &str,
         from: &Image,
+        index: usize,
         below: Option<&Image>,
         step: Step,
         lease: &mut Lease<'_>,
     ) -> Result<Image> {
-        let top = from.config.rootfs.diff_ids.last().zip(from.record.layers.last());
-        let Some((diff_id, blob)) = top else {
-            return Err(ImageError::invalid(format!("{} has no layers", from.id)));
+        let found = from
+            .config
+            .rootfs
+            .diff_ids
+            .get(index)
+            .zip(from.record.layers.get(index));
+        let Some((diff_id, blob)) = found else {
+            return Err(ImageError::invalid(format!("{} has no layer {index}", from.id)));
         };
         let parent = below.and_then(Image::top_layer);
         let chain = chain_id(parent, diff_id);
@@ -138,6 +145,46 @@ impl ImageStore {
         layers.push(layer.chain);
         record.layers.push(layer.blob);
         record.size += layer.size;
+        let step = Step {
+            parent: below.map(|image| image.id.clone()),
+            ..step
+        };
+        self.store_step(config, layers, record, step, lease)
+    }
+
+    /// Records a pulled image, whose layers are unpacked, as the result of `step`. It gets no name, and the node's own
+    /// images stay as they are. Its manifests are kept, so that they need not be downloaded again.
+    pub fn add_pulled_step(&self, image: NewImage, step: Step, lease: &mut Lease<'_>) -> Result<Image> {
+        let (mut config, size) = read_config(&self.content, &image.config)?;
+        config
+            .other
+            .insert(UNIQUE.to_owned(), Value::from(step.key.as_str()));
+        let original = Descriptor {
+            media_type: "application/vnd.oci.image.config.v1+json".to_owned(),
+            digest: image.config,
+            size,
+        };
+        let layers = config.chain_ids();
+        let unpacked = layers.iter().filter_map(|chain| self.driver.layer(chain));
+        let documents = image.indexes.into_iter().chain(image.manifest);
+        let record = ImageRecord {
+            size: unpacked.map(|layer| layer.size).sum(),
+            layers: image.layers,
+            indexes: documents.chain([original]).collect(),
+            ..ImageRecord::default()
+        };
+        self.store_step(config, layers, record, step, lease)
+    }
+
+    /// Adds a result to the cache if its step has a key, in place of an earlier one.
+    fn store_step(
+        &self,
+        config: ImageConfig,
+        layers: Vec<Digest>,
+        mut record: ImageRecord,
+        step: Step,
+        lease: &mut Lease<'_>,
+    ) -> Result<Image> {
         let bytes = serde_json::to_vec(&config)
             .map_err(|e| ImageError::io("write image configuration", std::io::Error::from(e)))?;
         record.config_size = bytes.len() as u64;
@@ -146,9 +193,12 @@ impl ImageStore {
         let nanos = nanos(now);
         let key = step.key.clone();
         record.step = Some(Step {
-            created_nanos: nanos,
+            created_nanos: if step.created_nanos == 0 {
+                nanos
+            } else {
+                step.created_nanos
+            },
             last_used_nanos: nanos,
-            parent: below.map(|image| image.id.clone()),
             ..step
         });
         let id = Digest::of(&bytes);
@@ -223,10 +273,14 @@ impl ImageStore {
             let top = catalog.configs.get(id)?.chain_ids().pop();
             let layer = top.as_ref().and_then(|chain| self.driver.layer(chain));
             let blob = record.layers.last().map_or(0, |blob| blob.size);
+            let size = match record.is_pulled_step() {
+                true => record.size + record.layers.iter().map(|blob| blob.size).sum::<u64>(),
+                false => layer.map_or(0, |layer| layer.size) + blob,
+            };
             Some(CachedStep {
                 id: id.clone(),
                 step,
-                size: layer.map_or(0, |layer| layer.size) + blob,
+                size,
                 shared: top.is_some_and(|chain| in_images.contains(&chain)),
                 in_use: leases.contains_key(id),
             })

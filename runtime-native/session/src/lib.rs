@@ -8,6 +8,7 @@ mod connection;
 mod error;
 mod file_mode;
 mod metadata;
+mod policy;
 mod receive;
 mod secrets;
 mod send;
@@ -31,6 +32,12 @@ pub(crate) mod proto {
     }
     pub(crate) mod health {
         include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
+    }
+    pub(crate) mod policy {
+        include!(concat!(
+            env!("OUT_DIR"),
+            "/moby.buildkit.v1.sourcepolicy.policysession.rs"
+        ));
     }
     pub(crate) mod secrets {
         include!(concat!(env!("OUT_DIR"), "/moby.buildkit.secrets.v1.rs"));

@@ -43,11 +43,9 @@ impl<M: TreeMaker> FullTree<M> {
         let content = staged.join(CONTENT);
         match top {
             Some(top) => M::duplicate(&layout.layer_dir(top).join(CONTENT), &content)?,
-            None => {
-                M::create(&content)?;
-                set_root_like(&content, None)?;
-            }
+            None => M::create(&content)?,
         }
+        set_root_like(&content, None)?;
         Ok(content)
     }
 }

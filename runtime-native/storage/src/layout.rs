@@ -451,17 +451,17 @@ fn mark_synced((directory, record): (PathBuf, LayerRecord)) {
     }
 }
 
-/// Copies the metadata of the root directory below, or sets the defaults.
+/// Copies the metadata of the root directory below, if there is one. Owner and mode are always root's and 0755, as with Docker.
 pub(crate) fn set_root_like(path: &Path, below: Option<&Path>) -> Result<()> {
     let set = || -> rustix::io::Result<()> {
-        let Some(below) = below else {
-            rustix::fs::chownat(CWD, path, Some(Uid::ROOT), Some(Gid::ROOT), AtFlags::empty())?;
-            return rustix::fs::chmodat(CWD, path, Mode::from_raw_mode(0o755), AtFlags::empty());
-        };
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let below = rustix::fs::open(below, flags, Mode::empty())?;
-        let parent = rustix::fs::open(path, flags, Mode::empty())?;
-        copy::copy_metadata(&below, &parent, std::ffi::OsStr::new("."))
+        if let Some(below) = below {
+            let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+            let below = rustix::fs::open(below, flags, Mode::empty())?;
+            let parent = rustix::fs::open(path, flags, Mode::empty())?;
+            copy::copy_metadata(&below, &parent, std::ffi::OsStr::new("."))?;
+        }
+        rustix::fs::chownat(CWD, path, Some(Uid::ROOT), Some(Gid::ROOT), AtFlags::empty())?;
+        rustix::fs::chmodat(CWD, path, Mode::from_raw_mode(0o755), AtFlags::empty())
     };
     set().map_err(|e| StorageError::path("set attributes of", path, e))
 }

@@ -124,6 +124,7 @@ export class ImageFetcher {
       registry: registry(),
       platform: "",
       allTags: false,
+      cacheKey: "",
     };
     try {
       for await (const progress of client.images.pull(request, { signal })) recordProgress(layers, progress);

@@ -108,6 +108,7 @@ export function containerSpec(
 /** Seconds between the stop signal and SIGKILL. */
 export function graceSeconds(task: Task): number {
   const ms = task.spec?.container?.stopGracePeriod ?? 0;
+  if (ms === 0 && task.spec?.container?.stopGracePeriodNanos === 0) return 0;
   return ms > 0 ? Math.min(Math.max(1, Math.round(ms / 1000)), MAX_GRACE_SECONDS) : 10;
 }
 
@@ -120,7 +121,12 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
     (a, b) => Number(ingress.has(b.networkId)) - Number(ingress.has(a.networkId)),
   );
   const list = sorted.map(({ networkId, address, aliases }) =>
-    NetworkAttachment.fromPartial({ network: networkId, address, aliases }),
+    NetworkAttachment.fromPartial({
+      network: networkId,
+      address,
+      aliases,
+      driverOptions: task.spec?.networks.find(({ target }) => target === networkId)?.driverOptions,
+    }),
   );
   const own = task.attachments.filter(({ networkId }) => !ingress.has(networkId));
   if (own.length > 0 && own.every(({ networkId }) => internal.has(networkId))) return list;

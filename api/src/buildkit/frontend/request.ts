@@ -1,6 +1,7 @@
 import type { BuildRequest, RunOptions } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import { unsupportedCapability } from "../errors.ts";
+import { OTHER_BUILDER } from "../other-builder.ts";
 import { type Inputs, mainContext, namedContexts } from "./contexts.ts";
 import {
   hostsOption,
@@ -77,7 +78,7 @@ function platformOf(options: Options): string {
   const platforms = listOption(options, "platform");
   if (platforms.length <= 1) return platforms[0] ?? "";
   throw new CreelError("unsupported", {
-    message: `an image has one platform here, not ${platforms.join(" and ")}: build them one after the other`,
+    message: `an image has one platform here, not ${platforms.join(" and ")}: build them one after the other, or ${OTHER_BUILDER}`,
   });
 }
 
@@ -99,7 +100,7 @@ function checkAttestations(options: Options): void {
   for (const [kind, value] of Object.entries(withPrefix(options, "attest:"))) {
     if (value.split(",").includes("disabled=true")) continue;
     throw new CreelError("unsupported", {
-      message: `images are stored without attestations: build without --attest, --sbom and --provenance (${kind})`,
+      message: `images are stored without attestations: build without --attest, --sbom and --provenance (${kind}), or ${OTHER_BUILDER}`,
     });
   }
 }

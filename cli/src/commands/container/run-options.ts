@@ -157,7 +157,7 @@ function files(command: Command): void {
     .option("-v, --volume <source:target[:ro]>", "mount a directory of the host or a volume", collect)
     .option("--volumes-from <container[:ro]>", "mount the volumes of another container", collect)
     .option("--volume-driver <driver>", "driver of new volumes")
-    .option("--mount <mount>", "type=bind|volume|tmpfs,source=…,target=…[,readonly]", collect)
+    .option("--mount <mount>", "type=bind|volume|tmpfs|image,source=…,target=…[,readonly]", collect)
     .option("--tmpfs <path[:options]>", "mount a tmpfs", collect)
     .option("--storage-opt <name=value>", "option of the storage driver", collect)
     .option("--read-only", "mount the root file system read-only")

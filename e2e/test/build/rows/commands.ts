@@ -87,6 +87,15 @@ export const COMMANDS: Row[] = [
     prints: ["cat /tmp/x", "1000:1000 700"],
   },
   {
+    title: "RUN --mount=type=cache follows its owner",
+    lines: [
+      "RUN --mount=type=cache,target=/c,id=changed touch /c/f",
+      "USER app",
+      "RUN --mount=type=cache,target=/c,id=changed,uid=1000 touch /c/f && stat -c %u /c >/tmp/x",
+    ],
+    prints: ["cat /tmp/x", "1000"],
+  },
+  {
     title: "RUN --mount=type=tmpfs",
     lines: [
       "RUN --mount=type=tmpfs,target=/t,size=1m grep ' /t ' /proc/mounts | cut -d' ' -f1 >/x && touch /t/f",

@@ -56,6 +56,18 @@ export const FILES: Row[] = [
     prints: ["ls /x/y", "a.txt\nb.md"],
   },
   {
+    title: "COPY --link --chmod keeps the links and modes of the directories below",
+    lines: [
+      "RUN mkdir -p /usr/lib && ln -s usr/lib /lib",
+      "COPY --link --chmod=755 a.txt /lib/",
+      "COPY --link --chmod=600 --chown=app a.txt /tmp/",
+    ],
+    prints: [
+      "readlink /lib; stat -c '%a %u' /usr/lib/a.txt /tmp /tmp/a.txt",
+      "usr/lib\n755 0\n1777 0\n600 1000",
+    ],
+  },
+  {
     title: "COPY --exclude",
     lines: ["COPY --exclude=*.md --exclude=dir/sub . /x/"],
     prints: ["ls /x /x/dir | grep -c -e b.md -e sub; true", "0"],

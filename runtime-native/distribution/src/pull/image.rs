@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use creel_image::{Descriptor, ImageStore, Lease, NewImage, Reference};
+use creel_image::{Descriptor, ImageStore, Lease, NewImage, Reference, Step};
 use creel_storage::Digest;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -160,9 +160,17 @@ async fn record(
     };
     let store = Arc::clone(&context.store);
     let is_new = !has_name(&store, &id, reference);
+    let step = context.cache_key.clone().map(|key| Step {
+        key,
+        description: format!("pulled from {reference}"),
+        ..Step::default()
+    });
     on_thread("pull-record", move || {
         let mut lease = store.lease();
-        store.add(vec![image], &mut lease, |_| {})?;
+        match step {
+            Some(step) => drop(store.add_pulled_step(image, step, &mut lease)?),
+            None => drop(store.add(vec![image], &mut lease, |_| {})?),
+        }
         Ok(())
     })
     .await?;

@@ -79,6 +79,8 @@ pub(crate) struct PullContext {
     cancellation: Cancellation,
     source: Source,
     progress: Progress,
+    /// The key under which the image goes to the build cache; none: it goes to the node's images.
+    cache_key: Option<String>,
 }
 
 impl Puller {
@@ -95,6 +97,16 @@ impl Puller {
     /// Pulls an image, or all tags of a repository. Dropping the future cancels the pull; complete blobs are kept for
     /// the next attempt.
     pub async fn pull(&self, request: PullRequest, progress: Progress) -> Result<Vec<Pulled>> {
+        self.pull_to(request, None, progress).await
+    }
+
+    /// The same; with a key, into the build cache, where the image has no name.
+    pub async fn pull_to(
+        &self,
+        request: PullRequest,
+        cache_key: Option<String>,
+        progress: Progress,
+    ) -> Result<Vec<Pulled>> {
         let wanted = Wanted::parse(&request.platform)?;
         let source = source(&request)?;
         let mut pulled = Vec::new();
@@ -107,6 +119,7 @@ impl Puller {
                 cancellation: Cancellation::default(),
                 source: source.clone(),
                 progress: progress.clone(),
+                cache_key: cache_key.clone(),
             });
             let parallel = match request.parallel {
                 0 => PARALLEL,

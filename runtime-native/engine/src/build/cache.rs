@@ -13,8 +13,8 @@ use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::images::image_error;
 use crate::proto::{
-    CreateImageRequest, FindStepRequest, ReadFileReply, ReadFileRequest, RebaseRequest, StepRecord,
-    StepResult,
+    CreateImageRequest, FindStepRequest, ImportStepRequest, ReadFileReply, ReadFileRequest, RebaseRequest,
+    StepRecord, StepResult,
 };
 
 /// Rejects keys that are not digests. An empty one stands for a step that is not cached.
@@ -59,21 +59,46 @@ impl Engine {
         };
         // Unpacked again after a power failure or a change of the storage driver.
         store.ensure_layers(&image, |_| {}).map_err(image_error)?;
-        Ok(build.keep(image, lease))
+        let config = match image.record.is_pulled_step() {
+            true => serde_json::to_vec(&*image.config).unwrap_or_default(),
+            false => Vec::new(),
+        };
+        Ok(StepResult {
+            config,
+            ..build.keep(image, lease)
+        })
     }
 
     /// Puts the top layer of a result on top of another image. Blocks.
     pub fn build_rebase(&self, request: RebaseRequest) -> Result<StepResult> {
         let build = self.builds.find(&request.build)?;
+        let layers = build.image(&request.layer)?.map_or(0, |from| from.layers.len());
+        self.build_import_step(ImportStepRequest {
+            build: request.build,
+            record: request.record,
+            image: request.image,
+            source: request.layer,
+            layer: layers.saturating_sub(1) as u32,
+            created_nanos: 0,
+        })
+    }
+
+    /// Puts a layer of an image on top of another image, as the result of a step. Blocks.
+    pub fn build_import_step(&self, request: ImportStepRequest) -> Result<StepResult> {
+        let build = self.builds.find(&request.build)?;
         let below = build.image(&request.image)?;
-        let from = build.image(&request.layer)?;
+        let from = build.image(&request.source)?;
         let from =
             from.ok_or_else(|| EngineError::invalid("the result whose layer is to be used is missing"))?;
-        let step = step_of(request.record.unwrap_or_default())?;
+        let step = Step {
+            created_nanos: request.created_nanos,
+            ..step_of(request.record.unwrap_or_default())?
+        };
         let store = &self.images.store;
         let mut lease = store.shared_lease();
+        let layer = request.layer as usize;
         let image = store
-            .rebase_step(&ids::new_id(), &from, below.as_ref(), step, &mut lease)
+            .rebase_step(&ids::new_id(), &from, layer, below.as_ref(), step, &mut lease)
             .map_err(image_error)?;
         Ok(build.keep(image, lease))
     }

@@ -109,6 +109,7 @@ impl Build {
                 .collect(),
             size: top.map_or(0, |layer| layer.size as i64),
             created_nanos: image.record.step.as_ref().map_or(0, |step| step.created_nanos),
+            config: Vec::new(),
         };
         lock(&self.leases).push(lease);
         lock(&self.images).insert(result.image.clone(), image);

@@ -179,8 +179,11 @@ impl Engine {
             Some(file_source::Kind::Image(id)) => id.as_str(),
             _ => "",
         };
-        // Caches with another first content are other caches.
-        let key = serde_json::json!([mount.id, from, mount.source_path]).to_string();
+        // Caches with another first content, owner or mode are other caches.
+        let mut key = serde_json::json!([mount.id, from, mount.source_path]).to_string();
+        if !matches!((mount.uid, mount.gid, mount.mode), (0, 0, 0 | 0o755)) {
+            key += &format!(" {}:{} {:o}", mount.uid, mount.gid, mount.mode);
+        }
         if let Some(path) = prepared.caches.get(&key) {
             // A step does not wait for its own lock.
             let same = bind(path.clone(), mount.target, mount.read_only);

@@ -9,7 +9,9 @@ use tokio::sync::watch;
 
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::proto::{CredentialsRequest, OpenSessionRequest, RegistryAuth, StreamReply};
+use crate::proto::{
+    CheckPolicyReply, CheckPolicyRequest, CredentialsRequest, OpenSessionRequest, RegistryAuth, StreamReply,
+};
 
 /// How long an operation waits for a session whose connection is being made.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -111,6 +113,14 @@ impl Engine {
             engine.builds.sessions.remove(&request.id, &entry);
         });
         Ok(reply)
+    }
+
+    /// Asks the client's source policy.
+    pub async fn build_check_policy(&self, request: CheckPolicyRequest) -> Result<CheckPolicyReply> {
+        let client = self.builds.sessions.get(&request.session).await?;
+        let answer = client.session.check_policy(request.platform, request.source);
+        let decision = answer.await.map_err(session_error)?;
+        Ok(CheckPolicyReply { decision })
     }
 
     /// The client's credentials for a registry.

@@ -130,11 +130,12 @@ impl Engine {
         }
     }
 
-    /// The attachment with its network's name, whether it was requested by name or id.
+    /// The attachment with its network's name and id, whether it was requested by name or id.
     fn with_name(&self, attachment: &proto::NetworkAttachment) -> proto::NetworkAttachment {
         let mut named = attachment.clone();
         if let Ok(entry) = self.networks.find(&named.network) {
             named.network.clone_from(&entry.record.name);
+            named.network_id.clone_from(&entry.record.id);
         }
         named
     }

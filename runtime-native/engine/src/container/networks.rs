@@ -46,11 +46,29 @@ impl Engine {
         all.filter(move |e| e.network_id == network_id)
     }
 
+    /// What stands for a running container on the network `host` or `none`.
+    fn endpoint_without_interface(&self, container: &Container, network: &Network) -> Option<Endpoint> {
+        if !matches!(network.driver.as_str(), "host" | "null") || !container.status().has_process() {
+            return None;
+        }
+        let entry = self
+            .networks
+            .find(&container.state().networks.first()?.network)
+            .ok()?;
+        (entry.record.id == network.id && !container.definition().build).then(|| Endpoint {
+            id: container.id.clone(),
+            network_id: network.id.clone(),
+            network_name: network.name.clone(),
+            ..Endpoint::default()
+        })
+    }
+
     /// A network with the containers on it.
     pub fn describe_network(&self, record: &Network) -> Network {
         let mut shown = record.clone();
         for container in self.containers.all() {
-            for endpoint in self.endpoints_on(&container, &record.id) {
+            let without_interface = self.endpoint_without_interface(&container, record);
+            for endpoint in self.endpoints_on(&container, &record.id).chain(without_interface) {
                 shown.endpoints.push(visible(&endpoint));
                 shown.endpoint_container_ids.push(container.id.clone());
                 shown.endpoint_names.push(container.name());
@@ -93,6 +111,8 @@ impl Engine {
             gateway_priority: request.gateway_priority,
             address6: request.address6,
             link_local: request.link_local,
+            driver_options: request.driver_options,
+            network_id: String::new(),
         };
         state.networks.push(attachment.clone());
         self.networks.check(&state.networks)?;

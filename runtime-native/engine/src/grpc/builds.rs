@@ -24,6 +24,14 @@ impl builds_server::Builds for GrpcService {
         Ok(Response::new(found))
     }
 
+    async fn check_policy(
+        &self,
+        request: Request<proto::CheckPolicyRequest>,
+    ) -> Reply<proto::CheckPolicyReply> {
+        let answer = self.0.build_check_policy(request.into_inner()).await?;
+        Ok(Response::new(answer))
+    }
+
     type ReceiveFilesStream = Answers<proto::BuildReply>;
 
     async fn receive_files(
@@ -99,6 +107,12 @@ impl builds_server::Builds for GrpcService {
     async fn rebase(&self, request: Request<proto::RebaseRequest>) -> Reply<proto::StepResult> {
         let engine = self.0.clone();
         let result = blocking(move || engine.build_rebase(request.into_inner())).await?;
+        Ok(Response::new(result))
+    }
+
+    async fn import_step(&self, request: Request<proto::ImportStepRequest>) -> Reply<proto::StepResult> {
+        let engine = self.0.clone();
+        let result = blocking(move || engine.build_import_step(request.into_inner())).await?;
         Ok(Response::new(result))
     }
 

@@ -69,6 +69,12 @@ impl engine_server::Engine for GrpcService {
         Ok(Response::new(proto::ShutdownReply {}))
     }
 
+    async fn wait_until_read(&self, request: Request<proto::WaitUntilReadRequest>) -> Reply<proto::Empty> {
+        let read = crate::unread::wait_until_read(request.into_inner()).await;
+        read.map_err(|e| EngineError::io("look at the connection of a client", e))?;
+        Ok(Response::new(proto::Empty {}))
+    }
+
     async fn set_log_level(&self, request: Request<proto::SetLogLevelRequest>) -> Reply<proto::Empty> {
         let level = request.into_inner().level;
         log_level::set(&level).map_err(|text| EngineError::new(ErrorCode::InvalidParameter, text))?;

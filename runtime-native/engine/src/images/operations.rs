@@ -185,7 +185,7 @@ impl Engine {
         }
         let id = id.to_string();
         let all = self.containers.all();
-        let mut users: Vec<_> = all.iter().filter(|c| c.definition().image_id == id).collect();
+        let mut users: Vec<_> = all.iter().filter(|c| c.definition().uses_image(&id)).collect();
         users.sort_by_key(|c| !c.status().has_process());
         let first = users.first()?;
         Some(ImageUse {

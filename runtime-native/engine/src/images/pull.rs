@@ -29,6 +29,7 @@ impl Engine {
         };
         let options = request.registry.unwrap_or_default();
         let parallel = options.max_concurrent_downloads as usize;
+        let cache_key = Some(request.cache_key).filter(|key| !key.is_empty());
         let request = PullRequest {
             reference,
             platform: request.platform,
@@ -41,8 +42,16 @@ impl Engine {
         };
         let engine = Arc::clone(self);
         Ok(self.transfer(move |lines| async move {
-            let pulled = engine.images.puller.pull(request, lines.progress()).await;
-            let pulled = pulled.map_err(transfer_error)?;
+            let for_build = cache_key.is_some();
+            let pulled = engine.images.puller.pull_to(request, cache_key, lines.progress());
+            let pulled = pulled.await.map_err(transfer_error)?;
+            if for_build {
+                let pinned = |image: &Pulled| format!("{}@{}", image.reference.familiar_name(), image.digest);
+                return Ok(Kind::Done(ProgressDone {
+                    ids: Vec::new(),
+                    refs: pulled.iter().map(pinned).collect(),
+                }));
+            }
             for image in &pulled {
                 engine.emit_transfer("pull", &image.reference);
             }

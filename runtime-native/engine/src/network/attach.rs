@@ -8,6 +8,7 @@ use creel_net::netns::Netns;
 use creel_net::{DnsConfig, Mac, gateway_order};
 
 use super::endpoint::{addresses_of, bound_ports, describe, links, published};
+use super::interface::{Interface, Sysctl, set_sysctls};
 use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, parse_address};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
@@ -73,6 +74,7 @@ impl Networks {
                 parse_address(&wanted.address)?;
             }
             links(&wanted.links)?;
+            Interface::of(wanted)?;
         }
         Ok(())
     }
@@ -112,6 +114,8 @@ impl Networks {
                 hidden: false,
             });
         }
+        // Requested names first, since the others take what is free.
+        plans.sort_by_key(|plan| !Interface::is_named(&plan.wanted));
         plans.extend(self.plan_gateway_bridge(&request.networks).await?);
         let first = (0..plans.len())
             .filter(|i| plans[*i].entry.is_outward() && plans[*i].entry.is_bridge())
@@ -194,12 +198,13 @@ impl Networks {
             text => Some(text.parse().map_err(net_error)?),
         };
         let dns_links = links(&plan.wanted.links)?;
+        let interface = Interface::of(&plan.wanted)?;
         // After all validation: from here on, a failure must release the addresses.
         let (address, address6) = self.allocate_addresses(&plan.entry, &plan.wanted).await?;
         let endpoint = creel_net::Endpoint {
             sandbox: attachment.sandbox.clone(),
             network_id: plan.entry.record.id.clone(),
-            ifname: String::new(),
+            ifname: interface.name,
             address,
             address6,
             link_local,
@@ -217,7 +222,11 @@ impl Networks {
             dns_links,
         };
         let id = ids::new_id();
-        let connected = match self.connect_endpoint(endpoint).await {
+        let connected = async {
+            self.configure(self.connect_endpoint(endpoint).await?, interface.sysctls)
+                .await
+        };
+        let connected = match connected.await {
             Ok(connected) => connected,
             Err(error) => {
                 plan.entry.release(address.into());
@@ -256,6 +265,27 @@ impl Networks {
             }
             other => other,
         }
+    }
+
+    /// Sets the sysctls of a connected endpoint. If that fails, it is disconnected again.
+    async fn configure(
+        &self,
+        endpoint: creel_net::Endpoint,
+        sysctls: Vec<Sysctl>,
+    ) -> Result<creel_net::Endpoint> {
+        if sysctls.is_empty() {
+            return Ok(endpoint);
+        }
+        let host = self.host.clone();
+        blocking(move || {
+            let set = set_sysctls(&host.sandbox_path(&endpoint.sandbox), &endpoint.ifname, &sysctls);
+            if set.is_err() {
+                host.disconnect(&endpoint.sandbox, &endpoint.network_id)
+                    .map_err(net_error)?;
+            }
+            set.map(|()| endpoint)
+        })
+        .await
     }
 
     /// Deletes a sandbox with its endpoints in the background and then releases their addresses. `urgent` is set for

@@ -134,7 +134,14 @@ fn an_image_has_the_given_configuration_and_the_layers_of_a_result() {
     let other = node.store.resolve("app").unwrap();
     let both = node
         .store
-        .rebase_step("unique", &other, Some(&below), step("c"), &mut lease)
+        .rebase_step(
+            "unique",
+            &other,
+            other.layers.len() - 1,
+            Some(&below),
+            step("c"),
+            &mut lease,
+        )
         .unwrap();
     let root = node
         .store

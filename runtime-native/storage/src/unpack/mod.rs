@@ -140,7 +140,7 @@ impl Unpacker {
         let path = self.placement.directory.join(below);
         let Some(name) = path.file_name().map(OsStr::to_owned) else {
             if kind.is_dir() {
-                self.root.set_root_metadata(&meta)?;
+                // Not its owner and mode: archives of a private directory would lock out all other users.
                 self.directory_times.insert(PathBuf::new(), timespec(meta.mtime));
             }
             return Ok(());

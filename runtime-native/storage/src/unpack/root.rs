@@ -27,7 +27,6 @@ const BUFFER: usize = 64 * 1024;
 /// neither `..` nor a symbolic link of the archive leads outside.
 pub(super) struct Root {
     fd: OwnedFd,
-    path: PathBuf,
     parents: Vec<OwnedFd>,
     /// The last used directory, because consecutive entries are mostly in the same one.
     last: Option<(PathBuf, Rc<OwnedFd>)>,
@@ -43,7 +42,6 @@ impl Root {
         let parents = parents.iter().map(|p| open(p)).collect::<Result<_>>()?;
         Ok(Self {
             fd: open(path)?,
-            path: path.to_owned(),
             parents,
             last: None,
             buffer: vec![0; BUFFER],
@@ -54,7 +52,6 @@ impl Root {
     /// An open directory without layers below.
     pub(super) fn at(fd: OwnedFd) -> Result<Self> {
         Ok(Self {
-            path: tree_path(&fd),
             room: DiskReserve::of(&fd)?,
             fd,
             parents: Vec::new(),
@@ -386,26 +383,6 @@ impl Root {
             rustix::fs::utimensat(parent, name, &times(timespec(meta.mtime)), nofollow)
         };
         apply().map_err(|e| StorageError::path("set attributes of", Path::new(name), e))
-    }
-
-    pub(super) fn set_root_metadata(&self, meta: &TarEntry) -> Result<()> {
-        let apply = || -> rustix::io::Result<()> {
-            rustix::fs::chownat(
-                CWD,
-                &self.path,
-                owner(meta.uid),
-                group(meta.gid),
-                AtFlags::empty(),
-            )?;
-            rustix::fs::chmodat(CWD, &self.path, Mode::from_raw_mode(meta.mode), AtFlags::empty())?;
-            for (key, value) in &meta.xattrs {
-                let set =
-                    rustix::fs::lsetxattr(&self.path, OsStr::from_bytes(key), value, XattrFlags::empty());
-                xattr_result(set)?;
-            }
-            Ok(())
-        };
-        apply().map_err(|e| StorageError::path("set attributes of", &self.path, e))
     }
 
     /// Sets a directory's time, if it is still a directory.

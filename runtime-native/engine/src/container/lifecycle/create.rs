@@ -106,6 +106,7 @@ impl Engine {
                 secrets::unmount(&paths.secrets_dir);
                 let _ = paths.state_dir.parent().map(fs::remove_dir_all);
                 let _ = engine.storage.remove(&container.id);
+                let _ = mounts::images::remove(&*engine.storage, &container.definition());
                 let _ = fs::remove_dir_all(container.dir.path());
                 for volume in &volumes {
                     let _ = engine.volumes.remove(volume);
@@ -133,7 +134,8 @@ impl Engine {
         defaults: &ImageConfig,
     ) -> Result<(Definition, Vec<Vec<u8>>)> {
         let merged = merge::merge(&id, &spec, defaults)?;
-        let resolved = mounts::resolve(&spec, defaults)?;
+        let mut resolved = mounts::resolve(&spec, defaults)?;
+        self.resolve_mounted_images(&mut resolved.mounts)?;
         let contents = (spec.files.iter_mut())
             .map(|file| std::mem::take(&mut file.data))
             .collect();
@@ -170,6 +172,7 @@ impl Engine {
         container.dir.create(&definition.anonymous_volumes)?;
         mounts::create_volumes(&definition.mounts, &self.volumes, made)?;
         self.images.prepare_rootfs(&*self.storage, &container.id, image)?;
+        self.create_mounted_images(&definition)?;
         if !definition.spec.files.is_empty() {
             secrets::write(&paths.secrets_dir, &definition.spec.files, contents)?;
         }

@@ -141,11 +141,13 @@ impl Engine {
         }
         let (storage, volumes, id) = (self.storage.clone(), self.volumes.clone(), container.id.clone());
         let paths = self.runtime_paths(container);
+        let definition = container.definition();
         let released = blocking(move || {
             secrets::unmount_and_remove(&paths.rootfs);
             secrets::unmount_and_remove(&paths.shm_dir);
             volumes.release(&id);
-            storage.release(&id).map_err(storage_error)
+            let images = crate::container::mounts::images::release(&*storage, &definition);
+            storage.release(&id).map_err(storage_error).and(images)
         })
         .await;
         if let Err(error) = released {

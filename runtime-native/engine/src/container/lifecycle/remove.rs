@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::blocking::blocking;
 use crate::container::Container;
-use crate::container::mounts::secrets;
+use crate::container::mounts::{images, secrets};
 use crate::container::record::Status;
 use crate::engine::Engine;
 use crate::error::{EngineError, Result};
@@ -93,9 +93,10 @@ impl Engine {
         } else {
             Vec::new()
         };
-        let all_volumes = self.volumes.clone();
+        let (all_volumes, definition) = (self.volumes.clone(), container.definition());
         blocking(move || {
             storage.remove(&id).map_err(storage_error)?;
+            images::remove(&*storage, &definition)?;
             secrets::unmount_and_remove(&paths.secrets_dir);
             if let Some(own) = paths.state_dir.parent() {
                 remove_empty(own)?;

@@ -219,7 +219,12 @@ impl Engine {
             let mut lost = Vec::new();
             // A container with an unreadable record keeps what belongs to it.
             let unknown = |id: &String| !known.contains(id) && !records.join(id).exists();
-            for info in storage.containers().into_iter().filter(|i| unknown(&i.id)) {
+            let owner = |root: &str| crate::container::mounts::images::container_of(root).to_owned();
+            for info in storage
+                .containers()
+                .into_iter()
+                .filter(|i| unknown(&owner(&i.id)))
+            {
                 storage.remove(&info.id).map_err(storage_error)?;
             }
             for entry in fs::read_dir(&exec_root).into_iter().flatten().flatten() {

@@ -13,7 +13,6 @@ use crate::clock::now_nanos;
 use crate::container::Container;
 use crate::container::lifecycle::restart::wants_restart;
 use crate::container::mounts::etc_files::{self, EtcFiles, Resolver};
-use crate::container::mounts::subpaths::Subpaths;
 use crate::container::record::{Definition, State, Status};
 use crate::container::rootfs::setup::RootfsAndNetwork;
 use crate::container::spec::bundle::RuntimePaths;
@@ -242,7 +241,7 @@ impl Engine {
         };
         self.write_etc(container, &attached, setup.network.of.is_some())?;
         let shared = self.shared_namespaces(container)?;
-        let subpaths = Subpaths::pin(paths.subpaths_dir.clone(), &definition.mounts, &self.volumes)?;
+        let subpaths = self.pin_sources(container)?;
         let run = RunEnvironment {
             dir: &container.dir,
             rootfs: &setup.rootfs,

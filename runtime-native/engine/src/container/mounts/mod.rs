@@ -1,6 +1,7 @@
 //! The mounts of containers.
 
 pub mod etc_files;
+pub mod images;
 pub mod propagation;
 mod resolve;
 pub mod secrets;

@@ -49,6 +49,11 @@ pub fn resolve(spec: &ContainerSpec, image: &ImageConfig) -> Result<ResolvedMoun
         match mount.r#type.as_str() {
             "bind" => resolve_bind(&mut mount)?,
             "volume" => resolve_volume(&mut mount, &mut resolved)?,
+            "image" if subpaths::is_local(&mount.subpath) => mount.read_only = true,
+            "image" => {
+                let text = "invalid mount config for type \"image\": subpath must be a relative path within the image";
+                return Err(EngineError::invalid(text));
+            }
             "tmpfs" => {}
             other => {
                 let text = format!("invalid mount config for type {other:?}: mount type unknown");
@@ -134,7 +139,7 @@ pub fn source_path(mount: &Mount, volumes: &Volumes) -> Result<PathBuf> {
             if mount.subpath.is_empty() {
                 return Ok(volumes.inspect(&mount.source)?.mountpoint);
             }
-            let found = subpaths::open(mount, volumes)?;
+            let found = subpaths::open(mount, &volumes.inspect(&mount.source)?.mountpoint)?;
             let fd = std::os::fd::AsRawFd::as_raw_fd(&found);
             fs::read_link(format!("/proc/self/fd/{fd}"))
                 .map_err(|e| EngineError::io(format_args!("look at {}", mount.subpath), e))

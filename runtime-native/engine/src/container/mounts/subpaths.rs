@@ -27,16 +27,21 @@ impl Subpaths {
             dir,
             sources: HashMap::new(),
         };
-        for (index, mount) in mounts.iter().enumerate() {
+        for mount in mounts {
             if mount.r#type == "volume" && !mount.subpath.is_empty() {
-                let found = open(mount, volumes)?;
-                let source = subpaths.dir.join(index.to_string());
-                bind_mount(&found, &source)
-                    .map_err(|e| EngineError::io(format_args!("hold {}", mount.subpath), e))?;
-                subpaths.sources.insert(mount.target.clone(), source);
+                subpaths.add(mount, &volumes.inspect(&mount.source)?.mountpoint)?;
             }
         }
         Ok(subpaths)
+    }
+
+    /// Bind-mounts the subpath of a mount whose volume or image is at `root`.
+    pub fn add(&mut self, mount: &Mount, root: &Path) -> Result<()> {
+        let source = self.dir.join(self.sources.len().to_string());
+        bind_mount(&open(mount, root)?, &source)
+            .map_err(|e| EngineError::io(format_args!("hold {}", mount.subpath), e))?;
+        self.sources.insert(mount.target.clone(), source);
+        Ok(())
     }
 
     /// The source for the mount at `target`; none if that has no subpath.
@@ -65,16 +70,16 @@ pub fn is_local(subpath: &str) -> bool {
     })
 }
 
-/// Opens a mount's subpath. Links are followed inside the volume.
-pub fn open(mount: &Mount, volumes: &Volumes) -> Result<File> {
+/// Opens a mount's subpath. Links are followed inside `root`.
+pub fn open(mount: &Mount, root: &Path) -> Result<File> {
     let failed = |e: std::io::Error| {
         EngineError::invalid(format!(
-            "cannot access the subpath {:?} of the volume {}: {e}",
-            mount.subpath, mount.source
+            "cannot access the subpath {:?} of the {} {}: {e}",
+            mount.subpath, mount.r#type, mount.source
         ))
     };
-    let base = File::open(volumes.inspect(&mount.source)?.mountpoint).map_err(failed)?;
-    open_in_root(&base, Path::new(&mount.subpath), libc::O_PATH).map_err(failed)
+    let base = File::open(root).map_err(failed)?;
+    open_in_root(&base, &Path::new(".").join(&mount.subpath), libc::O_PATH).map_err(failed)
 }
 
 fn bind_mount(found: &File, place: &Path) -> std::io::Result<()> {

@@ -35,6 +35,12 @@ impl Definition {
         }
     }
 
+    /// Whether the container runs or mounts the image with this id.
+    pub fn uses_image(&self, id: &str) -> bool {
+        let is_mounted = |mount: &Mount| mount.r#type == "image" && mount.source == id;
+        self.image_id == id || self.mounts.iter().any(is_mounted)
+    }
+
     /// Whether the request mounts something at this path.
     pub fn has_mount(&self, target: &str) -> bool {
         self.mounts.iter().any(|mount| mount.target == target)

@@ -14,7 +14,6 @@ use rustix::mount::{MountFlags, MountPropagationFlags};
 
 use crate::container::Container;
 use crate::container::mounts;
-use crate::container::mounts::subpaths::Subpaths;
 use crate::container::record::Status;
 use crate::engine::Engine;
 use crate::error::{EngineError, Result};
@@ -43,8 +42,7 @@ impl Engine {
         let definition = container.definition();
         let acquired = self.volumes.acquire(&definition.mounts, &container.id);
         let done = acquired.and_then(|()| {
-            let paths = self.runtime_paths(container);
-            let subpaths = Subpaths::pin(paths.subpaths_dir, &definition.mounts, &self.volumes)?;
+            let subpaths = self.pin_sources(container)?;
             let mounts = mounts::mount_inputs(&definition.mounts, &self.volumes, &subpaths)?;
             self.with_rootfs_locked(container, |rootfs| {
                 // The mounts belong to this thread and disappear with it.
@@ -60,7 +58,8 @@ impl Engine {
             })
         });
         self.volumes.release(&container.id);
-        done
+        let released = mounts::images::release(&*self.storage, &definition);
+        done.and_then(|value| released.map(|()| value))
     }
 
     /// Runs `work` on a container's root file system without its volumes. Blocks.

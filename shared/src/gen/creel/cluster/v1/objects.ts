@@ -507,6 +507,10 @@ export interface ClusterSpec {
     | undefined;
   /** services may use options that give root on the nodes: privileged, devices, namespaces of the host */
   allowHostAccess: boolean;
+  /** Raft's settings in Docker's API: given back, without an effect. */
+  logEntriesForSlowFollowers?: number | undefined;
+  electionTick?: number | undefined;
+  heartbeatTick?: number | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -753,6 +757,8 @@ export interface ServiceSpec {
    * section equals none.
    */
   absentSections: string[];
+  /** api: likewise those that it has sent with an empty value, and that inspect otherwise leaves out. */
+  emptySections: string[];
 }
 
 export interface ServiceSpec_LabelsEntry {
@@ -853,6 +859,8 @@ export interface Reservations {
   memoryBytes: number;
   /** number per kind, for counted and named resources */
   generic: { [key: string]: number };
+  /** resources that have to be among these, by their names */
+  named: GenericResource[];
 }
 
 export interface Reservations_GenericEntry {
@@ -922,7 +930,7 @@ export interface ContainerSpec {
   readOnly: boolean;
   mounts: Mount[];
   stopSignal: string;
-  /** ms; 0: 10 s */
+  /** ms; 0: 10 s, unless stop_grace_period_nanos is set */
   stopGracePeriod: number;
   stopGracePeriodNanos?: number | undefined;
   healthcheck:
@@ -2014,6 +2022,9 @@ function createBaseClusterSpec(): ClusterSpec {
     heartbeatPeriodNanos: undefined,
     nodeCertExpiryNanos: undefined,
     allowHostAccess: false,
+    logEntriesForSlowFollowers: undefined,
+    electionTick: undefined,
+    heartbeatTick: undefined,
   };
 }
 
@@ -2057,6 +2068,15 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.allowHostAccess !== false) {
       writer.uint32(104).bool(message.allowHostAccess);
+    }
+    if (message.logEntriesForSlowFollowers !== undefined) {
+      writer.uint32(112).uint64(message.logEntriesForSlowFollowers);
+    }
+    if (message.electionTick !== undefined) {
+      writer.uint32(120).uint64(message.electionTick);
+    }
+    if (message.heartbeatTick !== undefined) {
+      writer.uint32(128).uint64(message.heartbeatTick);
     }
     return writer;
   },
@@ -2181,6 +2201,30 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.allowHostAccess = reader.bool();
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.logEntriesForSlowFollowers = longToNumber(reader.uint64());
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.electionTick = longToNumber(reader.uint64());
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.heartbeatTick = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2261,6 +2305,21 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
         : isSet(object.allow_host_access)
         ? globalThis.Boolean(object.allow_host_access)
         : false,
+      logEntriesForSlowFollowers: isSet(object.logEntriesForSlowFollowers)
+        ? globalThis.Number(object.logEntriesForSlowFollowers)
+        : isSet(object.log_entries_for_slow_followers)
+        ? globalThis.Number(object.log_entries_for_slow_followers)
+        : undefined,
+      electionTick: isSet(object.electionTick)
+        ? globalThis.Number(object.electionTick)
+        : isSet(object.election_tick)
+        ? globalThis.Number(object.election_tick)
+        : undefined,
+      heartbeatTick: isSet(object.heartbeatTick)
+        ? globalThis.Number(object.heartbeatTick)
+        : isSet(object.heartbeat_tick)
+        ? globalThis.Number(object.heartbeat_tick)
+        : undefined,
     };
   },
 
@@ -2311,6 +2370,15 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     if (message.allowHostAccess !== false) {
       obj.allowHostAccess = message.allowHostAccess;
     }
+    if (message.logEntriesForSlowFollowers !== undefined) {
+      obj.logEntriesForSlowFollowers = Math.round(message.logEntriesForSlowFollowers);
+    }
+    if (message.electionTick !== undefined) {
+      obj.electionTick = Math.round(message.electionTick);
+    }
+    if (message.heartbeatTick !== undefined) {
+      obj.heartbeatTick = Math.round(message.heartbeatTick);
+    }
     return obj;
   },
 
@@ -2342,6 +2410,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.heartbeatPeriodNanos = object.heartbeatPeriodNanos ?? undefined;
     message.nodeCertExpiryNanos = object.nodeCertExpiryNanos ?? undefined;
     message.allowHostAccess = object.allowHostAccess ?? false;
+    message.logEntriesForSlowFollowers = object.logEntriesForSlowFollowers ?? undefined;
+    message.electionTick = object.electionTick ?? undefined;
+    message.heartbeatTick = object.heartbeatTick ?? undefined;
     return message;
   },
 };
@@ -5260,6 +5331,7 @@ function createBaseServiceSpec(): ServiceSpec {
     rollback: undefined,
     endpoint: undefined,
     absentSections: [],
+    emptySections: [],
   };
 }
 
@@ -5299,6 +5371,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     for (const v of message.absentSections) {
       writer.uint32(90).string(v!);
+    }
+    for (const v of message.emptySections) {
+      writer.uint32(98).string(v!);
     }
     return writer;
   },
@@ -5407,6 +5482,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.absentSections.push(reader.string());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.emptySections.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5458,6 +5541,11 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
         : globalThis.Array.isArray(object?.absent_sections)
         ? object.absent_sections.map((e: any) => globalThis.String(e))
         : [],
+      emptySections: globalThis.Array.isArray(object?.emptySections)
+        ? object.emptySections.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.empty_sections)
+        ? object.empty_sections.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -5498,6 +5586,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.absentSections?.length) {
       obj.absentSections = message.absentSections;
+    }
+    if (message.emptySections?.length) {
+      obj.emptySections = message.emptySections;
     }
     return obj;
   },
@@ -5554,6 +5645,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
       ? EndpointSpec.fromPartial(object.endpoint)
       : undefined;
     message.absentSections = object.absentSections?.map((e) => e) || [];
+    message.emptySections = object.emptySections?.map((e) => e) || [];
     return message;
   },
 };
@@ -6945,7 +7037,7 @@ export const TaskSpec: MessageFns<TaskSpec> = {
 };
 
 function createBaseReservations(): Reservations {
-  return { nanoCpus: 0, memoryBytes: 0, generic: {} };
+  return { nanoCpus: 0, memoryBytes: 0, generic: {}, named: [] };
 }
 
 export const Reservations: MessageFns<Reservations> = {
@@ -6959,6 +7051,9 @@ export const Reservations: MessageFns<Reservations> = {
     globalThis.Object.entries(message.generic).forEach(([key, value]: [string, number]) => {
       Reservations_GenericEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
     });
+    for (const v of message.named) {
+      GenericResource.encode(v!, writer.uint32(34).fork()).join();
+    }
     return writer;
   },
 
@@ -7002,6 +7097,14 @@ export const Reservations: MessageFns<Reservations> = {
             }
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.named.push(GenericResource.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7040,6 +7143,7 @@ export const Reservations: MessageFns<Reservations> = {
           {},
         )
         : {},
+      named: globalThis.Array.isArray(object?.named) ? object.named.map((e: any) => GenericResource.fromJSON(e)) : [],
     };
   },
 
@@ -7060,6 +7164,9 @@ export const Reservations: MessageFns<Reservations> = {
         });
       }
     }
+    if (message.named?.length) {
+      obj.named = message.named.map((e) => GenericResource.toJSON(e));
+    }
     return obj;
   },
 
@@ -7079,6 +7186,7 @@ export const Reservations: MessageFns<Reservations> = {
       },
       {},
     );
+    message.named = object.named?.map((e) => GenericResource.fromPartial(e)) || [];
     return message;
   },
 };

@@ -54,6 +54,18 @@ export interface CredentialsRequest {
   host: string;
 }
 
+/** Both have serialized messages of moby/buildkit/v1/policy.proto. */
+export interface CheckPolicyRequest {
+  session: string;
+  platform?: Buffer | undefined;
+  source: Buffer;
+}
+
+export interface CheckPolicyReply {
+  /** absent: the policy needs to know more about the source */
+  decision?: Buffer | undefined;
+}
+
 export interface BuildReply {
   kind:
     | //
@@ -105,6 +117,8 @@ export interface StepResult {
   size: number;
   /** when the step ran; a cached result keeps it, so that images keep their ids */
   createdNanos: string;
+  /** of an image that was pulled into the cache */
+  config: Buffer;
 }
 
 export interface ReceiveFilesRequest {
@@ -358,6 +372,21 @@ export interface RebaseRequest {
   image: string;
   /** a StepResult's image: its top layer */
   layer: string;
+}
+
+export interface ImportStepRequest {
+  build: string;
+  record:
+    | StepRecord
+    | undefined;
+  /** below */
+  image: string;
+  /** the image that has the layer */
+  source: string;
+  /** from 0 */
+  layer: number;
+  /** when the step ran */
+  createdNanos: string;
 }
 
 export interface CreateImageRequest {
@@ -736,6 +765,174 @@ export const CredentialsRequest: MessageFns<CredentialsRequest> = {
     const message = createBaseCredentialsRequest();
     message.session = object.session ?? "";
     message.host = object.host ?? "";
+    return message;
+  },
+};
+
+function createBaseCheckPolicyRequest(): CheckPolicyRequest {
+  return { session: "", platform: undefined, source: Buffer.alloc(0) };
+}
+
+export const CheckPolicyRequest: MessageFns<CheckPolicyRequest> = {
+  encode(message: CheckPolicyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.session !== "") {
+      writer.uint32(10).string(message.session);
+    }
+    if (message.platform !== undefined) {
+      writer.uint32(18).bytes(message.platform);
+    }
+    if (message.source.length !== 0) {
+      writer.uint32(26).bytes(message.source);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckPolicyRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckPolicyRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.session = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.platform = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.source = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CheckPolicyRequest {
+    return {
+      session: isSet(object.session) ? globalThis.String(object.session) : "",
+      platform: isSet(object.platform) ? Buffer.from(bytesFromBase64(object.platform)) : undefined,
+      source: isSet(object.source) ? Buffer.from(bytesFromBase64(object.source)) : Buffer.alloc(0),
+    };
+  },
+
+  toJSON(message: CheckPolicyRequest): unknown {
+    const obj: any = {};
+    if (message.session !== "") {
+      obj.session = message.session;
+    }
+    if (message.platform !== undefined) {
+      obj.platform = base64FromBytes(message.platform);
+    }
+    if (message.source.length !== 0) {
+      obj.source = base64FromBytes(message.source);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CheckPolicyRequest>): CheckPolicyRequest {
+    return CheckPolicyRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckPolicyRequest>): CheckPolicyRequest {
+    const message = createBaseCheckPolicyRequest();
+    message.session = object.session ?? "";
+    message.platform = object.platform ?? undefined;
+    message.source = object.source ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseCheckPolicyReply(): CheckPolicyReply {
+  return { decision: undefined };
+}
+
+export const CheckPolicyReply: MessageFns<CheckPolicyReply> = {
+  encode(message: CheckPolicyReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.decision !== undefined) {
+      writer.uint32(10).bytes(message.decision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckPolicyReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckPolicyReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.decision = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CheckPolicyReply {
+    return { decision: isSet(object.decision) ? Buffer.from(bytesFromBase64(object.decision)) : undefined };
+  },
+
+  toJSON(message: CheckPolicyReply): unknown {
+    const obj: any = {};
+    if (message.decision !== undefined) {
+      obj.decision = base64FromBytes(message.decision);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CheckPolicyReply>): CheckPolicyReply {
+    return CheckPolicyReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckPolicyReply>): CheckPolicyReply {
+    const message = createBaseCheckPolicyReply();
+    message.decision = object.decision ?? undefined;
     return message;
   },
 };
@@ -1236,7 +1433,7 @@ export const FilesRef: MessageFns<FilesRef> = {
 };
 
 function createBaseStepResult(): StepResult {
-  return { image: "", diffIds: [], size: 0, createdNanos: "0" };
+  return { image: "", diffIds: [], size: 0, createdNanos: "0", config: Buffer.alloc(0) };
 }
 
 export const StepResult: MessageFns<StepResult> = {
@@ -1252,6 +1449,9 @@ export const StepResult: MessageFns<StepResult> = {
     }
     if (message.createdNanos !== "0") {
       writer.uint32(32).int64(message.createdNanos);
+    }
+    if (message.config.length !== 0) {
+      writer.uint32(42).bytes(message.config);
     }
     return writer;
   },
@@ -1301,6 +1501,14 @@ export const StepResult: MessageFns<StepResult> = {
             message.createdNanos = reader.int64().toString();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.config = Buffer.from(reader.bytes());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1327,6 +1535,7 @@ export const StepResult: MessageFns<StepResult> = {
         : isSet(object.created_nanos)
         ? globalThis.String(object.created_nanos)
         : "0",
+      config: isSet(object.config) ? Buffer.from(bytesFromBase64(object.config)) : Buffer.alloc(0),
     };
   },
 
@@ -1344,6 +1553,9 @@ export const StepResult: MessageFns<StepResult> = {
     if (message.createdNanos !== "0") {
       obj.createdNanos = globalThis.String(message.createdNanos);
     }
+    if (message.config.length !== 0) {
+      obj.config = base64FromBytes(message.config);
+    }
     return obj;
   },
 
@@ -1356,6 +1568,7 @@ export const StepResult: MessageFns<StepResult> = {
     message.diffIds = object.diffIds?.map((e) => e) || [];
     message.size = object.size ?? 0;
     message.createdNanos = object.createdNanos ?? "0";
+    message.config = object.config ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -4393,6 +4606,161 @@ export const RebaseRequest: MessageFns<RebaseRequest> = {
   },
 };
 
+function createBaseImportStepRequest(): ImportStepRequest {
+  return { build: "", record: undefined, image: "", source: "", layer: 0, createdNanos: "0" };
+}
+
+export const ImportStepRequest: MessageFns<ImportStepRequest> = {
+  encode(message: ImportStepRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.build !== "") {
+      writer.uint32(10).string(message.build);
+    }
+    if (message.record !== undefined) {
+      StepRecord.encode(message.record, writer.uint32(18).fork()).join();
+    }
+    if (message.image !== "") {
+      writer.uint32(26).string(message.image);
+    }
+    if (message.source !== "") {
+      writer.uint32(34).string(message.source);
+    }
+    if (message.layer !== 0) {
+      writer.uint32(40).uint32(message.layer);
+    }
+    if (message.createdNanos !== "0") {
+      writer.uint32(48).int64(message.createdNanos);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportStepRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportStepRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.build = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.record = StepRecord.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.image = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.layer = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.createdNanos = reader.int64().toString();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ImportStepRequest {
+    return {
+      build: isSet(object.build) ? globalThis.String(object.build) : "",
+      record: isSet(object.record) ? StepRecord.fromJSON(object.record) : undefined,
+      image: isSet(object.image) ? globalThis.String(object.image) : "",
+      source: isSet(object.source) ? globalThis.String(object.source) : "",
+      layer: isSet(object.layer) ? globalThis.Number(object.layer) : 0,
+      createdNanos: isSet(object.createdNanos)
+        ? globalThis.String(object.createdNanos)
+        : isSet(object.created_nanos)
+        ? globalThis.String(object.created_nanos)
+        : "0",
+    };
+  },
+
+  toJSON(message: ImportStepRequest): unknown {
+    const obj: any = {};
+    if (message.build !== "") {
+      obj.build = message.build;
+    }
+    if (message.record !== undefined) {
+      obj.record = StepRecord.toJSON(message.record);
+    }
+    if (message.image !== "") {
+      obj.image = message.image;
+    }
+    if (message.source !== "") {
+      obj.source = message.source;
+    }
+    if (message.layer !== 0) {
+      obj.layer = Math.round(message.layer);
+    }
+    if (message.createdNanos !== "0") {
+      obj.createdNanos = globalThis.String(message.createdNanos);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ImportStepRequest>): ImportStepRequest {
+    return ImportStepRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ImportStepRequest>): ImportStepRequest {
+    const message = createBaseImportStepRequest();
+    message.build = object.build ?? "";
+    message.record = (object.record !== undefined && object.record !== null)
+      ? StepRecord.fromPartial(object.record)
+      : undefined;
+    message.image = object.image ?? "";
+    message.source = object.source ?? "";
+    message.layer = object.layer ?? 0;
+    message.createdNanos = object.createdNanos ?? "0";
+    return message;
+  },
+};
+
 function createBaseCreateImageRequest(): CreateImageRequest {
   return { build: "", layers: "", config: Buffer.alloc(0), names: [] };
 }
@@ -5198,6 +5566,16 @@ export const BuildsService = {
     responseSerialize: (value: RegistryAuth): Buffer => Buffer.from(RegistryAuth.encode(value).finish()),
     responseDeserialize: (value: Buffer): RegistryAuth => RegistryAuth.decode(value),
   },
+  /** Asks the client's source policy about a source. */
+  checkPolicy: {
+    path: "/creel.engine.v1.Builds/CheckPolicy" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CheckPolicyRequest): Buffer => Buffer.from(CheckPolicyRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CheckPolicyRequest => CheckPolicyRequest.decode(value),
+    responseSerialize: (value: CheckPolicyReply): Buffer => Buffer.from(CheckPolicyReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CheckPolicyReply => CheckPolicyReply.decode(value),
+  },
   /** Files from outside. Each returns progress, and last `files`. */
   receiveFiles: {
     path: "/creel.engine.v1.Builds/ReceiveFiles" as const,
@@ -5306,6 +5684,16 @@ export const BuildsService = {
     responseSerialize: (value: StepResult): Buffer => Buffer.from(StepResult.encode(value).finish()),
     responseDeserialize: (value: Buffer): StepResult => StepResult.decode(value),
   },
+  /** Takes any layer of an image as the result of a step (`--cache-from`). */
+  importStep: {
+    path: "/creel.engine.v1.Builds/ImportStep" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ImportStepRequest): Buffer => Buffer.from(ImportStepRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ImportStepRequest => ImportStepRequest.decode(value),
+    responseSerialize: (value: StepResult): Buffer => Buffer.from(StepResult.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StepResult => StepResult.decode(value),
+  },
   /** Makes an image out of a result. Returns its id. */
   createImage: {
     path: "/creel.engine.v1.Builds/CreateImage" as const,
@@ -5361,6 +5749,8 @@ export interface BuildsServer extends UntypedServiceImplementation {
   openSession: handleUnaryCall<OpenSessionRequest, StreamReply>;
   /** The client's credentials for a registry; empty where it has none. */
   credentials: handleUnaryCall<CredentialsRequest, RegistryAuth>;
+  /** Asks the client's source policy about a source. */
+  checkPolicy: handleUnaryCall<CheckPolicyRequest, CheckPolicyReply>;
   /** Files from outside. Each returns progress, and last `files`. */
   receiveFiles: handleServerStreamingCall<ReceiveFilesRequest, BuildReply>;
   /** First a `socket`; the caller connects, writes the archive and half-closes. What is no archive becomes the file "Dockerfile". */
@@ -5380,6 +5770,8 @@ export interface BuildsServer extends UntypedServiceImplementation {
   writeFiles: handleServerStreamingCall<WriteFilesRequest, BuildReply>;
   /** Puts the top layer of one result on top of another image (`COPY --link`). */
   rebase: handleUnaryCall<RebaseRequest, StepResult>;
+  /** Takes any layer of an image as the result of a step (`--cache-from`). */
+  importStep: handleUnaryCall<ImportStepRequest, StepResult>;
   /** Makes an image out of a result. Returns its id. */
   createImage: handleUnaryCall<CreateImageRequest, ImageRef>;
   /** Sends a result's files to the client, by the session, or by a socket that the first message names. */
@@ -5434,6 +5826,22 @@ export interface BuildsClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RegistryAuth) => void,
+  ): ClientUnaryCall;
+  /** Asks the client's source policy about a source. */
+  checkPolicy(
+    request: CheckPolicyRequest,
+    callback: (error: ServiceError | null, response: CheckPolicyReply) => void,
+  ): ClientUnaryCall;
+  checkPolicy(
+    request: CheckPolicyRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CheckPolicyReply) => void,
+  ): ClientUnaryCall;
+  checkPolicy(
+    request: CheckPolicyRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CheckPolicyReply) => void,
   ): ClientUnaryCall;
   /** Files from outside. Each returns progress, and last `files`. */
   receiveFiles(request: ReceiveFilesRequest, options?: Partial<CallOptions>): ClientReadableStream<BuildReply>;
@@ -5543,6 +5951,22 @@ export interface BuildsClient extends Client {
   ): ClientUnaryCall;
   rebase(
     request: RebaseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StepResult) => void,
+  ): ClientUnaryCall;
+  /** Takes any layer of an image as the result of a step (`--cache-from`). */
+  importStep(
+    request: ImportStepRequest,
+    callback: (error: ServiceError | null, response: StepResult) => void,
+  ): ClientUnaryCall;
+  importStep(
+    request: ImportStepRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StepResult) => void,
+  ): ClientUnaryCall;
+  importStep(
+    request: ImportStepRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: StepResult) => void,

@@ -182,9 +182,9 @@ export interface ConsoleSize {
 }
 
 export interface Mount {
-  /** bind, volume, tmpfs */
+  /** bind, volume, tmpfs, image */
   type: string;
-  /** host path or volume name; empty volume name: anonymous */
+  /** host path, image or volume name; empty volume name: anonymous */
   source: string;
   target: string;
   readOnly: boolean;
@@ -313,6 +313,15 @@ export interface NetworkAttachment {
   address6: string;
   /** more addresses, valid on this link alone */
   linkLocal: string[];
+  /** Docker's; the interface's name and sysctls have an effect */
+  driverOptions: { [key: string]: string };
+  /** in replies alone */
+  networkId: string;
+}
+
+export interface NetworkAttachment_DriverOptionsEntry {
+  key: string;
+  value: string;
 }
 
 export interface PortBinding {
@@ -4206,6 +4215,8 @@ function createBaseNetworkAttachment(): NetworkAttachment {
     links: [],
     address6: "",
     linkLocal: [],
+    driverOptions: {},
+    networkId: "",
   };
 }
 
@@ -4237,6 +4248,12 @@ export const NetworkAttachment: MessageFns<NetworkAttachment> = {
     }
     for (const v of message.linkLocal) {
       writer.uint32(74).string(v!);
+    }
+    globalThis.Object.entries(message.driverOptions).forEach(([key, value]: [string, string]) => {
+      NetworkAttachment_DriverOptionsEntry.encode({ key: key as any, value }, writer.uint32(82).fork()).join();
+    });
+    if (message.networkId !== "") {
+      writer.uint32(90).string(message.networkId);
     }
     return writer;
   },
@@ -4326,6 +4343,25 @@ export const NetworkAttachment: MessageFns<NetworkAttachment> = {
             message.linkLocal.push(reader.string());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            const entry10 = NetworkAttachment_DriverOptionsEntry.decode(reader, reader.uint32());
+            if (entry10.value !== undefined) {
+              message.driverOptions[entry10.key] = entry10.value;
+            }
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.networkId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4361,6 +4397,38 @@ export const NetworkAttachment: MessageFns<NetworkAttachment> = {
         : globalThis.Array.isArray(object?.link_local)
         ? object.link_local.map((e: any) => globalThis.String(e))
         : [],
+      driverOptions: isObject(object.driverOptions)
+        ? (globalThis.Object.entries(object.driverOptions) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : isObject(object.driver_options)
+        ? (globalThis.Object.entries(object.driver_options) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      networkId: isSet(object.networkId)
+        ? globalThis.String(object.networkId)
+        : isSet(object.network_id)
+        ? globalThis.String(object.network_id)
+        : "",
     };
   },
 
@@ -4393,6 +4461,18 @@ export const NetworkAttachment: MessageFns<NetworkAttachment> = {
     if (message.linkLocal?.length) {
       obj.linkLocal = message.linkLocal;
     }
+    if (message.driverOptions) {
+      const entries = globalThis.Object.entries(message.driverOptions) as [string, string][];
+      if (entries.length > 0) {
+        obj.driverOptions = {};
+        entries.forEach(([k, v]) => {
+          obj.driverOptions[k] = v;
+        });
+      }
+    }
+    if (message.networkId !== "") {
+      obj.networkId = message.networkId;
+    }
     return obj;
   },
 
@@ -4410,6 +4490,101 @@ export const NetworkAttachment: MessageFns<NetworkAttachment> = {
     message.links = object.links?.map((e) => e) || [];
     message.address6 = object.address6 ?? "";
     message.linkLocal = object.linkLocal?.map((e) => e) || [];
+    message.driverOptions = (globalThis.Object.entries(object.driverOptions ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.networkId = object.networkId ?? "";
+    return message;
+  },
+};
+
+function createBaseNetworkAttachment_DriverOptionsEntry(): NetworkAttachment_DriverOptionsEntry {
+  return { key: "", value: "" };
+}
+
+export const NetworkAttachment_DriverOptionsEntry: MessageFns<NetworkAttachment_DriverOptionsEntry> = {
+  encode(message: NetworkAttachment_DriverOptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NetworkAttachment_DriverOptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNetworkAttachment_DriverOptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NetworkAttachment_DriverOptionsEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: NetworkAttachment_DriverOptionsEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NetworkAttachment_DriverOptionsEntry>): NetworkAttachment_DriverOptionsEntry {
+    return NetworkAttachment_DriverOptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NetworkAttachment_DriverOptionsEntry>): NetworkAttachment_DriverOptionsEntry {
+    const message = createBaseNetworkAttachment_DriverOptionsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

@@ -161,6 +161,13 @@ export interface ShutdownRequest {
 export interface ShutdownReply {
 }
 
+export interface WaitUntilReadRequest {
+  pid: number;
+  /** of the socket in that process */
+  descriptor: number;
+  timeoutMillis: number;
+}
+
 export interface SetLogLevelRequest {
   /** fatal, error, warn, info, debug or trace */
   level: string;
@@ -395,6 +402,11 @@ export interface PullRequest {
   peerSocket: string;
   /** no registry is asked */
   onlyPeers: boolean;
+  /**
+   * The image goes to the build cache under this key (Builds.FindStep), and not to the node's images. `done` has its name with
+   * the digest.
+   */
+  cacheKey: string;
 }
 
 export interface PushRequest {
@@ -1700,6 +1712,111 @@ export const ShutdownReply: MessageFns<ShutdownReply> = {
   },
   fromPartial(_: DeepPartial<ShutdownReply>): ShutdownReply {
     const message = createBaseShutdownReply();
+    return message;
+  },
+};
+
+function createBaseWaitUntilReadRequest(): WaitUntilReadRequest {
+  return { pid: 0, descriptor: 0, timeoutMillis: 0 };
+}
+
+export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
+  encode(message: WaitUntilReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.pid !== 0) {
+      writer.uint32(8).int32(message.pid);
+    }
+    if (message.descriptor !== 0) {
+      writer.uint32(16).int32(message.descriptor);
+    }
+    if (message.timeoutMillis !== 0) {
+      writer.uint32(24).uint32(message.timeoutMillis);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WaitUntilReadRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWaitUntilReadRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.pid = reader.int32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.descriptor = reader.int32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.timeoutMillis = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): WaitUntilReadRequest {
+    return {
+      pid: isSet(object.pid) ? globalThis.Number(object.pid) : 0,
+      descriptor: isSet(object.descriptor) ? globalThis.Number(object.descriptor) : 0,
+      timeoutMillis: isSet(object.timeoutMillis)
+        ? globalThis.Number(object.timeoutMillis)
+        : isSet(object.timeout_millis)
+        ? globalThis.Number(object.timeout_millis)
+        : 0,
+    };
+  },
+
+  toJSON(message: WaitUntilReadRequest): unknown {
+    const obj: any = {};
+    if (message.pid !== 0) {
+      obj.pid = Math.round(message.pid);
+    }
+    if (message.descriptor !== 0) {
+      obj.descriptor = Math.round(message.descriptor);
+    }
+    if (message.timeoutMillis !== 0) {
+      obj.timeoutMillis = Math.round(message.timeoutMillis);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<WaitUntilReadRequest>): WaitUntilReadRequest {
+    return WaitUntilReadRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WaitUntilReadRequest>): WaitUntilReadRequest {
+    const message = createBaseWaitUntilReadRequest();
+    message.pid = object.pid ?? 0;
+    message.descriptor = object.descriptor ?? 0;
+    message.timeoutMillis = object.timeoutMillis ?? 0;
     return message;
   },
 };
@@ -4946,6 +5063,7 @@ function createBasePullRequest(): PullRequest {
     registry: undefined,
     peerSocket: "",
     onlyPeers: false,
+    cacheKey: "",
   };
 }
 
@@ -4971,6 +5089,9 @@ export const PullRequest: MessageFns<PullRequest> = {
     }
     if (message.onlyPeers !== false) {
       writer.uint32(56).bool(message.onlyPeers);
+    }
+    if (message.cacheKey !== "") {
+      writer.uint32(66).string(message.cacheKey);
     }
     return writer;
   },
@@ -5044,6 +5165,14 @@ export const PullRequest: MessageFns<PullRequest> = {
             message.onlyPeers = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.cacheKey = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5077,6 +5206,11 @@ export const PullRequest: MessageFns<PullRequest> = {
         : isSet(object.only_peers)
         ? globalThis.Boolean(object.only_peers)
         : false,
+      cacheKey: isSet(object.cacheKey)
+        ? globalThis.String(object.cacheKey)
+        : isSet(object.cache_key)
+        ? globalThis.String(object.cache_key)
+        : "",
     };
   },
 
@@ -5103,6 +5237,9 @@ export const PullRequest: MessageFns<PullRequest> = {
     if (message.onlyPeers !== false) {
       obj.onlyPeers = message.onlyPeers;
     }
+    if (message.cacheKey !== "") {
+      obj.cacheKey = message.cacheKey;
+    }
     return obj;
   },
 
@@ -5122,6 +5259,7 @@ export const PullRequest: MessageFns<PullRequest> = {
       : undefined;
     message.peerSocket = object.peerSocket ?? "";
     message.onlyPeers = object.onlyPeers ?? false;
+    message.cacheKey = object.cacheKey ?? "";
     return message;
   },
 };
@@ -7599,6 +7737,16 @@ export const EngineService = {
     responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
     responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
   },
+  /** Returns when the peer of one of the caller's UNIX sockets has read all that was sent to it, or at the time limit. */
+  waitUntilRead: {
+    path: "/creel.engine.v1.Engine/WaitUntilRead" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: WaitUntilReadRequest): Buffer => Buffer.from(WaitUntilReadRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): WaitUntilReadRequest => WaitUntilReadRequest.decode(value),
+    responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
+  },
 } as const;
 
 export interface EngineServer extends UntypedServiceImplementation {
@@ -7609,6 +7757,8 @@ export interface EngineServer extends UntypedServiceImplementation {
   shutdown: handleUnaryCall<ShutdownRequest, ShutdownReply>;
   /** From now on; a start of the engine goes by its flags again. */
   setLogLevel: handleUnaryCall<SetLogLevelRequest, Empty>;
+  /** Returns when the peer of one of the caller's UNIX sockets has read all that was sent to it, or at the time limit. */
+  waitUntilRead: handleUnaryCall<WaitUntilReadRequest, Empty>;
 }
 
 export interface EngineClient extends Client {
@@ -7655,6 +7805,22 @@ export interface EngineClient extends Client {
   ): ClientUnaryCall;
   setLogLevel(
     request: SetLogLevelRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  /** Returns when the peer of one of the caller's UNIX sockets has read all that was sent to it, or at the time limit. */
+  waitUntilRead(
+    request: WaitUntilReadRequest,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  waitUntilRead(
+    request: WaitUntilReadRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  waitUntilRead(
+    request: WaitUntilReadRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Empty) => void,

@@ -114,6 +114,12 @@ export interface ConnectRequest {
   links: string[];
   address6: string;
   linkLocal: string[];
+  driverOptions: { [key: string]: string };
+}
+
+export interface ConnectRequest_DriverOptionsEntry {
+  key: string;
+  value: string;
 }
 
 export interface DisconnectRequest {
@@ -1595,6 +1601,7 @@ function createBaseConnectRequest(): ConnectRequest {
     links: [],
     address6: "",
     linkLocal: [],
+    driverOptions: {},
   };
 }
 
@@ -1630,6 +1637,9 @@ export const ConnectRequest: MessageFns<ConnectRequest> = {
     for (const v of message.linkLocal) {
       writer.uint32(82).string(v!);
     }
+    globalThis.Object.entries(message.driverOptions).forEach(([key, value]: [string, string]) => {
+      ConnectRequest_DriverOptionsEntry.encode({ key: key as any, value }, writer.uint32(90).fork()).join();
+    });
     return writer;
   },
 
@@ -1726,6 +1736,17 @@ export const ConnectRequest: MessageFns<ConnectRequest> = {
             message.linkLocal.push(reader.string());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            const entry11 = ConnectRequest_DriverOptionsEntry.decode(reader, reader.uint32());
+            if (entry11.value !== undefined) {
+              message.driverOptions[entry11.key] = entry11.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1768,6 +1789,33 @@ export const ConnectRequest: MessageFns<ConnectRequest> = {
         : globalThis.Array.isArray(object?.link_local)
         ? object.link_local.map((e: any) => globalThis.String(e))
         : [],
+      driverOptions: isObject(object.driverOptions)
+        ? (globalThis.Object.entries(object.driverOptions) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : isObject(object.driver_options)
+        ? (globalThis.Object.entries(object.driver_options) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -1803,6 +1851,15 @@ export const ConnectRequest: MessageFns<ConnectRequest> = {
     if (message.linkLocal?.length) {
       obj.linkLocal = message.linkLocal;
     }
+    if (message.driverOptions) {
+      const entries = globalThis.Object.entries(message.driverOptions) as [string, string][];
+      if (entries.length > 0) {
+        obj.driverOptions = {};
+        entries.forEach(([k, v]) => {
+          obj.driverOptions[k] = v;
+        });
+      }
+    }
     return obj;
   },
 
@@ -1821,6 +1878,100 @@ export const ConnectRequest: MessageFns<ConnectRequest> = {
     message.links = object.links?.map((e) => e) || [];
     message.address6 = object.address6 ?? "";
     message.linkLocal = object.linkLocal?.map((e) => e) || [];
+    message.driverOptions = (globalThis.Object.entries(object.driverOptions ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseConnectRequest_DriverOptionsEntry(): ConnectRequest_DriverOptionsEntry {
+  return { key: "", value: "" };
+}
+
+export const ConnectRequest_DriverOptionsEntry: MessageFns<ConnectRequest_DriverOptionsEntry> = {
+  encode(message: ConnectRequest_DriverOptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ConnectRequest_DriverOptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseConnectRequest_DriverOptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ConnectRequest_DriverOptionsEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: ConnectRequest_DriverOptionsEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ConnectRequest_DriverOptionsEntry>): ConnectRequest_DriverOptionsEntry {
+    return ConnectRequest_DriverOptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ConnectRequest_DriverOptionsEntry>): ConnectRequest_DriverOptionsEntry {
+    const message = createBaseConnectRequest_DriverOptionsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

@@ -1,0 +1,27 @@
+import type { IncomingMessage } from "node:http";
+import { sleep } from "@creel/shared";
+import type { ApiContext } from "../context.ts";
+
+/** How long output waits for a client that does not read the response's header. */
+const TIMEOUT_MS = 5_000;
+/** The wait where it cannot be seen what the client has read. */
+const GUESS_MS = 100;
+
+/**
+ * Resolves when the client has read the response's header, which has been written. docker-py reads the header through a buffer
+ * and the stream without it, so it loses output that arrives in the same read.
+ */
+export async function headerRead({ engine, clock }: ApiContext, request: IncomingMessage): Promise<void> {
+  const { socket, headers } = request;
+  const descriptor = (socket as { _handle?: { fd?: number } })._handle?.fd ?? -1;
+  if (socket.remoteAddress === undefined && descriptor >= 0) {
+    try {
+      const wait = { pid: process.pid, descriptor, timeoutMillis: TIMEOUT_MS };
+      await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * TIMEOUT_MS });
+      return;
+    } catch {
+      // the engine may not look at other processes, or is of an earlier release
+    }
+  }
+  if (headers["user-agent"]?.includes("docker-sdk-python")) await sleep(clock, GUESS_MS);
+}

@@ -1,0 +1,41 @@
+import type { CreateContainer, UpdateContainerSchema } from "../schema/container.ts";
+import type { Static } from "../schema/type.ts";
+
+type Update = Static<typeof UpdateContainerSchema>;
+
+/** The options of an endpoint that have an effect. */
+const ENDPOINT_OPTIONS = ["com.docker.network.endpoint.ifname", "com.docker.network.endpoint.sysctls"];
+
+/** Fields of an update that dockerd ignores too. */
+const AT_CREATION = [
+  ...["BlkioWeightDevice", "BlkioDeviceReadBps", "BlkioDeviceWriteBps", "BlkioDeviceReadIOps"],
+  ...["BlkioDeviceWriteIOps", "MemorySwappiness", "OomKillDisable", "Ulimits", "Devices"],
+  ...["DeviceCgroupRules", "DeviceRequests", "CgroupParent", "Init"],
+];
+
+/** Names the options of an endpoint that have no effect. */
+export function endpointWarnings(options: Record<string, string> | null | undefined): string[] {
+  const unknown = Object.keys(options ?? {}).filter((name) => !ENDPOINT_OPTIONS.includes(name));
+  return unknown.map((name) => `the network driver option ${name} has no effect`);
+}
+
+/** Names the fields of POST /containers/create that have no effect. */
+export function createWarnings({ HostConfig, NetworkingConfig }: CreateContainer): string[] {
+  const endpoints = Object.values(NetworkingConfig?.EndpointsConfig ?? {});
+  return [
+    ...(HostConfig?.Cgroup ? ["Cgroup has no effect: set CgroupParent"] : []),
+    ...endpoints.flatMap((endpoint) => endpointWarnings(endpoint?.DriverOpts)),
+  ];
+}
+
+/** Separates what an update can change from warnings about the rest. */
+export function splitUpdate(body: Update): { changes: Update; warnings: string[] } {
+  const fields = Object.entries(body);
+  const isSet = (value: unknown) => (Array.isArray(value) ? value.length > 0 : value && value !== -1);
+  return {
+    changes: Object.fromEntries(fields.filter(([name]) => !AT_CREATION.includes(name))),
+    warnings: fields
+      .filter(([name, value]) => AT_CREATION.includes(name) && isSet(value))
+      .map(([name]) => `${name} is not changed: it can only be set when the container is created`),
+  };
+}

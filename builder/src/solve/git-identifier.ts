@@ -1,0 +1,14 @@
+import type { BuildSource } from "../types.ts";
+
+/** A git repository as BuildKit names it: by host and path, whatever the protocol is. */
+export function gitSource({
+  url,
+  ref,
+  subdirectory,
+}: Record<"url" | "ref" | "subdirectory", string>): BuildSource {
+  const place = url.includes("://")
+    ? url.replace(/^[^/]*\/\/([^/]*@)?/, "")
+    : url.replace(/^[^@]*@([^:]*):\/?/, "$1/");
+  const fragment = subdirectory === "" ? ref : `${ref}:${subdirectory}`;
+  return { identifier: `git://${place}${fragment && `#${fragment}`}`, attributes: { "git.fullurl": url } };
+}
