@@ -35,6 +35,8 @@ const wanted = [
   { program: "umoci", packages: ["umoci"] },
   { program: "rsyslogd", packages: ["rsyslog", "rsyslog-openssl"] },
   { program: "journalctl", packages: ["systemd"] },
+  { program: "pg_ctlcluster", packages: ["postgresql"] },
+  { program: "nginx", packages: ["nginx"] },
   { program: "mmdebstrap", packages: ["mmdebstrap"] },
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },
 ];

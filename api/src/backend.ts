@@ -1,6 +1,7 @@
 import type { Duplex } from "node:stream";
 import type { Plan, PromiseClient, Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
   Cluster,
   Config,
@@ -16,6 +17,7 @@ import type {
   EngineServer,
   ImagesServer,
   NetworksServer,
+  ResolveReply,
   VolumesServer,
 } from "@creel/shared/gen/engine/v1/engine.ts";
 
@@ -94,6 +96,23 @@ export interface ImageDistributionProgress {
   error: string;
 }
 
+/** An image on a node. */
+export interface NodeImage extends Omit<FoundImage, "image"> {
+  image: ResolveReply;
+  /** The node's host name. */
+  node: string;
+  /** Whether the node is a worker, and not this one. */
+  onWorker: boolean;
+}
+
+/** What the nodes have answered about an image's name. */
+export interface NodeImages {
+  /** This node's come first. */
+  found: NodeImage[];
+  /** Host names of the managers that did not answer. */
+  silent: string[];
+}
+
 /** An immutable snapshot of the cluster's objects. */
 export interface ClusterView {
   cluster(): Cluster;
@@ -140,8 +159,8 @@ export interface ClusterBackend {
   control(request: ControlRequest): Promise<ControlReply>;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. */
   plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;
-  /** The digest of an image that exists on another manager but in no registry; undefined if there is none. */
-  digestOnManagers(image: string): Promise<string | undefined>;
+  /** The images that a name may mean on this node, and for a manager on all nodes. */
+  findImages(ref: string): Promise<NodeImages>;
   /** Makes all nodes, or those with the given labels, fetch an image from this node. Ends when `signal` aborts. */
   distributeImage(
     request: DistributeImageRequest,

@@ -1,67 +1,155 @@
-import { isCreelError } from "@creel/shared";
-import { type Image, type RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import { digestOf, fullName, hasRegistry, withoutDigest, withoutTag } from "@creel/shared/image-reference";
+import type { NodeImage } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
-import { repositoryOf } from "./map/reference.ts";
 
-/** How long to wait for a registry: short if the image exists on this node, as its digest can be used instead. */
-const LOCAL_IMAGE_TIMEOUT_MS = 5_000;
+/** How long to wait for a registry: short if a node has an image that can be used instead. */
+const NODE_IMAGE_TIMEOUT_MS = 5_000;
 const REMOTE_IMAGE_TIMEOUT_MS = 60_000;
-const MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 
-/**
- * Resolves an image reference to its current digest and platforms.
- *
- * - An image that was neither pulled nor pushed is resolved from its manifest on this node, or on another manager. No
- *   registry is contacted, which avoids waiting for a DNS timeout.
- * - All others are resolved by their registry. If it is unreachable and the image exists on this node, the digest that
- *   it was pulled or pushed with is returned.
- */
+/** What resolving an image needs. */
+export type ImageContext = Pick<ApiContext, "engine" | "registry" | "cluster">;
+
+/** The image that a name means. */
+export interface ResolvedImage {
+  image: ResolveReply;
+  /** For the user: which image was taken, and from where. */
+  source: string;
+  /** Which other images the name might have meant, and who could not be asked. */
+  warnings: string[];
+}
+
+/** Decides which image a name means, by the rule in docs/services.md. */
 export async function resolveImage(
-  context: Pick<ApiContext, "engine" | "registry" | "cluster">,
+  context: ImageContext,
   ref: string,
   auth?: RegistryAuth,
-): Promise<ResolveReply> {
-  const image = await findImage(context, ref);
-  if (image === undefined && context.cluster.isManager()) {
-    const digest = await context.cluster.digestOnManagers(ref);
-    if (digest !== undefined) return ResolveReply.fromPartial({ mediaType: MANIFEST, digest });
-  }
-  const localDigest = image?.repoDigests.find((name) => isSameRepository(ref, name))?.split("@")[1];
-  if (image !== undefined && localDigest === undefined) return localManifest(context, image);
-  const { images } = context.engine;
-  const timeoutMs = image === undefined ? REMOTE_IMAGE_TIMEOUT_MS : LOCAL_IMAGE_TIMEOUT_MS;
-  return images
-    .resolve({ ref, auth, registry: context.registry() }, { timeoutMs })
-    .catch(async (error: unknown) => {
-      const isRefusal = isCreelError(error) && error.status < 500;
-      if (image === undefined || localDigest === undefined || isRefusal) throw error;
-      return { ...(await localManifest(context, image)), digest: localDigest };
-    });
-}
-
-/** The image with that name on this node. Ignores images whose id, not name, matches `ref`. */
-async function findImage({ engine }: Pick<ApiContext, "engine">, ref: string): Promise<Image | undefined> {
-  try {
-    const image = await engine.images.inspect({ ref });
-    const names = [...image.repoTags, ...image.repoDigests];
-    return names.some((name) => isSameRepository(ref, name)) ? image : undefined;
-  } catch (error) {
-    if (isCreelError(error, "no_such_image")) return undefined;
-    throw error;
-  }
-}
-
-function isSameRepository(ref: string, name: string): boolean {
-  return repositoryOf(name) === repositoryOf(ref);
-}
-
-async function localManifest({ engine }: Pick<ApiContext, "engine">, image: Image): Promise<ResolveReply> {
-  const { digest, mediaType, document } = await engine.images.getManifest({ ref: image.id });
-  const { os, architecture, variant } = image;
-  return ResolveReply.fromPartial({
-    mediaType,
-    digest,
-    size: document.length,
-    platforms: [{ os, architecture, variant }],
+): Promise<ResolvedImage> {
+  const { found, silent } = await context.cluster.findImages(ref);
+  const deployed = await deployedDigests(context, ref);
+  const isTrusted = ({ onWorker, image }: NodeImage) => !onWorker || deployed.has(image.digest);
+  const isOnManager = found.some(({ onWorker, tagged }) => tagged && !onWorker);
+  const best = newest(
+    isOnManager ? found.filter((each) => (each.tagged ? !each.onWorker : isTrusted(each))) : found,
+  );
+  const same = found.filter(({ image }) => image.digest === best?.image.digest);
+  const isBuild = same.some(({ tagged, pulled }) => tagged && !pulled);
+  const lookUp = (name: string, withConfig: boolean) =>
+    context.engine.images.resolve(
+      { ref: name, auth, registry: context.registry(), withConfig },
+      { timeoutMs: best && isTrusted(best) ? NODE_IMAGE_TIMEOUT_MS : REMOTE_IMAGE_TIMEOUT_MS },
+    );
+  const fromNode = (chosen: NodeImage, ...warnings: string[]): ResolvedImage => ({
+    image: chosen.image,
+    source: sourceText(
+      ref,
+      chosen.image,
+      `${chosen.node}${chosen.tagged ? "" : ", where a task has run it"}`,
+    ),
+    warnings: [
+      ...warnings,
+      ...passedOver(ref, found, chosen.image, chosen.since),
+      ...(silent.length > 0
+        ? [`image ${ref}: ${silent.join(", ")} did not answer, and may have a newer one`]
+        : []),
+    ],
   });
+
+  if (best && digestOf(ref) !== undefined && best.image.platforms.length > 0) return fromNode(best);
+  // A build whose name has no registry is not looked for on Docker Hub, where anybody may have taken that name.
+  const mayBePushed =
+    hasRegistry(ref) || (ref.includes("/") && Boolean(auth?.username || auth?.identityToken));
+  if (best && isTrusted(best) && isBuild && !mayBePushed) return fromNode(best);
+  let remote: ResolveReply;
+  try {
+    remote = await lookUp(ref, false);
+  } catch (error) {
+    if (!isCreelError(error)) throw error;
+    if (!best) throw hasRegistry(ref) || !context.cluster.isManager() ? error : notOnNodes(error, ref);
+    const isDenied = error.status === 401 || error.status === 403;
+    if (isDenied && hasRegistry(ref) && !isBuild) throw error;
+    const isExpected = isBuild
+      ? !hasRegistry(ref) || error.status === 404
+      : !hasRegistry(ref) && !best.tagged;
+    const warning = `image ${ref}: its registry may have a newer one, but did not say: ${messageOf(error)}`;
+    return isExpected ? fromNode(best) : fromNode(best, warning);
+  }
+  const known = found.filter(({ image }) => image.digest === remote.digest);
+  if (known[0])
+    remote = { ...remote, createdNanos: known[0].image.createdNanos, volumes: known[0].image.volumes };
+  else if (/index|list/.test(remote.mediaType))
+    remote = await lookUp(`${withoutTag(ref)}@${remote.digest}`, true).catch(() => remote);
+  if (best && isTrusted(best) && !known.includes(best)) {
+    const isCreatedLater = BigInt(best.image.createdNanos) > BigInt(remote.createdNanos);
+    // A build from the cache keeps an old creation time.
+    const isTaggedLater = known.some(({ since }) => since > 0 && since < best.since);
+    // A registry's tag may have been set back, so only an image that it has never seen is newer.
+    const isPushed = () =>
+      lookUp(`${withoutTag(ref)}@${best.image.digest}`, false).then(
+        () => true,
+        () => false,
+      );
+    if (isBuild ? isCreatedLater || isTaggedLater : isCreatedLater && !best.tagged && !(await isPushed()))
+      return fromNode(
+        best,
+        `image ${ref}: its registry has an older one, ${short(remote)}, which is not used`,
+      );
+  }
+  const unpushed = found.filter(({ pulled }) => !pulled);
+  return {
+    image: remote,
+    source: sourceText(ref, remote, `the registry ${fullName(ref).split("/")[0]}`),
+    warnings: passedOver(ref, unpushed, remote, 0),
+  };
+}
+
+/** The digests that services run under this tag. A manager has chosen them, whichever node has them. */
+async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
+  const services = cluster.isManager() ? (await cluster.view()).services() : [];
+  const images = services.map(({ spec }) => spec?.task?.container?.image ?? "");
+  const tag = fullName(withoutDigest(ref));
+  return new Set(
+    images.flatMap((image) => (fullName(withoutDigest(image)) === tag && digestOf(image)) || []),
+  );
+}
+
+/** The image that got the tag last. An image that tasks have run counts if it is newer, and the node with its tag is gone. */
+function newest(images: NodeImage[]): NodeImage | undefined {
+  const created = ({ image }: NodeImage) => Number(BigInt(image.createdNanos) / 1_000_000n);
+  const sorted = images.toSorted((a, b) => b.since - a.since || created(b) - created(a));
+  const tagged = sorted.filter((each) => each.tagged);
+  const [best] = tagged;
+  const hasLostTag = (used: NodeImage) =>
+    !tagged.some(({ image }) => image.digest === used.image.digest) &&
+    (!best || (used.since >= best.since && created(used) > created(best)));
+  return sorted.find((each) => !each.tagged && hasLostTag(each)) ?? best;
+}
+
+/** A warning for other images that have got the tag at or after `since`. */
+function passedOver(ref: string, found: NodeImage[], taken: ResolveReply, since: number): string[] {
+  const others = found.filter(
+    (each) => each.tagged && each.since >= since && each.image.digest !== taken.digest,
+  );
+  if (others.length === 0) return [];
+  const list = others.map(
+    ({ node, onWorker, image }) => `${short(image)} on ${onWorker ? "worker " : ""}${node}`,
+  );
+  return [`image ${ref}: not used: ${list.join(", ")}; to use it, push it or give it another tag`];
+}
+
+function sourceText(ref: string, image: ResolveReply, where: string): string {
+  return `image ${withoutDigest(ref)} is ${short(image)} from ${where}`;
+}
+
+function short({ digest }: ResolveReply): string {
+  return digest.slice(0, digest.indexOf(":") + 13);
+}
+
+function notOnNodes(error: CreelError, ref: string): CreelError {
+  return CreelError.withText(
+    error.code,
+    `no node has ${ref}, and Docker Hub was asked: ${error.message}`,
+    error,
+  );
 }

@@ -10,6 +10,8 @@ export type {
   LocalNodeState,
   ManagerStatus,
   MetricsBackend,
+  NodeImage,
+  NodeImages,
   PlannedCluster,
   RestoreRequest,
 } from "./backend.ts";

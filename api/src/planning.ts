@@ -77,7 +77,6 @@ function readOnly(engine: EngineBackend): EngineBackend {
   const networks = override(refused as EngineBackend["networks"], {
     list: (...args) => engine.networks.list(...args),
   });
-  const { inspect, getManifest, resolve } = engine.images;
-  const images = override(refused as EngineBackend["images"], { inspect, getManifest, resolve });
+  const images = override(refused as EngineBackend["images"], { resolve: engine.images.resolve });
   return { ...(none as unknown as EngineBackend), networks, images };
 }

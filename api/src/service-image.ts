@@ -1,79 +1,180 @@
-import { isCreelError } from "@creel/shared";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { ApiContext } from "./context.ts";
-import { resolveImage } from "./image-digest.ts";
-import { withoutTag } from "./map/reference.ts";
+import { posix } from "node:path";
+import { isCreelError, messageOf } from "@creel/shared";
+import { Placement, type Platform, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import { digestOf, fullName, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { type ImageContext, type ResolvedImage, resolveImage } from "./image-digest.ts";
+import type { Lookup } from "./recent-lookups.ts";
 
-const DIGEST = /@[\w+.-]+:[0-9a-fA-F]{32,}$/;
-const ID = /^(sha256:)?[0-9a-f]{64}$/;
+/** The label with a service's image as its stack's file names it. */
+const STACK_IMAGE = "com.docker.stack.image";
 
 /** How to resolve a service's image. */
 export interface PinOptions {
   auth: RegistryAuth | undefined;
-  /** The service's current image; empty for a new service. */
-  current: string;
-  /** Keep the image as sent: the client has resolved it, or its user does not want that. */
-  skip: boolean;
+  /** The service's spec until now; undefined for a new service. */
+  existing: ServiceSpec | undefined;
+  /** `changed`: if the request names another image or is forced. `client`: only if it is forced, as the client does the rest. */
+  resolve: "always" | "changed" | "client" | "never";
+  /** What the client has asked about this image before the request. */
+  lookup: Lookup | undefined;
+}
+
+/** What the user is told about a service's image. */
+export interface PinResult {
+  /** Which image a tag was taken to mean; undefined if none was resolved. */
+  source?: string;
+  warnings: string[];
 }
 
 /**
- * Adds the tag's current digest to the service's image, so that all tasks run the same version. If it cannot be
- * resolved, a service with the same tag keeps its digest; otherwise the image remains unpinned. Returns warnings.
+ * Adds the tag's current digest to the service's image, so that all tasks run the same version, and keeps the tasks to the
+ * image's platforms. If the tag cannot be resolved, a service that had it keeps its digest; otherwise the image remains unpinned.
  */
 export async function pinImage(
-  context: Pick<ApiContext, "engine" | "registry" | "cluster">,
+  context: ImageContext,
   spec: ServiceSpec,
   options: PinOptions,
-): Promise<string[]> {
+): Promise<PinResult> {
   const container = spec.task?.container;
-  if (!container || container.image === "" || DIGEST.test(container.image) || ID.test(container.image))
-    return [];
-  const image = withDefaultTag(container.image);
-  const digest = options.skip ? undefined : await digestOf(context, image, options.auth);
-  if (digest !== undefined) {
+  if (!container || container.image === "" || isImageId(container.image)) return { warnings: [] };
+  const current = imageOf(options.existing);
+  const isUnchanged = container.image === current && options.resolve !== "always";
+  const pin = isUnchanged ? keepOrRefresh : digestOf(container.image) ? keepDigest : resolveTag;
+  const { resolved, ...result } = await pin(context, spec, options);
+  if (!resolved || container.image === current) return result;
+  keepToPlatforms(spec, options.existing, resolved);
+  return {
+    ...result,
+    warnings: [...result.warnings, ...(await volumeWarnings(context, spec, options.existing, resolved))],
+  };
+}
+
+type Pin = (
+  context: ImageContext,
+  spec: ServiceSpec,
+  options: PinOptions,
+) => Promise<PinResult & { resolved?: ResolveReply }>;
+
+/** The request leaves the image as it is. A forced update takes what its tag means now, unless the user has named the digest. */
+const keepOrRefresh: Pin = async (context, spec, options) => {
+  const { existing, resolve } = options;
+  const image = imageOf(spec);
+  spec.imageByTag = existing!.imageByTag;
+  const isForced = spec.task!.forceUpdate !== existing!.task!.forceUpdate;
+  const tag = withoutDigest(image);
+  if (!isForced || resolve === "never" || tag === image) return { warnings: [] };
+  if (spec.imageByTag || isTagOfStack(spec)) {
+    spec.task!.container!.image = tag;
+    return await resolveTag(context, spec, { ...options, resolve: "always" });
+  }
+  const now = withDefaultTag(tag) === tag ? await tryResolve(context, tag, options.auth) : undefined;
+  if (typeof now !== "object" || now.image.digest === digestOf(image)) return { warnings: [] };
+  return {
+    warnings: [
+      `the service keeps the digest that it was given; ${now.source} now: to take that, use --image ${tag}`,
+    ],
+  };
+};
+
+/** The request names a digest. */
+const keepDigest: Pin = async (context, spec, { auth, resolve, lookup }) => {
+  spec.imageByTag = resolve === "client" && lookup?.byTag === true;
+  if (lookup?.result)
+    return { resolved: lookup.result.image, warnings: resolve === "client" ? lookup.result.warnings : [] };
+  const found =
+    resolve === "client" || resolve === "never" ? undefined : await tryResolve(context, imageOf(spec), auth);
+  return typeof found === "object" ? { resolved: found.image, warnings: [] } : { warnings: [] };
+};
+
+/** The request names a tag. */
+const resolveTag: Pin = async (context, spec, { auth, existing, resolve, lookup }) => {
+  // a lookup that has led to the tag alone has failed
+  if (resolve === "never" || (resolve === "client" && !lookup)) return { warnings: [] };
+  const container = spec.task!.container!;
+  const tag = withDefaultTag(container.image);
+  const found = resolve === "client" ? "it could not be resolved" : await tryResolve(context, tag, auth);
+  if (typeof found === "object") {
     // without the tag that was not asked for: clients compare the name with theirs
-    container.image = `${container.image}@${digest}`;
-    return [];
+    container.image = `${container.image}@${found.image.digest}`;
+    spec.imageByTag = true;
+    return { resolved: found.image, source: found.source, warnings: found.warnings };
   }
-  if (withDefaultTag(options.current.replace(DIGEST, "")) === image) {
-    container.image = options.current;
-    return [];
+  const current = imageOf(existing);
+  if (digestOf(current) && fullName(withoutDigest(current)) === fullName(tag)) {
+    container.image = current;
+    spec.imageByTag = true;
+    return { warnings: [`image ${tag} stays ${digestOf(current)}: ${found}`] };
   }
-  return options.skip ? [] : [unpinnedWarning(image)];
-}
+  return { warnings: resolve === "client" ? [] : [unpinnedWarning(tag, found)] };
+};
 
-async function digestOf(
-  context: Pick<ApiContext, "engine" | "registry" | "cluster">,
-  image: string,
+/** The image, or why it could not be resolved. */
+async function tryResolve(
+  context: ImageContext,
+  ref: string,
   auth: RegistryAuth | undefined,
-): Promise<string | undefined> {
-  const { images } = context.engine;
-  const found = await images.inspect({ ref: image }).catch((error: unknown) => {
-    if (isCreelError(error, "no_such_image")) return undefined;
-    throw error;
-  });
-  if (found === undefined) {
-    const elsewhere = await context.cluster.digestOnManagers(image);
-    if (elsewhere !== undefined) return elsewhere;
-  }
+): Promise<ResolvedImage | string> {
   try {
-    return (await resolveImage(context, image, auth)).digest;
+    return await resolveImage(context, ref, auth);
   } catch (error) {
-    if (isCreelError(error)) return undefined;
+    if (isCreelError(error)) return messageOf(error);
     throw error;
   }
 }
 
-function withDefaultTag(image: string): string {
-  return withoutTag(image) === image ? `${image}:latest` : image;
+function imageOf(spec: ServiceSpec | undefined): string {
+  return spec?.task?.container?.image ?? "";
 }
 
-/** The text is that of Docker's client. */
-function unpinnedWarning(image: string): string {
+function isTagOfStack(spec: ServiceSpec): boolean {
+  const named = spec.labels[STACK_IMAGE];
+  return (
+    named !== undefined && !digestOf(named) && fullName(named) === fullName(withoutDigest(imageOf(spec)))
+  );
+}
+
+/** Sets the image's platforms, unless the request has its own. Those of the previous image stay if the new one has them all. */
+function keepToPlatforms(spec: ServiceSpec, existing: ServiceSpec | undefined, image: ResolveReply): void {
+  const key = ({ os, architecture }: Platform) => `${os}/${architecture}`;
+  const keys = (platforms: Platform[] = []) => platforms.map(key);
+  // as with Docker's client, since nodes and images disagree on the variants of 32-bit ARM
+  const platforms = image.platforms
+    .filter(({ os }) => os !== "unknown")
+    .map(({ os, architecture }) => ({ os, architecture: architecture === "arm" ? "" : architecture }));
+  const requested = keys(spec.task!.placement?.platforms);
+  const isCarriedOver = requested.join() === keys(existing?.task?.placement?.platforms).join();
+  const isOutdated = isCarriedOver && !requested.every((each) => keys(platforms).includes(each));
+  if (platforms.length === 0 || (requested.length > 0 && !isOutdated)) return;
+  spec.task!.placement = { ...(spec.task!.placement ?? Placement.fromPartial({})), platforms };
+  spec.absentSections = spec.absentSections.filter((name) => name !== "Placement");
+}
+
+/** Warns of an image's `VOLUME` at which the service mounts nothing, unless the service's previous image had it too. */
+async function volumeWarnings(
+  { cluster }: ImageContext,
+  spec: ServiceSpec,
+  existing: ServiceSpec | undefined,
+  image: ResolveReply,
+): Promise<string[]> {
+  const targets = spec.task!.container!.mounts.map(({ target }) => posix.resolve("/", target));
+  const unnamed = image.volumes.filter((path) => !targets.includes(posix.resolve("/", path)));
+  if (unnamed.length === 0) return [];
+  const before = existing ? (await cluster.findImages(imageOf(existing))).found[0]?.image.volumes : [];
+  return unnamed
+    .filter((path) => !before?.includes(path))
+    .map(
+      (path) =>
+        `service ${spec.name}: its image keeps data in ${path}, which ends with each task: to keep it, mount a named volume there`,
+    );
+}
+
+/** The first sentences are those of Docker's client. */
+function unpinnedWarning(image: string, cause: string): string {
   return `image ${image} could not be accessed on a registry to record
 its digest. Each node will access ${image} independently,
 possibly leading to different nodes running different
 versions of the image.
+The cause: ${cause}
 `;
 }

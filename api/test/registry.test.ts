@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
+import { repositoryOf, withTag } from "@creel/shared/image-reference";
 import { readRegistryAuth, toRegistryAuth } from "../src/http/registry-auth.ts";
 import { progressBar, toProgressMessage } from "../src/map/progress.ts";
-import { repositoryOf, withTag } from "../src/map/reference.ts";
 import { toRegistryConfig, withoutUser } from "../src/map/registry-config.ts";
 
 const line = (value: { id?: string; status?: string; stream?: string; current?: number; total?: number }) =>

@@ -1,100 +1,207 @@
 import assert from "node:assert/strict";
 import { CreelError, type ErrorCode } from "@creel/shared";
-import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { Image, type RegistryAuth, RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { ClusterBackend, EngineBackend } from "../src/mod.ts";
+import { type DeepPartial, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type RegistryAuth, RegistryOptions, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { ClusterBackend, EngineBackend, NodeImage } from "../src/mod.ts";
 import { type PinOptions, pinImage } from "../src/service-image.ts";
 
 const digest = (letter: string) => `sha256:${letter.repeat(64)}`;
-const OPTIONS: PinOptions = { auth: undefined, current: "", skip: false };
+/** Later letters are newer images. */
+const image = (letter: string, more: DeepPartial<ResolveReply> = {}) =>
+  ResolveReply.fromPartial({
+    digest: digest(letter),
+    createdNanos: `${letter.charCodeAt(0)}000000000`,
+    ...more,
+  });
+const specOf = (ref: string, more: DeepPartial<ServiceSpec> = {}) =>
+  ServiceSpec.fromPartial({
+    name: "web",
+    ...more,
+    task: { ...more.task, container: { image: ref, ...more.task?.container } },
+  });
 
-/** A node with images, and a registry with tags; `lookups` has the credentials of each request to the registry. */
-class Node {
-  readonly images = new Map<string, { repoDigests: string[]; manifest: string }>();
-  readonly registry = new Map<string, string>();
-  readonly onManagers = new Map<string, string>();
-  registryError: ErrorCode = "remote_unreachable";
-  lookups: (RegistryAuth | undefined)[] = [];
+/** Nodes with images of one name, and its registry; `lookups` has the credentials of each request to the registry. */
+class Cluster {
+  readonly found: NodeImage[] = [];
+  /** The images that the registry has; the last one has the tag. */
+  registry: ResolveReply[] = [];
+  registryError: ErrorCode = "registry_unavailable";
+  readonly lookups: (RegistryAuth | undefined)[] = [];
 
-  async pin(image: string, options: Partial<PinOptions> = {}) {
-    const spec = ServiceSpec.fromPartial({ name: "web", task: { container: { image } } });
+  has(node: string, letter: string, since: number, more: Partial<NodeImage> = {}) {
+    this.found.push({
+      node,
+      image: image(letter),
+      since,
+      tagged: true,
+      pulled: false,
+      onWorker: false,
+      ...more,
+    });
+  }
+
+  async pin(named: string | ServiceSpec, options: Partial<PinOptions> = {}) {
+    const spec = typeof named === "string" ? specOf(named) : named;
+    const services = options.existing ? [Service.fromPartial({ spec: options.existing })] : [];
+    const resolve = async ({ ref, auth }: { ref: string; auth: RegistryAuth | undefined }) => {
+      this.lookups.push(auth);
+      const found = this.registry.findLast((each) => !ref.includes("@") || ref.endsWith(each.digest));
+      if (!found) throw new CreelError(this.registryError, { message: "no route" });
+      return found;
+    };
     const context = {
-      engine: { images: this.#engine() } as unknown as EngineBackend,
+      engine: { images: { resolve } } as unknown as EngineBackend,
       cluster: {
         isManager: () => true,
-        digestOnManagers: async (ref: string) => this.onManagers.get(ref),
+        view: async () => ({ services: () => services }),
+        findImages: async () => ({ found: this.found, silent: [] }),
       } as unknown as ClusterBackend,
       registry: () => RegistryOptions.fromPartial({}),
     };
-    const warnings = await pinImage(context, spec, { ...OPTIONS, ...options });
-    return { image: spec.task!.container!.image, warnings };
+    const defaults = { auth: undefined, existing: undefined, resolve: "changed", lookup: undefined } as const;
+    const result = await pinImage(context, spec, { ...defaults, ...options });
+    return { image: spec.task!.container!.image, spec, ...result };
   }
 
-  #engine() {
-    return {
-      inspect: async ({ ref }: { ref: string }) => {
-        const found = this.images.get(ref);
-        if (!found) throw new CreelError("no_such_image", { ref });
-        return Image.fromPartial({ id: ref, repoTags: [ref], repoDigests: found.repoDigests });
-      },
-      getManifest: async ({ ref }: { ref: string }) => {
-        const { manifest } = this.images.get(ref)!;
-        return { digest: manifest, mediaType: "", document: Buffer.alloc(0), imageId: ref };
-      },
-      resolve: async ({ ref, auth }: { ref: string; auth: RegistryAuth | undefined }) => {
-        this.lookups.push(auth);
-        const found = this.registry.get(ref);
-        if (!found) throw new CreelError(this.registryError, { addr: "registry", message: "no route" });
-        return { digest: found, mediaType: "", size: 0, platforms: [] };
-      },
-    };
+  /** The letter of the image that the name means. */
+  async means(ref: string, options: Partial<PinOptions> = {}) {
+    return (await this.pin(ref, options)).image.at(-1);
   }
 }
 
 describe("a service's image", () => {
-  let node: Node;
+  let cluster: Cluster;
   beforeEach(() => {
-    node = new Node();
+    cluster = new Cluster();
   });
 
-  it("that exists only on this node is pinned to its manifest, without contacting a registry", async () => {
-    node.images.set("app:1", { repoDigests: [], manifest: digest("a") });
-    assert.deepEqual(await node.pin("app:1"), { image: `app:1@${digest("a")}`, warnings: [] });
-    assert.deepEqual(node.lookups, []);
+  it("without a registry in its name is the one that a manager has tagged last; no registry is asked", async () => {
+    cluster.has("node1", "b", 10);
+    cluster.has("node2", "a", 20);
+    const { image: pinned, source, warnings } = await cluster.pin("app");
+    assert.deepEqual([pinned, warnings, cluster.lookups], [`app@${digest("a")}`, [], []]);
+    assert.equal(source, "image app:latest is sha256:aaaaaaaaaaaa from node2");
   });
 
-  it("that exists only on another manager is pinned to its digest there", async () => {
-    node.onManagers.set("app:latest", digest("b"));
-    assert.equal((await node.pin("app")).image, `app@${digest("b")}`);
-    assert.deepEqual(node.lookups, []);
-  });
-
-  it("from a registry is pinned to the tag's current digest, using the credentials", async () => {
+  it("is the newer of the registry's image and an unpushed build, and the other one is named", async () => {
     const auth = { username: "me", password: "pw", identityToken: "", registryToken: "", serverAddress: "" };
-    node.registry.set("host:5000/app:latest", digest("c"));
-    assert.equal((await node.pin("host:5000/app", { auth })).image, `host:5000/app@${digest("c")}`);
-    assert.deepEqual(node.lookups, [auth]);
+    cluster.has("node2", "b", 10);
+    cluster.registry = [image("c")];
+    const newer = await cluster.pin("host:5000/app", { auth });
+    assert.deepEqual([newer.image, cluster.lookups], [`host:5000/app@${digest("c")}`, [auth]]);
+    assert.match(newer.source!, /from the registry host:5000$/);
+    assert.match(newer.warnings[0]!, /not used: sha256:b{12} on node2/);
+    assert.equal(
+      await cluster.means("team/app", { auth }),
+      "c",
+      "on Docker Hub too, for a user who is logged in",
+    );
+    assert.equal(await cluster.means("team/app"), "b");
+    cluster.registry = [image("a")];
+    const older = await cluster.pin("host:5000/app");
+    assert.equal(older.image, `host:5000/app@${digest("b")}`);
+    assert.match(older.warnings[0]!, /its registry has an older one/);
+    cluster.registry = [image("c")];
+    cluster.has("node3", "c", 5, { tagged: false, pulled: true });
+    assert.equal(await cluster.means("host:5000/app"), "b", "it was tagged after the registry's had run");
+  });
+
+  it("follows a registry whose tag was set back", async () => {
+    cluster.has("node1", "b", 10, { pulled: true });
+    cluster.registry = [image("b"), image("a")];
+    assert.equal(await cluster.means("host:5000/app"), "a");
+    cluster.found[0]!.tagged = false;
+    assert.equal(await cluster.means("host:5000/app"), "a");
+  });
+
+  it("is a worker's only if no manager and no registry has the tag", async () => {
+    cluster.has("node4", "c", 30, { onWorker: true });
+    assert.equal(await cluster.means("app:1"), "c");
+    cluster.registry = [image("a")];
+    assert.equal(await cluster.means("app:1"), "a");
+    cluster.has("node1", "b", 10);
+    const { image: pinned, warnings } = await cluster.pin("app:1");
+    assert.equal(pinned.at(-1), "b");
+    assert.match(warnings[0]!, /not used: sha256:c{12} on worker node4/);
+  });
+
+  it("stays what tasks have run when the node that has built it is gone, until the tag is set again", async () => {
+    const existing = specOf(`app:1@${digest("b")}`);
+    cluster.has("node1", "a", 10);
+    cluster.has("node4", "b", 20, { onWorker: true, tagged: false, pulled: true });
+    assert.equal(await cluster.means("app:1", { existing }), "b");
+    cluster.found[0]!.since = 30;
+    assert.equal(await cluster.means("app:1", { existing }), "a");
   });
 
   it("that is a digest or an id does not change", async () => {
-    for (const image of [`app:1@${digest("a")}`, digest("a"), "a".repeat(64)])
-      assert.deepEqual(await node.pin(image), { image, warnings: [] });
+    for (const ref of [`app:1@${digest("a")}`, digest("a"), "a".repeat(64)]) {
+      const { image: pinned, warnings } = await cluster.pin(ref);
+      assert.deepEqual([pinned, warnings], [ref, []]);
+    }
   });
 
-  it("keeps the service's digest for the same tag if the registry is unreachable", async () => {
+  it("keeps the service's digest for the same tag if the registry is unreachable, and says so", async () => {
     const current = `app:1@${digest("d")}`;
-    assert.deepEqual(await node.pin("app:1", { current }), { image: current, warnings: [] });
-    const other = await node.pin("app:2", { current });
+    const existing = specOf(current);
+    for (const more of [{}, { resolve: "client", lookup: { byTag: true, result: undefined } }] as const) {
+      const same = await cluster.pin("app:1", { existing, ...more });
+      assert.equal(same.image, current);
+      assert.match(same.warnings[0]!, /^image app:1 stays sha256:d{64}/);
+    }
+    const other = await cluster.pin("app:2", { existing });
     assert.equal(other.image, "app:2");
     assert.match(
       other.warnings[0]!,
       /^image app:2 could not be accessed on a registry to record\nits digest\./,
     );
+    assert.match(other.warnings[0]!, /no node has app:2/);
   });
 
-  it("is neither resolved nor warned about if the client does that", async () => {
-    node.images.set("app:1", { repoDigests: [`app@${digest("a")}`], manifest: digest("a") });
-    assert.deepEqual(await node.pin("app:1", { skip: true }), { image: "app:1", warnings: [] });
-    assert.deepEqual(node.lookups, []);
+  it("is not resolved if the user does not want that, or the request leaves it as it is", async () => {
+    cluster.has("node1", "a", 10);
+    const pinned = specOf(`app:1@${digest("d")}`);
+    for (const options of [
+      { resolve: "never", existing: pinned },
+      { resolve: "client", existing: pinned },
+      { existing: specOf("app:1") },
+    ] as const) {
+      const { image: ref, warnings } = await cluster.pin("app:1", options);
+      assert.deepEqual([ref, warnings], ["app:1", []]);
+    }
+  });
+
+  it("is resolved again by a forced update, unless the user has named the digest", async () => {
+    cluster.has("node1", "b", 10);
+    const current = `app:1@${digest("a")}`;
+    const force = (more: DeepPartial<ServiceSpec>) =>
+      cluster.pin(specOf(current, { labels: more.labels, task: { forceUpdate: 1 } }), {
+        existing: specOf(current, more),
+        resolve: "client",
+      });
+    assert.equal((await force({ imageByTag: true })).image, `app:1@${digest("b")}`);
+    assert.equal(
+      (await force({ labels: { "com.docker.stack.image": "app:1" } })).image,
+      `app:1@${digest("b")}`,
+    );
+    const named = await force({});
+    assert.equal(named.image, current);
+    assert.match(named.warnings[0]!, /keeps the digest that it was given/);
+  });
+
+  it("keeps the service to its platforms, and its unnamed volumes are warned of once", async () => {
+    const platforms = [{ os: "linux", architecture: "arm64" }];
+    cluster.has("node1", "a", 10, { image: image("a", { platforms, volumes: ["/data/", "/cache"] }) });
+    const mounts = [{ type: "volume", source: "data", target: "/data" }];
+    const first = await cluster.pin(specOf("db:1", { task: { container: { mounts } } }));
+    assert.deepEqual(first.spec.task!.placement!.platforms, platforms);
+    assert.deepEqual(
+      first.warnings.map((text) => /keeps data in (\S+),/.exec(text)?.[1]),
+      ["/cache"],
+    );
+    const second = await cluster.pin(specOf("db:2", { task: { container: { mounts } } }), {
+      existing: first.spec,
+    });
+    assert.deepEqual(second.warnings, []);
   });
 });

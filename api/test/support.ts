@@ -60,7 +60,7 @@ const noCluster: ClusterBackend = {
   control: () => Promise.reject(new CreelError("not_a_manager")),
   plan: () => Promise.reject(new CreelError("not_a_manager")),
   stuck: () => "",
-  digestOnManagers: async () => undefined,
+  findImages: async () => ({ found: [], silent: [] }),
   // biome-ignore lint/correctness/useYield: it ends before the first node
   async *distributeImage() {
     throw new CreelError("not_a_manager");

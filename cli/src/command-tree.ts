@@ -443,6 +443,11 @@ export const groups: CommandGroup[] = [
     name: "volume",
     summary: "volumes",
     commands: [
+      command(
+        "adopt",
+        "choose the node whose volume services use when its data is missing",
+        async () => (await import("./commands/volume/adopt.ts")).adopt,
+      ),
       command("create", "create a volume", async () => (await volumes()).create),
       command("inspect", "show all that is known of volumes", async () => (await volumes()).inspect),
       command("ls", "list volumes", async () => (await volumes()).ls, "list"),

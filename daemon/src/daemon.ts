@@ -86,6 +86,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       facts,
       hostname,
       registry,
+      dataRoot: config.dataRoot,
       imageSocketDir: join(config.execRoot, "images"),
       clock,
       random,

@@ -30,7 +30,7 @@ export function engineId(dataRoot: string, random: Random): string {
   const hex = Buffer.from(random.bytes(16)).toString("hex");
   const id = hex.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
   mkdirSync(dataRoot, { recursive: true, mode: 0o711 });
-  writeFileSync(`${path}.tmp`, `${id}\n`);
+  writeFileSync(`${path}.tmp`, `${id}\n`, { flush: true });
   renameSync(`${path}.tmp`, path);
   return id;
 }

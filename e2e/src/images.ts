@@ -75,11 +75,11 @@ export function bashFiles(): ImageFile[] {
   return withLibraries("/bin/bash");
 }
 
-/** A program of this machine and its libraries. */
-export function withLibraries(program: string): ImageFile[] {
-  const output = execFileSync("ldd", [program], { encoding: "utf8" });
+/** Programs of this machine and their libraries. */
+export function withLibraries(...programs: string[]): ImageFile[] {
+  const output = execFileSync("ldd", programs, { encoding: "utf8" });
   const libraries = [...output.matchAll(/(?:=> )?(\/\S+) \(0x/g)].map(([, path]) => path!);
-  return [program, ...libraries].map((path) => ({
+  return [...new Set([...programs, ...libraries])].map((path) => ({
     path: path.slice(1),
     content: readFileSync(path),
     mode: 0o755,

@@ -66,7 +66,7 @@ export function eventsOf(changes: ChangeSet, view: () => StoreView): ClusterEven
   ] as const) {
     add(
       type,
-      map,
+      new Map([...map].filter(([, change]) => !onlyDeletesRevisions(change))),
       (object) => object.spec?.name ?? "",
       (before, after) => changed({ revision: [revision(before), revision(after)] }),
     );
@@ -175,4 +175,8 @@ function serviceDifferences(before: Service, after: Service): Record<string, str
     attributes["updatestate.new"] = now;
   }
   return attributes;
+}
+
+function onlyDeletesRevisions({ before, after }: Change<Secret>): boolean {
+  return !!before && !!after && after.revisions.length < before.revisions.length;
 }

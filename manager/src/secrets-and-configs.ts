@@ -8,7 +8,8 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type StoreView, withRequestedPorts } from "./store/mod.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
 
 /** Accessors for either secrets or configs: they have the same shape, in separate tables. */
 export interface SecretOrConfigKind {
@@ -78,4 +79,22 @@ export function pinnedRevisions(
     .refs(spec?.task)
     .filter((ref) => ref.id === id)
     .map((ref) => ref.revision);
+}
+
+/**
+ * The actions that follow a change of the current revision: tasks that have completed and are not restarted count as tasks of the
+ * new spec, so that they do not run again.
+ */
+export function keepCompletedTasks(view: StoreView, kind: SecretOrConfigKind, id: string): Action[] {
+  return servicesUsing(view, kind, id).flatMap((service) => {
+    if (isJob(service) || (service.spec?.task?.restart?.condition || "any") === "any") return [];
+    const completed = view
+      .recordsOfService(service.id)
+      .filter(
+        (task) => task.state === TaskState.TASK_STATE_COMPLETE && task.specVersion === service.specVersion,
+      );
+    return inBatches(completed.map((task) => task.id)).map(
+      (taskIds): Action => ({ kind: { $case: "adoptTasks", value: { serviceId: service.id, taskIds } } }),
+    );
+  });
 }

@@ -1,4 +1,5 @@
 import { CreelError, type Random } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container, type ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Network } from "@creel/shared/gen/engine/v1/network.ts";
@@ -16,13 +17,16 @@ type Exit = { exitCode: number; error: string };
 export class SimulatedEngine {
   readonly containers = new Map<string, Container>();
   readonly #networks = new Map<string, Network>();
-  /** Names of volumes, which outlive their containers. */
-  readonly #volumes = new Set<string>();
+  /** When each volume was created; they outlive their containers. */
+  readonly #volumes = new Map<string, number>();
+  /** Restarts that are under way, by container. As in the engine, a stop waits for them. */
+  readonly #restarts = new Map<string, Promise<void>>();
+  readonly #stopping = new Set<string>();
   readonly #machine: string;
   readonly #time: VirtualTime;
   readonly #random: Random;
   readonly #trace: Trace;
-  readonly #waiting = new Map<string, ((exit: Exit) => void)[]>();
+  readonly #waiting = new Map<string, PromiseWithResolvers<Exit>[]>();
   readonly #listeners = new Set<(id: string) => void>();
   /** Calls take this many times longer than usual. */
   readonly #slowness: number;
@@ -31,6 +35,8 @@ export class SimulatedEngine {
   #boot = 1;
   /** Whether all calls fail. */
   unresponsive = false;
+  /** Called before a container runs. */
+  onStart: (container: Container) => void = () => {};
 
   constructor(machine: string, time: VirtualTime, random: Random, trace: Trace) {
     this.#machine = machine;
@@ -54,14 +60,39 @@ export class SimulatedEngine {
     if (container?.state?.status !== "running") return;
     Object.assign(container.state, { status: "exited", exitCode, pid: 0 });
     this.#trace.log(this.#machine, `${container.name} exited (${exitCode})`);
-    for (const resolve of this.#waiting.get(id) ?? []) resolve({ exitCode, error: "" });
+    for (const { resolve } of this.#waiting.get(id) ?? []) resolve({ exitCode, error: "" });
     this.#waiting.delete(id);
     for (const listener of this.#listeners) listener(id);
+  }
+
+  /** Ends the calls that wait for containers, as the engine does when it is stopped. The containers keep running. */
+  restart(): void {
+    for (const { reject } of [...this.#waiting.values()].flat())
+      reject(new CreelError("stopped", { what: "creel-engine" }));
+    this.#waiting.clear();
+  }
+
+  /** `docker restart` of a running container. */
+  restartContainer(id: string): void {
+    if (this.containers.get(id)?.state?.status !== "running" || this.#stopping.has(id)) return;
+    const restart = this.#sleep(20 * this.#random.next()).then(() => {
+      this.#restarts.delete(id);
+      if (this.containers.has(id)) this.#start(id);
+    });
+    this.#restarts.set(id, restart);
+    this.exit(id, 143);
+  }
+
+  /** Creates a volume, unless it exists. */
+  createVolume(name: string): void {
+    if (!this.#volumes.has(name)) this.#volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
   }
 
   /** Ends all processes. */
   powerOff(): void {
     this.#boot++;
+    this.#restarts.clear();
+    this.#stopping.clear();
     this.#waiting.clear();
     this.#listeners.clear();
     for (const { state } of this.containers.values())
@@ -85,7 +116,10 @@ export class SimulatedEngine {
             engineVersion: "0.1.0",
             plugins: ["Log/json-file", "Network/bridge", "Network/host", "Network/overlay", "Volume/local"],
             port: 2377,
-            volumes: [...this.#volumes].sort(),
+            volumes: [...this.#volumes.keys()],
+            volumesCreatedAt: [...this.#volumes.values()],
+            engineId: this.#machine,
+            featureLevel: FEATURE_LEVEL,
           }),
           instance: `${this.#boot}`,
         })),
@@ -114,6 +148,7 @@ export class SimulatedEngine {
         }),
       waitContainer: (id) => call(0, () => this.#wait(id)),
       isListening: () => call(1, () => true),
+      volumeCreatedAt: (name) => call(1, () => this.#volumes.get(name)),
       networks: () => call(1, () => [...this.#networks.values()]),
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),
       removeNetwork: (id) => call(5, () => void this.#networks.delete(id)),
@@ -147,7 +182,7 @@ export class SimulatedEngine {
     for (const other of this.containers.values())
       if (other.name === name) throw new CreelError("name_in_use", { name, id: other.id });
     const id = `${this.#machine}-${++this.#created}`;
-    for (const { type, source } of spec.mounts) if (type === "volume") this.#volumes.add(source);
+    for (const { type, source } of spec.mounts) if (type === "volume") this.createVolume(source);
     this.containers.set(id, Container.fromPartial({ id, name, spec, state: { status: "created" } }));
     return id;
   }
@@ -155,6 +190,7 @@ export class SimulatedEngine {
   #start(id: string): void {
     const { state, name, spec } = this.#get(id);
     if (state!.status === "running") throw new CreelError("not_modified");
+    this.onStart(this.#get(id));
     Object.assign(state!, { status: "running", pid: 100 + this.#created });
     this.#trace.log(this.#machine, `${name} runs ${spec!.image}`);
     for (const listener of this.#listeners) listener(id);
@@ -164,18 +200,21 @@ export class SimulatedEngine {
   }
 
   async #stop(id: string, grace: number): Promise<void> {
+    await this.#restarts.get(id);
     const container = this.#get(id);
     if (container.state!.status !== "running") throw new CreelError("not_modified");
     const slow = container.spec!.image.startsWith("slow");
+    this.#stopping.add(id);
     await this.#sleep(slow ? grace * 1000 : 300 * this.#random.next());
+    this.#stopping.delete(id);
     this.exit(id, slow ? 137 : 143);
   }
 
   #wait(id: string): Promise<Exit> {
     const { state } = this.#get(id);
     if (state!.status === "exited") return Promise.resolve({ exitCode: state!.exitCode, error: "" });
-    return new Promise((resolve) => {
-      this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), resolve]);
-    });
+    const waiter = Promise.withResolvers<Exit>();
+    this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), waiter]);
+    return waiter.promise;
   }
 }

@@ -69,6 +69,8 @@ export class Faults {
       () => this.#impairDisk(machine),
       () => this.#stopEngine(machine),
       () => this.#exitContainers(machine),
+      () => this.#restartEngine(world.pick(world.machines)),
+      () => this.#disturbByHand(world.pick(world.machines)),
     ];
     return world.pick(kinds)();
   }
@@ -174,6 +176,25 @@ export class Faults {
       end: () => {
         engine.unresponsive = false;
       },
+    };
+  }
+
+  #restartEngine({ name, engine }: Machine): Fault {
+    return { description: `${name}'s engine restarts`, begin: () => engine.restart(), end: () => {} };
+  }
+
+  /** A user restarts containers of tasks, and mounts the volumes of other machines, which creates empty ones. */
+  #disturbByHand(machine: Machine): Fault {
+    const world = this.#world;
+    const { name, engine } = machine;
+    return {
+      description: `a user restarts containers and creates volumes on ${name}`,
+      begin: () => {
+        for (const { id } of world.view()?.volumes() ?? []) engine.createVolume(id);
+        if (!machine.connected || engine.unresponsive) return;
+        for (const id of [...engine.containers.keys()]) if (world.chance(0.5)) engine.restartContainer(id);
+      },
+      end: () => {},
     };
   }
 

@@ -1,5 +1,6 @@
 import { AcknowledgedChanges } from "./checks/acknowledged-changes.ts";
 import { whyNotConverged } from "./checks/convergence.ts";
+import { DataChecker } from "./checks/data-checker.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
 import { Faults } from "./faults.ts";
 import { Users } from "./users.ts";
@@ -57,7 +58,12 @@ async function runCommandsAndFaults(
   await world.setUp();
   const users = new Users(world, acknowledged);
   const faults = new Faults(world);
+  const data = new DataChecker(world.machines, (reason) => world.fail(reason));
+  for (const machine of world.machines)
+    machine.engine.onStart = (container) => data.onStart(machine, container);
   const check = () => {
+    const view = world.view();
+    if (view) data.check(view);
     slots.check(world.machines, world.leader() !== undefined, world.time.now);
     world.time.after(CHECK_INTERVAL_MS, check);
   };

@@ -14,6 +14,8 @@ import type { World } from "./world.ts";
 
 const MAX_SERVICES = 5;
 const MAX_REPLICAS = 4;
+/** The start of the names of services with a volume, which never ask for two tasks at once. */
+const DATABASE = "db";
 /** Maximum time between two commands. */
 const MAX_PAUSE_MS = 8_000;
 
@@ -111,9 +113,10 @@ export class Users {
     const services = view.services();
     const roll = this.#world.random.next();
     if (services.length === 0 || (roll < 0.15 && services.length < MAX_SERVICES)) return this.#create();
+    if (roll < 0.25) return this.#createDatabase();
     const service = this.#world.pick(services);
     const name = service.spec!.name;
-    if (roll < 0.35) return this.#scale(service);
+    if (roll < 0.42) return this.#scale(service);
     if (roll < 0.6) return this.#update(service);
     if (roll < 0.65)
       return { description: `roll ${name} back`, kind: this.#change(service, service.spec!, true) };
@@ -144,6 +147,20 @@ export class Users {
       description: `create ${name}, ${global ? "on each node" : `${replicas} ${job ? "completions" : "replicas"}`}, of ${image}`,
       kind: { $case: "createService", value: { spec } },
     };
+  }
+
+  /** There are few names, so that a database is often created again after its removal. */
+  #createDatabase(): Command {
+    const name = `${DATABASE}${this.#world.randomInt(1, 2)}`;
+    const image = `slow:${this.#world.randomInt(1, 9)}`;
+    const mounts = [{ type: "volume", source: `${name}-data`, target: "/data" }];
+    const spec = ServiceSpec.fromPartial({
+      name,
+      mode: { $case: "replicated", value: { replicas: 1 } },
+      task: { container: { image, mounts, stopGracePeriod: 5_000 }, restart: this.#restart(image) },
+      endpoint: { ports: [{ protocol: "tcp", targetPort: 5432 }] },
+    });
+    return { description: `create ${name} with a volume`, kind: { $case: "createService", value: { spec } } };
   }
 
   #image(): string {
@@ -183,7 +200,7 @@ export class Users {
   #scale(service: Service): Command | undefined {
     const spec = service.spec!;
     if (spec.mode?.$case !== "replicated") return undefined;
-    const replicas = this.#world.randomInt(0, MAX_REPLICAS);
+    const replicas = this.#world.randomInt(0, spec.name.startsWith(DATABASE) ? 1 : MAX_REPLICAS);
     const kind = this.#change(service, { ...spec, mode: { $case: "replicated", value: { replicas } } });
     return { description: `scale ${spec.name} to ${replicas}`, kind };
   }
@@ -195,7 +212,8 @@ export class Users {
     const forced = this.#world.chance(0.3) ? spec.task!.forceUpdate + 1 : spec.task!.forceUpdate;
     const restart = ServiceSpec.fromPartial({ task: { restart: this.#restart(image) } }).task!.restart;
     const task = { ...spec.task!, container, restart, forceUpdate: forced };
-    const update = ServiceSpec.fromPartial({ update: this.#updateConfig() }).update;
+    const update = ServiceSpec.fromPartial({ update: this.#updateConfig() }).update!;
+    if (spec.name.startsWith(DATABASE)) update.order = "stop-first";
     return {
       description: `update ${spec.name} to ${image}`,
       kind: this.#change(service, { ...spec, task, update }),

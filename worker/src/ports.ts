@@ -8,7 +8,7 @@ import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.
 export interface Engine {
   /** The node's description for the scheduler, and the id of the engine process. */
   describe(): Promise<{ description: NodeDescription; instance: string }>;
-  /** Pulls the image unless this node has it. Rejects with the registry's error, or when `signal` aborts. */
+  /** Pulls the image unless this node has it, of a tag the current one. Rejects with the registry's error, or when `signal` aborts. */
   ensureImage(ref: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<void>;
   /** Running and stopped containers with that label. */
   containersWithLabel(label: string): Promise<Container[]>;
@@ -25,6 +25,8 @@ export interface Engine {
   waitContainer(id: string): Promise<{ exitCode: number; error: string }>;
   /** Whether the container listens on all of these TCP ports, or on any port if the list is empty. */
   isListening(id: string, ports: number[]): Promise<boolean>;
+  /** When the volume was created, in seconds since the epoch; undefined if it does not exist. */
+  volumeCreatedAt(name: string): Promise<number | undefined>;
   networks(): Promise<Network[]>;
   /** Creates the network unless there is one with that id. */
   createNetwork(network: Network): Promise<void>;

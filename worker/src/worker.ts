@@ -74,6 +74,7 @@ export function startWorker(options: WorkerOptions): Worker {
     secretsAndConfigs,
     report: (taskId, status) => reporter.report(taskId, status),
     describeNode: () => refreshDescription(),
+    signal: stop.signal,
   });
   const attachments = new Attachments({
     engine,
@@ -109,6 +110,7 @@ export function startWorker(options: WorkerOptions): Worker {
       onRole: (role) => options.onRole?.(role),
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
       onOpened: () => attachments.onSessionOpened(),
+      onRemoved: () => tasks.retain(new Set()),
       onRefusal: (refusal) => attachments.onRefusal(refusal),
     },
   });
@@ -120,6 +122,7 @@ export function startWorker(options: WorkerOptions): Worker {
     const compared = (node: NodeDescription) => [
       node.listeners,
       node.volumes,
+      node.volumesCreatedAt,
       node.routedSubnets,
       node.engineLabels,
       node.resources,

@@ -126,6 +126,7 @@ describe("a task whose secrets have not arrived", () => {
       networks: { ingress: new Set(), internal: new Set() },
       secretsAndConfigs: values,
       describeNode: async () => {},
+      signal: new AbortController().signal,
       report: (_, status) => reports.push(status),
     });
     const reached = (state: TaskState) =>

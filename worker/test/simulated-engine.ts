@@ -9,6 +9,7 @@ import type { Engine } from "../src/mod.ts";
 export class SimulatedEngine implements Engine {
   readonly records = new Map<string, Container>();
   readonly images = new Set(["app:1"]);
+  readonly volumes = new Map<string, number>();
   readonly calls: string[] = [];
   readonly listening = new Set<number>();
   readonly #waiting = new Map<string, ((result: { exitCode: number; error: string }) => void)[]>();
@@ -83,6 +84,9 @@ export class SimulatedEngine implements Engine {
   }
   async isListening(_: string, ports: number[]) {
     return ports.length === 0 ? this.listening.size > 0 : ports.every((port) => this.listening.has(port));
+  }
+  async volumeCreatedAt(name: string) {
+    return this.volumes.get(name);
   }
   async networks() {
     return [...this.#made.values()];

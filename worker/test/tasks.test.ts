@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { createLogger, systemClock } from "@creel/shared";
+import { CreelError, createLogger, systemClock } from "@creel/shared";
 import {
   type DeepPartial,
   NodeDescription,
@@ -40,6 +40,7 @@ function setUp(engine = new SimulatedEngine(), values = new SecretsAndConfigs())
     networks: NETWORKS,
     secretsAndConfigs: values,
     describeNode: async () => {},
+    signal: new AbortController().signal,
     report: (_, status) => reports.push(status),
   });
   engine.watchContainers((id) => tasks.onContainerChange(id));
@@ -183,6 +184,92 @@ describe("tasks", () => {
     );
   });
 
+  it("keeps running when the wait for its container fails", async () => {
+    const { engine, reports, tasks, reached } = setUp();
+    const wait = engine.waitContainer.bind(engine);
+    const errors = [
+      new CreelError("stopped", { what: "creel-engine" }),
+      new CreelError("internal", { message: "reset" }),
+    ];
+    engine.waitContainer = (id) => (errors.length > 0 ? Promise.reject(errors.pop()) : wait(id));
+    tasks.set(task());
+    const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+    await until("the third wait", () => engine.calls.find((call) => call.startsWith("wait")));
+    assert.equal(reports.at(-1)!.state, TaskState.TASK_STATE_RUNNING);
+    engine.exit(containerId, 3);
+    assert.equal((await reached(TaskState.TASK_STATE_FAILED)).exitCode, 3);
+  });
+
+  it("stops a container that runs although its task has ended", async () => {
+    const { engine, tasks, reached } = setUp();
+    tasks.set(task());
+    const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+    const status = () => engine.records.get(containerId)!.state!.status;
+    // docker restart
+    engine.exit(containerId, 143);
+    void engine.startContainer(containerId);
+    await reached(TaskState.TASK_STATE_FAILED);
+    assert.equal(status(), "exited");
+    // docker start
+    await engine.startContainer(containerId);
+    tasks.onContainerChange(containerId);
+    await until("the stop", () => status() === "exited" || undefined);
+    // left by an earlier release
+    await engine.startContainer(containerId);
+    const second = setUp(engine);
+    await second.tasks.adoptContainers();
+    second.tasks.set(task({ status: { state: TaskState.TASK_STATE_FAILED } }));
+    await until("the stop after a restart", () => status() === "exited" || undefined);
+  });
+
+  it("reports its end again to managers that were restored from a backup", async () => {
+    const { reports, tasks, reached } = setUp();
+    tasks.set(task());
+    await reached(TaskState.TASK_STATE_RUNNING);
+    tasks.set(task({ desiredState: TaskState.TASK_STATE_SHUTDOWN }));
+    await reached(TaskState.TASK_STATE_SHUTDOWN);
+    reports.length = 0;
+    tasks.set(task({ status: { state: TaskState.TASK_STATE_RUNNING } }));
+    assert.deepEqual(
+      reports.map(({ state }) => state),
+      [TaskState.TASK_STATE_SHUTDOWN],
+    );
+  });
+
+  it("shares a volume with wanted tasks, and waits for one that is stopping", async () => {
+    const { engine, reports, tasks } = setUp();
+    const spec = {
+      container: { image: "app:1", mounts: [{ type: "volume", source: "data", target: "/data" }] },
+    };
+    const running = (count: number) =>
+      until(
+        `${count} starts`,
+        () => reports.filter(({ state }) => state === TaskState.TASK_STATE_RUNNING)[count - 1],
+      );
+    tasks.set(task({ spec }));
+    const { containerId } = await running(1);
+    tasks.set(task({ id: "t2", spec }));
+    await running(2);
+    engine.stopContainer = async () => {};
+    tasks.remove("t1");
+    tasks.set(task({ id: "t3", spec }));
+    const { err } = await until("the wait", () => reports.find(({ err }) => err !== ""));
+    assert.equal(err, "waiting for volume data, which web.3.t1 uses until it has stopped");
+    assert.equal(engine.calls.filter((call) => call.startsWith("start")).length, 2);
+    engine.exit(containerId, 0);
+    await running(3);
+  });
+
+  it("is rejected if the volume with its data is gone, or is another one", async () => {
+    for (const createdAt of [undefined, 200]) {
+      const { engine, tasks, reached } = setUp();
+      if (createdAt) engine.volumes.set("data", createdAt);
+      tasks.set(task({ volumes: { data: 100 } }));
+      assert.match((await reached(TaskState.TASK_STATE_REJECTED)).err, /the data of volume data is missing/);
+      assert.equal(engine.records.size, 0);
+    }
+  });
+
   it("retries while the engine is unavailable", async () => {
     const { engine, tasks, reached } = setUp();
     engine.away = true;
@@ -202,6 +289,11 @@ describe("a task's container", () => {
     const spec = containerSpec({ task: task({ attachments }), nodeId: "n1", node }, NETWORKS);
     assert.equal(spec.hostname, "web-3");
     assert.equal(spec.labels[TASK_LABEL], "t1");
+    assert.deepEqual(
+      spec.networks.flatMap((each) => each.aliases),
+      [],
+      "they are names of the service",
+    );
     assert.deepEqual(
       spec.networks.map((each) => [each.network, each.defaultRoute]),
       [

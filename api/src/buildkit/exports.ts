@@ -1,7 +1,7 @@
 import type { BuildResult } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import type { Exporter, SolveRequest } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
-import { fullName } from "../map/reference.ts";
+import { fullName } from "@creel/shared/image-reference";
 import type { Job } from "./job.ts";
 import { OTHER_BUILDER } from "./other-builder.ts";
 

@@ -1,7 +1,7 @@
 import { type ContextSource, gitSource } from "@creel/builder";
 import { CreelError, newId, systemRandom } from "@creel/shared";
 import type { Definition } from "@creel/shared/gen/moby/buildkit/v1/definition.ts";
-import { repositoryOf } from "../map/reference.ts";
+import { repositoryOf } from "@creel/shared/image-reference";
 import { type DefinitionTarget, readDefinition } from "./definition.ts";
 import { cacheImages } from "./frontend/cache.ts";
 import { type Inputs, sharedSessions } from "./frontend/contexts.ts";

@@ -1,9 +1,9 @@
 import type { BuildRequest } from "@creel/builder";
 import { CreelError } from "@creel/shared";
+import { newImageName } from "@creel/shared/image-reference";
 import { firstText, flag, integer, type Query, texts } from "../http/query.ts";
 import { BuildParameters } from "../schema/build.ts";
 import { type Static, Wrong } from "../schema/type.ts";
-import { newImageName } from "./reference.ts";
 import { toResources } from "./resources.ts";
 
 /** Where the result of a build goes. */

@@ -34,6 +34,7 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
     update: fromUpdateConfig(body.UpdateConfig),
     rollback: fromUpdateConfig(body.RollbackConfig),
     endpoint: endpointOf(body.EndpointSpec),
+    imageByTag: false,
     absentSections: absentSections(body),
     emptySections: emptySections(body),
   };

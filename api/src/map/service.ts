@@ -9,7 +9,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
 import { toReservedGeneric } from "./generic-resources.ts";
@@ -97,14 +97,28 @@ export function toServiceStatus(service: Service, tasks: Task[], isReady: (nodeI
       ? mode.value.replicas
       : mode?.$case === "replicatedJob"
         ? mode.value.maxConcurrent
-        : current.filter((task) => isDesired(task)).length;
+        : nodesToRunOn(service, current, isReady);
   return { RunningTasks: running.length, DesiredTasks: desired, CompletedTasks: completed.length };
 }
 
-/** Whether the task should be running; not if it belongs to a job and has completed. */
-function isDesired(task: Task): boolean {
-  const done = task.jobIteration !== 0 && task.status?.state === TaskState.TASK_STATE_COMPLETE;
-  return task.desiredState === TaskState.TASK_STATE_RUNNING && !done;
+/**
+ * The number of nodes on which a global service should run, including those where its task has ended by itself. For a job, those
+ * where it has not completed.
+ */
+function nodesToRunOn(service: Service, tasks: Task[], isReady: (nodeId: string) => boolean): number {
+  const last = new Map<string, Task>();
+  const wanted = new Set<string>();
+  for (const task of tasks) {
+    if ((task.meta?.createdAt ?? 0) >= (last.get(task.nodeId)?.meta?.createdAt ?? 0))
+      last.set(task.nodeId, task);
+    const isDone = task.jobIteration !== 0 && task.status?.state === TaskState.TASK_STATE_COMPLETE;
+    if (task.desiredState <= TaskState.TASK_STATE_RUNNING && !isDone) wanted.add(task.nodeId);
+  }
+  for (const { nodeId, stoppedBy, specVersion } of last.values()) {
+    const hasEnded = stoppedBy?.kind === CauseKind.CAUSE_ENDED && specVersion === service.specVersion;
+    if (hasEnded && isReady(nodeId)) wanted.add(nodeId);
+  }
+  return wanted.size;
 }
 
 function toServiceSpec(spec: ServiceSpec, defaults: boolean): Json {

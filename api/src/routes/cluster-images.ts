@@ -1,9 +1,9 @@
 import { CreelError } from "@creel/shared";
+import { withoutTag } from "@creel/shared/image-reference";
 import type { FastifyInstance } from "fastify";
 import type { ImageDistributionProgress } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import { disconnectSignal, errorMessageLine, openStream, writeLine } from "../http/stream.ts";
-import { withoutTag } from "../map/reference.ts";
 import { bodyOf, maybe, StringMap } from "../schema/body.ts";
 import { Type } from "../schema/type.ts";
 

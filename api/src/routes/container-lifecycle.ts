@@ -9,6 +9,7 @@ import { limitWarnings, toResources } from "../map/resources.ts";
 import { bodyOf } from "../schema/body.ts";
 import { UpdateContainerSchema } from "../schema/container.ts";
 import { waitForExit } from "./container-wait.ts";
+import { checkStartOfTask } from "./task-containers.ts";
 
 const readUpdate = bodyOf(UpdateContainerSchema);
 type WithId = { Params: { id: string }; Querystring: Query };
@@ -20,6 +21,7 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
   const done = (reply: FastifyReply) => reply.code(204).send();
 
   app.post<WithId>("/containers/:id/start", async (request, reply) => {
+    await checkStartOfTask(context, request.params.id);
     await containers.start({ id: request.params.id });
     return done(reply);
   });
@@ -30,6 +32,7 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
   });
 
   app.post<WithId>("/containers/:id/restart", async (request, reply) => {
+    await checkStartOfTask(context, request.params.id);
     await containers.restart(stopRequest(request.params.id, request.query));
     return done(reply);
   });

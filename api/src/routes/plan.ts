@@ -3,6 +3,7 @@ import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { toPlan } from "../map/plan.ts";
 import { PlanningApi } from "../planning.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf, maybe, StringMap } from "../schema/body.ts";
 import { Type } from "../schema/type.ts";
 import { networkRoutes } from "./networks.ts";
@@ -11,7 +12,6 @@ import { serviceRoutes } from "./services.ts";
 
 const MAX_REQUESTS = 1_000;
 const MAX_PATH = 4_096;
-const PLANNED_ROUTES = [networkRoutes, nodeRoutes, serviceRoutes];
 
 const readPlan = bodyOf(
   Type.Object({
@@ -27,7 +27,7 @@ const readPlan = bodyOf(
 );
 
 /** `POST /creel/plan`: what requests to this API would do to the cluster's services, computed on a copy of its state. */
-export function planRoutes(app: FastifyInstance, context: ApiContext): void {
+export function planRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
   app.post("/creel/plan", async (request) => {
     const { Requests } = readPlan(request.body);
     if (Requests.length > MAX_REQUESTS) {
@@ -36,7 +36,11 @@ export function planRoutes(app: FastifyInstance, context: ApiContext): void {
       });
     }
     const plan = await context.cluster.plan(async (cluster) => {
-      const api = new PlanningApi(context, cluster, PLANNED_ROUTES);
+      const api = new PlanningApi(context, cluster, [
+        networkRoutes,
+        nodeRoutes,
+        (planned, plannedContext) => serviceRoutes(planned, plannedContext, lookups),
+      ]);
       try {
         for (const planned of Requests) await api.send(planned);
       } finally {

@@ -1,3 +1,4 @@
+import { withoutTag, withTag } from "@creel/shared/image-reference";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { sendProgress } from "../http/progress.ts";
@@ -6,7 +7,6 @@ import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { parsePlatform } from "../map/platform.ts";
 import { toProgressMessages } from "../map/progress.ts";
-import { withoutTag, withTag } from "../map/reference.ts";
 
 /** `POST /images/create?fromImage=…`. As with dockerd, a name without a tag pulls all tags of the repository. */
 export async function pullImage(

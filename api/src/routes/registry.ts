@@ -4,16 +4,17 @@ import type { SearchResult } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
-import { integer, type Query, text } from "../http/query.ts";
+import { flag, integer, type Query, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
 import { resolveImage } from "../image-digest.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
 
 const MAX_RESULTS = 100;
 const DEFAULT_RESULTS = 25;
 const REGISTRY_TIMEOUT_MS = 60_000;
 
 /** Login, search and manifest lookup. Pull and push are in pull-push.ts. */
-export function registryRoutes(app: FastifyInstance, context: ApiContext): void {
+export function registryRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
   const { images } = context.engine;
 
   app.post("/auth", async (request) => {
@@ -45,11 +46,19 @@ export function registryRoutes(app: FastifyInstance, context: ApiContext): void 
     }));
   });
 
-  app.get<{ Params: { "*": string } }>("/distribution/*", async (request, reply) => {
+  app.get<{ Params: { "*": string }; Querystring: Query }>("/distribution/*", async (request, reply) => {
     const [, name] = /^(.+)\/json$/.exec(request.params["*"]) ?? [];
     if (name === undefined) return reply.callNotFound();
-    const found = await resolveImage(context, name, readRegistryAuth(request.headers[AUTH_HEADER]));
+    const result = await resolveImage(context, name, readRegistryAuth(request.headers[AUTH_HEADER])).catch(
+      (error: unknown) => {
+        lookups.note(name, undefined);
+        throw error;
+      },
+    );
+    lookups.note(name, result);
+    const { image: found, source, warnings } = result;
     return {
+      ...(flag(request.query, "details") && { Source: source, Warnings: warnings }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },
       Platforms: found.platforms.map(({ architecture, os, osVersion, variant }) => ({
         architecture,

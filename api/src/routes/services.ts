@@ -1,4 +1,4 @@
-import { append, CreelError } from "@creel/shared";
+import { CreelError } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -13,9 +13,10 @@ import { keepOwnFields } from "../map/own-fields.ts";
 import { randomName } from "../map/random-name.ts";
 import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
 import { type ServiceBody, ServiceSpecSchema } from "../schema/service.ts";
-import { pinImage } from "../service-image.ts";
+import { type PinOptions, type PinResult, pinImage } from "../service-image.ts";
 
 const readSpec = bodyOf(ServiceSpecSchema);
 type WithId = { Params: { id: string }; Querystring: Query };
@@ -26,13 +27,23 @@ const MODES: Record<string, string> = {
   globalJob: "global-job",
 };
 
-export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
+export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
   const { cluster } = context;
   const currentView = () => cluster.view({ linearizable: true });
   const specOf = async (body: ServiceBody) => {
     const isOnNetworks = body.TaskTemplate?.Networks?.length || body.Networks?.length;
     const local = isOnNetworks ? (await context.engine.networks.list({})).networks : [];
     return fromServiceBody(body, local.find(({ driver }) => driver === "host")?.id);
+  };
+  const pin = (request: FastifyRequest, spec: ServiceSpec, existing: ServiceSpec | undefined) => {
+    const container = spec.task?.container;
+    const lookup = lookups.of(container?.image ?? "");
+    return pinImage(context, spec, {
+      auth: container?.registryAuth,
+      existing,
+      resolve: whenToResolve(request),
+      lookup,
+    });
   };
   const mode = (service: Service) => MODES[service.spec?.mode?.$case ?? "replicated"];
 
@@ -65,11 +76,11 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     spec.name ||= randomName();
     const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
     setAuth(spec, auth);
-    const pinWarnings = await pinImage(context, spec, { auth, current: "", skip: skipsPinning(request) });
+    const image = await pin(request, spec, undefined);
     const { id, warnings } = await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "createService", value: { spec } } }),
     );
-    return reply.code(201).send({ ID: id, Warnings: listOrNull([...pinWarnings, ...warnings]) });
+    return reply.code(201).send({ ID: id, ...notes(request, image, warnings) });
   });
 
   app.get<WithId>("/services/:id", async (request) => {
@@ -95,15 +106,14 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = body ? await specOf(body) : ServiceSpec.fromPartial({});
     const service = findService(await currentView(), request.params.id);
     const { id } = service;
-    const pinWarnings: string[] = [];
+    let image: PinResult = { warnings: [] };
     if (body) {
       keepOwnFields(spec, body, service);
       const auth =
         readRegistryAuth(request.headers[AUTH_HEADER]) ??
         existingAuth(service, text(query, "registryAuthFrom"));
-      const current = service.spec?.task?.container?.image ?? "";
       setAuth(spec, auth);
-      append(pinWarnings, await pinImage(context, spec, { auth, current, skip: skipsPinning(request) }));
+      image = await pin(request, spec, service.spec);
     }
     const { warnings } = await cluster.control(
       ControlRequest.fromPartial({
@@ -113,7 +123,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
         },
       }),
     );
-    return { Warnings: listOrNull([...pinWarnings, ...warnings]) };
+    return notes(request, image, warnings);
   });
 
   app.delete<WithId>("/services/:id", async (request, reply) => {
@@ -123,17 +133,24 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-function listOrNull(warnings: string[]): string[] | null {
-  return warnings.length > 0 ? warnings : null;
+/** The warnings of a response. Where the image is from is one of them for Docker's client, which shows nothing else. */
+function notes(request: FastifyRequest, { source, warnings }: PinResult, more: string[]): object {
+  const all = [...(source !== undefined && isDockerClient(request) ? [source] : []), ...warnings, ...more];
+  return {
+    Warnings: all.length > 0 ? all : null,
+    ...(flag((request.query ?? {}) as Query, "details") && { ImageSource: source }),
+  };
 }
 
-/**
- * Whether the image must stay as sent: with `resolveImage=never`, and for Docker's client, which resolves the digest
- * itself unless its user sets --no-resolve-image.
- */
-function skipsPinning({ headers, query }: FastifyRequest): boolean {
-  const never = text((query ?? {}) as Query, "resolveImage") === "never";
-  return never || (headers["user-agent"]?.startsWith("Docker-Client/") ?? false);
+/** Docker's client resolves the digest itself, unless its user sets --no-resolve-image. */
+function whenToResolve(request: FastifyRequest): PinOptions["resolve"] {
+  const when = text((request.query ?? {}) as Query, "resolveImage");
+  if (when === "never" || when === "always") return when;
+  return isDockerClient(request) ? "client" : "changed";
+}
+
+function isDockerClient({ headers }: FastifyRequest): boolean {
+  return headers["user-agent"]?.startsWith("Docker-Client/") ?? false;
 }
 
 function setAuth({ task }: ServiceSpec, auth: RegistryAuth | undefined): void {

@@ -68,5 +68,8 @@ function idsOf<T extends { id: string }>(
 }
 
 function isUpToDate(view: ClusterView, task: Task): boolean {
-  return view.service(task.serviceId)?.specVersion === task.specVersion;
+  const service = view.service(task.serviceId);
+  return service?.jobStatus
+    ? service.jobStatus.iteration === task.jobIteration
+    : service?.specVersion === task.specVersion;
 }

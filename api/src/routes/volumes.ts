@@ -8,6 +8,7 @@ import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text } from "../http/query.ts";
 import { fromNanos } from "../http/time.ts";
 import { nameOfVolume } from "../map/container-json.ts";
+import { findNode } from "../map/find.ts";
 import { pruneTest } from "../map/prune-filter.ts";
 import { bodyOf, maybe, StringMap } from "../schema/body.ts";
 import { Type } from "../schema/type.ts";
@@ -23,6 +24,7 @@ const readCreate = bodyOf(
     ),
   }),
 );
+const readAdopt = bodyOf(Type.Object({ Node: Type.String() }));
 const ANONYMOUS = "com.docker.volume.anonymous";
 
 export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -66,6 +68,19 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.delete<{ Params: { name: string }; Querystring: Query }>("/volumes/:name", async (request, reply) => {
     await volumes.remove({ name: request.params.name, force: flag(request.query, "force") });
+    return reply.code(204).send();
+  });
+
+  app.post<{ Params: { name: string } }>("/creel/volumes/:name/adopt", async (request, reply) => {
+    const { Node } = readAdopt(request.body);
+    const { id: nodeId } = findNode(
+      await context.cluster.view({ linearizable: true }),
+      Node,
+      context.cluster.nodeId(),
+    );
+    await context.cluster.control({
+      kind: { $case: "adoptVolume", value: { name: request.params.name, nodeId } },
+    });
     return reply.code(204).send();
   });
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { newImageName } from "@creel/shared/image-reference";
 import { readRegistryConfig } from "../../src/http/registry-auth.ts";
 import { toCacheLimits, toPruneRequest } from "../../src/map/build-cache.ts";
 import { toBuildOptions } from "../../src/map/build-request.ts";
-import { newImageName } from "../../src/map/reference.ts";
 
 describe("the query of POST /build", () => {
   it("becomes a build request", () => {

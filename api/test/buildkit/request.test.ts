@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import type { BuildRequest } from "@creel/builder";
 import { Operation } from "@creel/shared/gen/moby/buildkit/v1/definition.ts";
+import { fullName } from "@creel/shared/image-reference";
 import { definitionOf, readDefinition } from "../../src/buildkit/definition.ts";
 import { toBuildRequest } from "../../src/buildkit/frontend/request.ts";
 import { toPruneRequests } from "../../src/buildkit/usage.ts";
-import { fullName } from "../../src/map/reference.ts";
 
 const client = { session: "s", credentials: async () => undefined };
 const read = (options: Record<string, string>) =>

@@ -158,6 +158,7 @@ const view = {
   configs: () => [secret],
 };
 const CLUSTER: Record<string, unknown> = {
+  findImages: async () => ({ found: [], silent: [] }),
   localState: () => "active",
   isManager: () => true,
   nodeId: () => "x",

@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared/errors";
+import { withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { differences } from "./canonical.ts";
 import type { FileReference, FileSpec, NetworkSpec, StackServiceSpec, StackSpecs } from "./convert/specs.ts";
 import { IMAGE } from "./convert/specs.ts";
@@ -121,8 +122,12 @@ function serviceChange(
   if (current === undefined) return [{ action: "create", kind: "service", name: spec.Name, spec }];
   const { ForceUpdate = 0, ContainerSpec: now, Placement: placement } = current.Spec.TaskTemplate;
   const { Image } = spec.TaskTemplate.ContainerSpec;
-  // If the image's name is unchanged, keep the digest and platforms to which it was resolved.
-  const sameImage = current.Spec.Labels?.[IMAGE] === spec.Labels[IMAGE];
+  // A tag that was not resolved keeps its digest. The cluster has added the platforms of the image.
+  const sameImage =
+    now.Image === Image ||
+    (!Image.includes("@") &&
+      withDefaultTag(withoutDigest(now.Image)) === Image &&
+      current.Spec.Labels?.[IMAGE] === spec.Labels[IMAGE]);
   const platforms = sameImage && !spec.TaskTemplate.Placement?.Platforms ? placement?.Platforms : undefined;
   const target: StackServiceSpec = {
     ...spec,

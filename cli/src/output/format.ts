@@ -67,8 +67,3 @@ export function capitalize(word: string): string {
 export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
-
-/** An image's name without its digest, as lists of services show it. */
-export function withoutDigest(image: string): string {
-  return image.replace(/@sha256:.*/, "");
-}

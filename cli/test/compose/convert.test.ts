@@ -27,7 +27,8 @@ describe("a compose file's service for the API", () => {
 
   it("uses restart, unless deploy has a restart policy", () => {
     const policy = (keys: string) => service(keys).TaskTemplate.RestartPolicy;
-    assert.equal(policy("restart: no"), undefined);
+    assert.equal(policy("user: app"), undefined);
+    assert.deepEqual(policy("restart: no"), { Condition: "none" });
     assert.deepEqual(policy("restart: unless-stopped"), { Condition: "any" });
     assert.deepEqual(policy("restart: 'on-failure:3'"), { Condition: "on-failure", MaxAttempts: 3 });
     assert.deepEqual(policy("restart: always, deploy: {restart_policy: {condition: none, delay: 0s}}"), {

@@ -1,7 +1,13 @@
 import { isCreelError, type Logger, messageOf } from "@creel/shared";
 import { type EngineClient, TASK_LABEL } from "@creel/worker";
 
-/** Removes the cluster's resources from this node: the containers of tasks, then overlay networks, after disconnecting others. */
+/** For a container to end after its grace period. */
+const KILL_TIMEOUT_MS = 120_000;
+
+/**
+ * Removes the cluster's resources from this node: the containers of tasks, each after its grace period, then overlay networks,
+ * after disconnecting others.
+ */
 export async function removeClusterResources(engine: EngineClient, logger: Logger): Promise<void> {
   const { containers } = await engine.containers.list({ all: true, labels: { [TASK_LABEL]: "" } });
   const remove = (
@@ -15,14 +21,15 @@ export async function removeClusterResources(engine: EngineClient, logger: Logge
         logger.warn({ [kind]: id, error: messageOf(error) }, `could not remove a ${kind} of the cluster`);
     });
   await Promise.all(
-    containers.map(({ id }) =>
-      remove(
-        "container",
-        id,
-        engine.containers.remove({ id, force: true, volumes: true }),
-        "no_such_container",
-      ),
-    ),
+    containers.map(async ({ id, spec }) => {
+      const timeoutMs = (spec?.stopTimeoutSeconds ?? 0) * 1000 + KILL_TIMEOUT_MS;
+      // whatever the cause of an error, the removal ends the container
+      await engine.containers
+        .stop({ id, timeoutSeconds: 0, defaultTimeout: true, signal: "" }, { timeoutMs })
+        .catch(() => {});
+      const removal = engine.containers.remove({ id, force: true, volumes: true });
+      await remove("container", id, removal, "no_such_container");
+    }),
   );
   const { networks } = await engine.networks.list({});
   const { containers: others } = await engine.containers.list({ all: true, labels: {} });

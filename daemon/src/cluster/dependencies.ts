@@ -14,6 +14,7 @@ export interface NodeDependencies {
   hostname(): string;
   /** The current settings for registries, which are part of each request to the engine. */
   registry(): RegistryOptions;
+  dataRoot: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
   clock: Clock;

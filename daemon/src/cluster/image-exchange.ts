@@ -1,32 +1,37 @@
-import type { DistributeImageRequest } from "@creel/api";
+import { join } from "node:path";
+import type { DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
 import { type Manager, nodeAddress } from "@creel/manager";
-import { CreelError } from "@creel/shared";
-import { NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { append, CreelError, isCreelError } from "@creel/shared";
+import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
+import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
 import {
   ClusterPeers,
   type DistributionProgress,
   distributeImageTo,
+  type Engine,
   FastNodeImagesService,
-  findDigestOnManagers,
+  findImages,
   ImageFetcher,
   nodeImagesService,
   TransferTracker,
+  UsedTags,
 } from "@creel/worker";
 import type { NodeDependencies } from "./dependencies.ts";
 
 const MANAGERS = [NodeRole.NODE_ROLE_MANAGER];
-/** For other managers to look up an image. */
+/** For other nodes to look up an image. */
 const RESOLVE_TIMEOUT_MS = 2_000;
 const MEMBERS = [NodeRole.NODE_ROLE_MANAGER, NodeRole.NODE_ROLE_WORKER];
 
 /** Transfers images between this node and the cluster's other nodes. */
 export interface ImageExchange {
-  readonly fetcher: ImageFetcher;
+  /** Resolves when this node has the image of a task. */
+  ensure: Engine["ensureImage"];
   /** Serves this node's images to other nodes. */
   serve(server: NodeServer): void;
-  /** See {@link ClusterBackend.digestOnManagers}. */
-  digestOnManagers(manager: Manager, image: string): Promise<string | undefined>;
+  /** See {@link ClusterBackend.findImages}. */
+  findOnAllNodes(manager: Manager, ref: string): Promise<NodeImages>;
   /** See {@link ClusterBackend.distributeImage}. */
   distributeImage(
     manager: Manager,
@@ -38,10 +43,11 @@ export interface ImageExchange {
 
 /** Starts with an empty list of nodes; managers are contacted when an image is needed. */
 export function startImageExchange(
-  { engine, imageSocketDir, registry, clock, random, logger }: NodeDependencies,
+  dependencies: NodeDependencies,
   identity: IdentitySource,
   managers: () => string[],
 ): ImageExchange {
+  const { engine, dataRoot, imageSocketDir, registry, clock, random, logger } = dependencies;
   const imageLogger = logger.child({ part: "images" });
   const peers = new ClusterPeers({ identity, managers, clock, logger: imageLogger });
   const transfers = new TransferTracker(clock);
@@ -55,8 +61,27 @@ export function startImageExchange(
     random,
     logger: imageLogger,
   });
+  const usedTags = new UsedTags(join(dataRoot, "used-tags.json"), clock, imageLogger);
+
+  /** Undefined if the node does not answer. */
+  async function findOn(node: Node, ref: string): Promise<FoundImage[] | undefined> {
+    if (node.status?.state === NodeState.NODE_STATE_DOWN || nodeAddress(node) === "") return undefined;
+    const calls = peers.calls(node.id, nodeAddress(node));
+    const limit = { timeoutMs: RESOLVE_TIMEOUT_MS };
+    try {
+      return (await calls.find({ ref }, limit)).images;
+    } catch (error) {
+      if (!isCreelError(error, "peer_outdated")) return undefined;
+      const manifest = await calls.resolve({ ref }, limit).catch(() => undefined);
+      return manifest ? [FoundImage.fromPartial({ image: manifest, tagged: true })] : [];
+    }
+  }
+
   return {
-    fetcher,
+    async ensure(ref, auth, signal) {
+      await fetcher.ensure({ ref, auth, onlyNodes: false }, signal);
+      usedTags.note(ref);
+    },
     serve(server) {
       const authorize = async (call: AuthenticatedCall) => {
         const { nodeId } = server.identityOf(call);
@@ -66,19 +91,37 @@ export function startImageExchange(
         client: engine,
         fetcher,
         transfers,
+        usedTags,
         authorize,
         logger: imageLogger,
       });
-      const rules = { stat: MEMBERS, manifest: MEMBERS, read: MEMBERS, resolve: MANAGERS, fetch: MANAGERS };
+      const rules = {
+        stat: MEMBERS,
+        manifest: MEMBERS,
+        read: MEMBERS,
+        find: MANAGERS,
+        resolve: MANAGERS,
+        fetch: MANAGERS,
+      };
       server.add(FastNodeImagesService, service, rules);
     },
-    digestOnManagers(manager, image) {
-      const others = manager.managers().filter(({ nodeId }) => nodeId !== manager.nodeId);
-      return findDigestOnManagers(
-        others.map(({ nodeId, addr }) => peers.calls(nodeId, addr)),
-        image,
-        RESOLVE_TIMEOUT_MS,
-      );
+    async findOnAllNodes(manager, ref) {
+      const others = manager
+        .view()
+        .nodes()
+        .filter(({ id }) => id !== manager.nodeId);
+      const [{ found }, ...answers] = await Promise.all([
+        findOnThisNode(dependencies, ref, usedTags),
+        ...others.map((node) => findOn(node, ref)),
+      ]);
+      const silent: string[] = [];
+      for (const [i, { id, description, spec }] of others.entries()) {
+        const node = description?.hostname || id;
+        const onWorker = spec?.role !== NodeRole.NODE_ROLE_MANAGER;
+        if (answers[i]) append(found, onNode(answers[i], node, onWorker));
+        else if (!onWorker) silent.push(node);
+      }
+      return { found, silent };
     },
     distributeImage(manager, { image, nodeLabels }, signal) {
       const labels = Object.entries(nodeLabels);
@@ -101,4 +144,17 @@ export function startImageExchange(
     },
     stop: () => peers.close(),
   };
+}
+
+/** The images that a name may mean on this node. */
+export async function findOnThisNode(
+  { engine, hostname }: NodeDependencies,
+  ref: string,
+  used?: UsedTags,
+): Promise<NodeImages> {
+  return { found: onNode(await findImages(engine.images, ref, used), hostname(), false), silent: [] };
+}
+
+function onNode(images: FoundImage[], node: string, onWorker: boolean): NodeImage[] {
+  return images.flatMap(({ image, ...rest }) => (image ? [{ ...rest, image, node, onWorker }] : []));
 }

@@ -194,11 +194,10 @@ export class Member {
     const images = startImageExchange(this.#dependencies, this.identity, () => this.state.managers);
     const workerPort = workerEngine(
       engine,
-      async (ref, auth, signal) => {
-        await images.fetcher.ensure({ ref, auth, onlyNodes: false }, signal);
-      },
+      images.ensure,
       {
         hostname: this.#dependencies.hostname,
+        id: facts.id,
         version: facts.version,
         // both can change when the configuration is reloaded
         get labels() {

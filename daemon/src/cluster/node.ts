@@ -9,6 +9,7 @@ import type {
   JoinRequest,
   LocalNodeState,
   ManagerStatus,
+  NodeImages,
   PlannedCluster,
   RestoreRequest,
 } from "@creel/api";
@@ -29,6 +30,7 @@ import { managerAddress, type NodeAddresses, resolveAddresses } from "./addresse
 import { decodeBackup, encodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
+import { findOnThisNode } from "./image-exchange.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type StoredIdentity } from "./membership-files.ts";
 
@@ -281,9 +283,11 @@ export class ClusterNode implements ClusterBackend {
     return this.#member?.manager?.stuck(serviceId) ?? "";
   }
 
-  async digestOnManagers(image: string): Promise<string | undefined> {
-    const manager = await this.#requireManager();
-    return await this.#member!.images.digestOnManagers(manager, image);
+  findImages(ref: string): Promise<NodeImages> {
+    const member = this.#member;
+    return member?.manager
+      ? member.images.findOnAllNodes(member.manager, ref)
+      : findOnThisNode(this.#dependencies, ref);
   }
 
   async *distributeImage(

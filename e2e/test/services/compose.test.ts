@@ -74,7 +74,11 @@ describe("docker stack and creel with compose files", function () {
     await creel.ok("stack", "deploy", "-d", "-c", stack("every-key.yaml"), "shop");
     const wanted = recorder.take();
     assert.equal(
-      (await creel.run(["stack", "deploy", "-d", "-c", "-", "shop"], { input: config })).stderr,
+      (
+        await creel.run(["stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "shop"], {
+          input: config,
+        })
+      ).stderr,
       "",
     );
     assert.deepEqual(recorder.take(), wanted);

@@ -32,6 +32,7 @@ import {
 import { createService, removeService, updateService } from "./services.ts";
 import { SpecVersions } from "./spec-versions.ts";
 import { invalid } from "./validation.ts";
+import { adoptVolume } from "./volumes.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
 /** How long a request waits for a leader before it fails. */
@@ -205,6 +206,8 @@ export function proposalFor({ kind }: ControlRequest, context: RequestContext): 
       return removeSecretOrConfig(CONFIGS, kind.value, context);
     case "rotateConfig":
       return rotateSecretOrConfig(CONFIGS, kind.value, context);
+    case "adoptVolume":
+      return adoptVolume(kind.value, context);
     case "rebalance":
       return startRebalance(kind.value, context);
     case undefined:

@@ -3,6 +3,7 @@ import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/contro
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { invalid } from "./validation.ts";
+import { forgetVolumesOn } from "./volumes.ts";
 
 /** Changes a node's labels, availability or role. */
 export function updateNode(request: UpdateNode, context: RequestContext): Proposal {
@@ -23,7 +24,7 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
   };
 }
 
-/** Removes a node that is down, or with `force` also one that is ready. */
+/** Removes a node that is down, or with `force` also one that is ready. `force` also gives up the data of its volumes. */
 export function removeNode(request: RemoveNode, { view }: RequestContext): Proposal {
   const existing = view.node(request.id);
   if (!existing) throw new CreelError("no_such_node", { id: request.id });
@@ -31,7 +32,12 @@ export function removeNode(request: RemoveNode, { view }: RequestContext): Propo
   if (!request.force && existing.status?.state === NodeState.NODE_STATE_READY) {
     throw new CreelError("node_not_down", { id: existing.id });
   }
-  return { actions: [{ kind: { $case: "removeNode", value: existing.id } }], id: existing.id, warnings: [] };
+  const forget = request.force ? forgetVolumesOn(existing.id, view) : [];
+  return {
+    actions: [{ kind: { $case: "removeNode", value: existing.id } }, ...forget],
+    id: existing.id,
+    warnings: [],
+  };
 }
 
 function isManager(node: Node): boolean {

@@ -3,9 +3,16 @@ import type {
   ConfigReference,
   FileTarget,
   SecretReference,
+  ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
+import {
+  CONFIGS,
+  isSameServiceSpec,
+  SECRETS,
+  SECRETS_AND_CONFIGS,
+  type SecretOrConfigKind,
+} from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
 import { invalid } from "./validation.ts";
 
@@ -28,6 +35,22 @@ export function pinReferences(task: TaskSpec, view: StoreView): TaskSpec {
     );
   }
   return { ...task, container: { ...container, secrets, configs } };
+}
+
+/** Whether the spec is pinned to revisions, as a previous spec is. Those of clients are not. */
+export function namesRevisions({ task }: ServiceSpec): boolean {
+  return SECRETS_AND_CONFIGS.some((kind) => kind.refs(task).some(({ revision }) => revision !== 0));
+}
+
+/**
+ * The spec with the revisions that the service has, if the request does not change its tasks: after a rollback they are not the
+ * current ones. A staged value is meant for such a request, too.
+ */
+export function withRevisionsOf(existing: ServiceSpec, spec: ServiceSpec, view: StoreView): ServiceSpec {
+  const isStaged = (kind: SecretOrConfigKind) =>
+    kind.refs(existing.task).some(({ id }) => kind.get(view, id)?.rotation?.state === "staged");
+  const isSameTask = isSameServiceSpec({ ...spec, task: existing.task }, spec);
+  return isSameTask && !SECRETS_AND_CONFIGS.some(isStaged) ? { ...spec, task: existing.task } : spec;
 }
 
 function sizeOf(kind: SecretOrConfigKind, refs: SecretReference[], view: StoreView): number {

@@ -1,9 +1,15 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, maxOf, newId } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { SecretSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
-import type { StoreView } from "../store/mod.ts";
+import type {
+  Revision,
+  Rotation,
+  Secret,
+  SecretSpec,
+  Service,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkTemplate } from "./templates.ts";
 import { invalid } from "./validation.ts";
@@ -43,7 +49,7 @@ export function createSecretOrConfig(
 
 /**
  * Changes the labels and the value. A new value is a rotation, so that `docker stack deploy` applies a file that was
- * edited.
+ * edited. For the services of a stack it is staged: each takes it with its next update, together with its other changes.
  */
 export function updateSecretOrConfig(
   kind: SecretOrConfigKind,
@@ -61,6 +67,19 @@ export function updateSecretOrConfig(
   }
   const value = existing.revisions.find(({ number }) => number === existing.revision)!.data;
   const isSameValue = data.length === 0 || data.equals(value);
+  const stack = stackOf(existing);
+  const isOfStack = (service: Service) => stack !== undefined && stackOf(service) === stack;
+  if (!isSameValue && servicesUsing(context.view, kind, id).some(isOfStack)) {
+    const { add, rotation } = nextRevision(kind, existing, data, context);
+    const staged: Secret = {
+      ...existing,
+      spec: { ...existing.spec!, labels: spec.labels },
+      revisions: [...existing.revisions, add],
+      revision: add.number,
+      rotation: { ...rotation, state: "staged" },
+    };
+    return { actions: [kind.put(staged, version)], id, warnings: [] };
+  }
   const rotation = isSameValue ? [] : rotateSecretOrConfig(kind, { id, data }, context).actions;
   if (isDeepStrictEqual(labels, spec.labels)) return { actions: rotation, id, warnings: [] };
   const labelled = kind.put({ ...existing, spec: { ...existing.spec!, labels: spec.labels } }, version);
@@ -88,11 +107,33 @@ export function removeSecretOrConfig(
 export function rotateSecretOrConfig(
   kind: SecretOrConfigKind,
   { id, data }: { id: string; data: Buffer },
-  { view, clock }: RequestContext,
+  context: RequestContext,
 ): Proposal {
-  const existing = findSecretOrConfig(kind, id, view);
+  const existing = findSecretOrConfig(kind, id, context.view);
+  const { add, rotation } = nextRevision(kind, existing, data, context);
+  const value = {
+    id,
+    revision: add.number,
+    add,
+    forget: [],
+    rotation,
+    ifVersion: existing.meta?.version ?? 0,
+  };
+  const actions: Action[] = [
+    { kind: { $case: "setRevision", value } },
+    ...keepCompletedTasks(context.view, kind, id),
+  ];
+  return { actions, id, warnings: [] };
+}
+
+function nextRevision(
+  kind: SecretOrConfigKind,
+  existing: Secret,
+  data: Buffer,
+  { view, clock }: RequestContext,
+): { add: Revision; rotation: Rotation } {
   checkValue(kind, existing.spec!, data);
-  if (existing.rotation?.state === "rotating") {
+  if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec!.name });
   }
   // Revision numbers are never reused, as nodes identify values by them.
@@ -102,7 +143,7 @@ export function rotateSecretOrConfig(
       existing.rotation?.to ?? 0,
     ) + 1;
   const now = clock.now();
-  const used = servicesUsing(view, kind, id).length > 0;
+  const used = servicesUsing(view, kind, existing.id).length > 0;
   const rotation = {
     from: existing.revision,
     to: number,
@@ -111,15 +152,7 @@ export function rotateSecretOrConfig(
     completedAt: used ? 0 : now,
     message: "",
   };
-  const value = {
-    id,
-    revision: number,
-    add: { number, data, createdAt: now },
-    forget: [],
-    rotation,
-    ifVersion: existing.meta?.version ?? 0,
-  };
-  return { actions: [{ kind: { $case: "setRevision", value } }], id, warnings: [] };
+  return { add: { number, data, createdAt: now }, rotation };
 }
 
 function findSecretOrConfig(kind: SecretOrConfigKind, id: string, view: StoreView) {

@@ -18,9 +18,10 @@ import {
 import { withAwaitedPorts } from "./awaited-ports.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { pinReferences } from "./references.ts";
+import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { invalid } from "./validation.ts";
+import { volumeWarnings } from "./volumes.ts";
 
 /** Creates a service. */
 export function createService(spec: ServiceSpec, { view, random }: RequestContext): Proposal {
@@ -47,7 +48,7 @@ export function createService(spec: ServiceSpec, { view, random }: RequestContex
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings,
+    warnings: [...warnings, ...volumeWarnings(resolved, undefined, view)],
   };
 }
 
@@ -69,7 +70,9 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
     throw new CreelError("unsupported", { message: "service mode change is not allowed" });
   }
   checkHostAccess(requested, existing.spec, view);
-  const oneMode = withOneModePerPort(resolveSpec(withRequestedPorts(requested), view), existing.spec);
+  const complete = resolveSpec(withRequestedPorts(requested), view);
+  const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
+  const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
   checkPublishedPorts(existing.id, resolved, view);
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
@@ -86,7 +89,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...oneMode.warnings, ...warnings],
+    warnings: [...oneMode.warnings, ...warnings, ...volumeWarnings(resolved, existing.spec, view)],
   };
 }
 

@@ -1,6 +1,7 @@
 import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { dataVolumes, isNeeded } from "../volumes/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { SecretTracker } from "./secrets.ts";
 
@@ -87,8 +88,8 @@ export class AssignmentTracker {
       attachments: undefined,
     };
     if (this.#full)
-      for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(task.id, task, message);
-    for (const id of this.#changed) this.#diffTask(id, view.record(id), message);
+      for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
+    for (const id of this.#changed) this.#diffTask(view, id, message);
     this.#changed.clear();
     Object.assign(message, this.#data.next(this.#needed.specs.keys(), view));
     const networks = networksFor(this.nodeId, this.#needed.networks.keys(), view);
@@ -101,7 +102,8 @@ export class AssignmentTracker {
     return message;
   }
 
-  #diffTask(id: string, task: TaskRecord | undefined, message: Assignments): void {
+  #diffTask(view: StoreView, id: string, message: Assignments): void {
+    const task = view.record(id);
     const sent = this.#tasks.get(id);
     if (!task || task.nodeId !== this.nodeId || !isAssigned(task)) {
       if (!sent) return;
@@ -119,7 +121,7 @@ export class AssignmentTracker {
     this.#count(now, 1);
     if (sent) this.#count(sent, -1);
     this.#tasks.set(id, now);
-    if (sent?.desired !== now.desired) addTask(message, task);
+    if (sent?.desired !== now.desired) addTask(message, task, view);
   }
 
   #count({ taskNetworks, live, spec }: SentTask, sign: 1 | -1): void {
@@ -162,11 +164,16 @@ export class AssignmentTracker {
 }
 
 /** Adds a task. Its spec is sent separately, once for all tasks that share it. */
-function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord): void {
+function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord, view: StoreView): void {
   const known = specs.lastIndexOf(task.spec);
   specOf.push(known === -1 ? specs.push(task.spec) - 1 : known);
   const sent = task.toTask();
   sent.spec = undefined;
+  // What the node has reported may be a few seconds old, so it checks the volumes again.
+  for (const name of isLive(task) ? dataVolumes(view, task) : []) {
+    const copy = view.volume(name)?.copies.find(({ nodeId }) => nodeId === task.nodeId);
+    if (copy && isNeeded(view, name, copy)) sent.volumes[name] = copy.createdAt;
+  }
   setTasks.push(sent);
 }
 

@@ -35,6 +35,7 @@ import {
   isAwaited,
   isFinished,
   isReady,
+  LEFT,
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
@@ -161,26 +162,29 @@ export class Dispatcher implements SessionHandler {
       else this.#onNodeRemoved(id);
       if (before?.manager?.addr !== after?.manager?.addr) all = true;
     }
-    const drained: TaskRecord[] = [];
-    for (const [id, { before, after }] of changes.tasks) {
-      if (before && after && !affectsNode(before, after)) continue;
-      if (before && after && isDrained(before, after)) {
-        drained.push(after);
-        continue;
-      }
-      if (before) this.#markChanged(before.nodeId, id);
-      if (after && after.nodeId !== before?.nodeId) this.#markChanged(after.nodeId, id);
-    }
-    if (drained.length > 0) {
-      this.#draining.add(drained, this.#endpoints);
-      this.#schedule();
-    }
+    this.#onTasksChanged(changes.tasks);
     if (all || tables.size > 0) {
       for (const session of this.#sessions.values()) {
         if (all || [...tables].some((id) => session.tracker.hasNetwork(id))) this.#pending.add(session);
       }
     }
     if (this.#pending.size > 0) this.#schedule();
+  }
+
+  #onTasksChanged(tasks: ChangeSet["tasks"]): void {
+    const drained = new Set<TaskRecord>();
+    for (const { before, after } of tasks.values())
+      if (before && after && isDrained(before, after)) drained.add(after);
+    if (drained.size > 0) {
+      this.#draining.add([...drained], this.#endpoints);
+      this.#schedule();
+    }
+    for (const [id, { before, after }] of tasks) {
+      if (before && after && (drained.has(after) || !affectsNode(before, after))) continue;
+      if (after && isToStart(after) && this.#draining.holdSuccessor(after)) continue;
+      if (before) this.#markChanged(before.nodeId, id);
+      if (after && after.nodeId !== before?.nodeId) this.#markChanged(after.nodeId, id);
+    }
   }
 
   // ---- called by sessions
@@ -232,7 +236,7 @@ export class Dispatcher implements SessionHandler {
 
   async unregister(session: Session): Promise<void> {
     this.#liveness.forget(session.nodeId);
-    await this.#markDown(session.nodeId, "node left the cluster");
+    await this.#markDown(session.nodeId, LEFT);
     session.close();
   }
 
@@ -388,6 +392,10 @@ export class Dispatcher implements SessionHandler {
     this.#flushTimer = due.length > 0 ? this.#clock.after(0, () => this.#flush(due)) : undefined;
     if (this.#pending.size > 0) this.#schedule();
   }
+}
+
+function isToStart({ state, desiredState }: TaskRecord): boolean {
+  return desiredState === TaskState.TASK_STATE_RUNNING && state < TaskState.TASK_STATE_STARTING;
 }
 
 /** Whether the change of a task affects its node's assignments. */

@@ -1,5 +1,6 @@
 import type { Clock, Millis, Timer } from "@creel/shared";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { writtenVolumes } from "@creel/shared/volume-mounts";
 import type { TaskRecord } from "../store/mod.ts";
 import type { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -30,12 +31,16 @@ export function isDrained(before: TaskRecord, after: TaskRecord): boolean {
   );
 }
 
-/** Tasks whose nodes learn that they are to stop only when no other node sends them new connections. */
+/**
+ * Tasks whose nodes learn that they are to stop only when no other node sends them new connections. The next users of their
+ * volumes are held back with them: a node lets tasks that it believes to be wanted share a volume.
+ */
 export class DrainingTasks {
   readonly #clock: Clock;
   readonly #onTimeout: () => void;
   readonly #timers = new Set<Timer>();
   #groups: Group[] = [];
+  #successors: TaskRecord[] = [];
 
   /** `onTimeout` is called when tasks have waited long enough. */
   constructor(clock: Clock, onTimeout: () => void) {
@@ -58,6 +63,24 @@ export class DrainingTasks {
     this.#timers.add(timer);
   }
 
+  /** Holds back a task that is to start while a task with one of its volumes is held; returns whether it does. */
+  holdSuccessor(task: TaskRecord): boolean {
+    const isHeld = this.#hasPredecessor(task);
+    if (isHeld) this.#successors.push(task);
+    return isHeld;
+  }
+
+  #hasPredecessor(task: TaskRecord): boolean {
+    if (this.#groups.length === 0) return false;
+    const volumes = writtenVolumes(task.spec.container?.mounts);
+    // templates are expanded by the node
+    const mayBeShared = (name: string) =>
+      volumes.some((own) => own === name || own.includes("{{") || name.includes("{{"));
+    const isPredecessor = ({ nodeId, spec }: TaskRecord) =>
+      nodeId === task.nodeId && writtenVolumes(spec.container?.mounts).some(mayBeShared);
+    return volumes.length > 0 && this.#groups.some(({ tasks }) => tasks.some(isPredecessor));
+  }
+
   /** Removes and returns the tasks that all nodes have removed from their load balancers, or that have waited long enough. */
   release(sessions: Iterable<NodeSession>): TaskRecord[] {
     if (this.#groups.length === 0) return [];
@@ -68,12 +91,15 @@ export class DrainingTasks {
       [...versions].every(([id, version]) => trackers.every((tracker) => tracker.hasApplied(id, version)));
     const released = this.#groups.filter(isReleased);
     if (released.length > 0) this.#groups = this.#groups.filter((group) => !released.includes(group));
-    return released.flatMap(({ tasks }) => tasks);
+    const successors = this.#successors;
+    this.#successors = [];
+    return [...released.flatMap(({ tasks }) => tasks), ...successors.filter((t) => !this.holdSuccessor(t))];
   }
 
   clear(): void {
     for (const timer of this.#timers) timer.cancel();
     this.#timers.clear();
     this.#groups = [];
+    this.#successors = [];
   }
 }

@@ -1,5 +1,11 @@
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { Cause, type CauseKind, type TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  Cause,
+  type CauseKind,
+  type Service,
+  type TaskState,
+  type UpdateStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inBatches } from "../store/mod.ts";
 
 /** The reason why tasks are created or stopped, shown by `creel why`. */
@@ -24,4 +30,15 @@ export function setDesiredState(taskIds: string[], state: TaskState, cause?: Cau
   return inBatches(taskIds).map((batch) => ({
     kind: { $case: "setDesiredState", value: { taskIds: batch, state, cause } },
   }));
+}
+
+/** Restores the service's previous spec. */
+export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
+  const restored = { ...service, spec: service.previousSpec, previousSpec: undefined };
+  return {
+    kind: {
+      $case: "putService",
+      value: { service: restored, ifVersion: service.meta?.version ?? 0, updateStatus },
+    },
+  };
 }

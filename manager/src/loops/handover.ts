@@ -1,6 +1,7 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isFinished, isReplicated, isUnavailable, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { dataMounts } from "../volumes/mod.ts";
 import { byAge, type SlotFinder } from "./slots.ts";
 
 /** A task keeps running for at most this long while its replacement starts on another node. */
@@ -21,9 +22,9 @@ export interface Handover {
   until: Millis;
 }
 
-/** The desired state of a new replacement: READY if the old task has to stop before it starts. */
+/** The desired state of a new replacement: READY if the old task has to stop before it starts, as with a local volume. */
 export function replacementState(service: Service): TaskState {
-  const stopFirst = service.spec?.labels[ORDER_LABEL] === "stop-first";
+  const stopFirst = service.spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(service.spec).length > 0;
   return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
 }
 

@@ -13,6 +13,7 @@ import { replicated } from "./replicated/replicated.ts";
 import { restart } from "./restart/restart.ts";
 import { secretRotation } from "./secret-rotation/secret-rotation.ts";
 import { updater } from "./updater/updater.ts";
+import { volumes } from "./volumes/volumes.ts";
 
 export {
   type Loop,
@@ -36,6 +37,7 @@ export function createLoops(): NamedLoop[] {
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
+    { name: "volumes", run: volumes },
     { name: "scheduler", run: scheduler() },
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper() },

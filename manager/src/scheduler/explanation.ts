@@ -1,5 +1,5 @@
 import type { Millis } from "@creel/shared";
-import { type Filter, filters, findRejectingFilter, volumesText } from "./filters.ts";
+import { type Filter, filters, findRejectingFilter } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
 import type { Requirements, ResourceAmount } from "./requirements.ts";
 
@@ -62,7 +62,7 @@ export function explain(requirements: Requirements, infos: readonly NodeInfo[], 
 export function noSuitableNode(requirements: Requirements, infos: readonly NodeInfo[]): string {
   const all = rejections(requirements, infos);
   if (all.length === 0) return "no suitable node";
-  const where = requirements.volumes.length > 0 ? `: ${volumesText(requirements)}` : "";
+  const where = requirements.data ? `: ${requirements.data.text}` : "";
   return `no suitable node (${all.map(([filter, refused]) => filter.short(refused.length)).join("; ")})${where}`;
 }
 

@@ -1,16 +1,15 @@
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt } from "@creel/shared/network-encryption";
-import { acceptsTasks, isDown } from "../store/mod.ts";
+import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { fitsPlatform } from "./platform.ts";
 import { constraintsOf, type Requirements } from "./requirements.ts";
-import { hasVolume } from "./volumes.ts";
 
 /** A condition that a node has to meet to run a task. */
 export interface Filter {
   readonly name: string;
-  /** Whether the result does not depend on the tasks that are already on the node. */
+  /** Whether the result depends only on the node and the spec, not on the task or on those that are already on the node. */
   readonly stable: boolean;
   passes(requirements: Requirements, info: NodeInfo): boolean;
   /** The text in Docker's format for `n` rejected nodes. */
@@ -73,26 +72,11 @@ const platform: Filter = {
 
 const volume: Filter = {
   name: "volume",
-  stable: true,
-  passes: ({ volumes, home }, { node }) =>
-    volumes.every(({ name }) => hasVolume(node, name)) && (home === undefined || home === node.id),
+  stable: false,
+  passes: ({ data }, { node }) => data === undefined || data.ids.has(node.id),
   short: onNodes("volume is on another node"),
-  detail: volumesText,
+  detail: ({ data }) => data?.text ?? "",
 };
-
-/** Where the data of the task's volumes is, and what to do if that node is down. */
-export function volumesText({ volumes, home }: Requirements): string {
-  return volumes
-    .map(({ name, nodes }) => {
-      const having = nodes.filter(({ id }) => home === undefined || id === home);
-      const names = having.map((node) => node.description?.hostname || node.id).join(", ");
-      const remedy = having.every(isDown)
-        ? ", which is down: start it, or remove it with docker node rm --force to start with an empty volume"
-        : "";
-      return `the data of volume ${name} is on ${names}${remedy}`;
-    })
-    .join("; ");
-}
 
 const resources: Filter = {
   name: "resources",

@@ -6,7 +6,7 @@ import type { NodeInfo } from "./node-info.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { spreadOver } from "./spread.ts";
 import { Usage } from "./usage.ts";
-import { homeOf } from "./volumes.ts";
+import { VolumePlacement } from "./volumes.ts";
 
 /** The nodes selected for tasks with the same requirements. */
 export interface Placement {
@@ -49,6 +49,5 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
   const infos = task.nodeId === "" ? usage.nodes() : assigned ? [assigned] : [];
   const requirements = requirementsOf(view, { ...task, spec: task.spec! });
   const record = view.record(task.id);
-  const home = record && homeOf(view, record, requirements);
-  return explain({ ...requirements, ...(home && { volumes: home.volumes, home: home.nodeId }) }, infos, now);
+  return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
 }

@@ -146,15 +146,7 @@ export class Pool {
 }
 
 /** The cache key of the pool for these requirements. */
-export function poolKey({ spec, plugins, encrypted, ipv6, volumes }: Requirements): string {
+export function poolKey({ spec, plugins, encrypted, ipv6 }: Requirements): string {
   const { constraints = [], platforms = [], spread = [] } = spec.placement ?? {};
-  return JSON.stringify([
-    constraints,
-    platforms,
-    spread,
-    plugins,
-    encrypted,
-    ipv6,
-    volumes.map(({ name }) => name),
-  ]);
+  return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6]);
 }

@@ -1,7 +1,6 @@
 import type { PortConfig, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
-import { type ExistingVolume, existingVolumes, volumeTemplates } from "./volumes.ts";
 
 /** An amount of `cpu` (in billionths), `memory` (in bytes) or a kind of generic resource. */
 export interface ResourceAmount {
@@ -20,6 +19,12 @@ export interface Reservation {
   hostPorts: string[];
 }
 
+/** The nodes that have a task's data, and the words for the user. */
+export interface DataNodes {
+  ids: ReadonlySet<string>;
+  text: string;
+}
+
 /** What a task requires of its node. */
 export interface Requirements extends Reservation {
   serviceId: string;
@@ -33,12 +38,8 @@ export interface Requirements extends Reservation {
   /** Whether one of its networks has IPv6, including the ingress network. */
   ipv6: boolean;
   maxReplicas: number;
-  /** Volumes with data that the task uses: only nodes with all of them are suitable. */
-  volumes: ExistingVolume[];
-  /** Names of further volumes, which differ between tasks. */
-  volumeTemplates: string[];
-  /** The only suitable node, because the task's slot has its data there. */
-  home?: string | undefined;
+  /** The only suitable nodes for one task, because of its volumes. */
+  data?: DataNodes | undefined;
 }
 
 const reservationCache = new WeakMap<TaskTemplate, Reservation>();
@@ -60,8 +61,6 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
       (template.ports.some(isIngress) && view.ingressNetwork()?.spec?.ipv6 === true),
     ...reservationOf(template),
     maxReplicas: spec.placement?.maxReplicas ?? 0,
-    volumes: existingVolumes(view, template),
-    volumeTemplates: volumeTemplates(view, template),
   };
 }
 

@@ -1,4 +1,4 @@
-import { append, type Millis } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -10,13 +10,14 @@ import {
   type TaskGroup,
   type TaskRecord,
 } from "../store/mod.ts";
+import { dataMounts, dataVolumes } from "../volumes/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { Pending, type PendingTasks } from "./pending.ts";
 import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
-import { homeOf } from "./volumes.ts";
+import { VolumePlacement } from "./volumes.ts";
 
 /** Most assignments in one round, which then takes about 20 ms and leaves time for the leader's other work. */
 const MAX_ASSIGNMENTS = 10_000;
@@ -32,13 +33,24 @@ type Scheduler = (
 export function scheduler(): Scheduler {
   const usage = new Usage();
   const pending = new Pending();
+  /** When tasks that wait for the rest of their stack are due. */
+  let deferredUntil = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
     usage.sync(view, changed);
     pending.sync(view, changed);
-    if (mayFreeResources(changed)) pending.retry();
+    if (mayFreeResources(changed) || deferredUntil <= now) {
+      pending.retry();
+      deferredUntil = Number.POSITIVE_INFINITY;
+    }
+    const round = { view, usage, volumes: new VolumePlacement(view), now };
     const assignments: TaskAssignment[] = [];
     for (const [group, tasks] of pending.take()) {
-      const batch = assign(view, usage, group, tasks, now, MAX_ASSIGNMENTS - assignments.length);
+      const until = round.volumes.waitsUntil(tasks.values().next().value!);
+      if (until > now) {
+        deferredUntil = Math.min(deferredUntil, until);
+        continue;
+      }
+      const batch = assign(round, group, tasks, MAX_ASSIGNMENTS - assignments.length);
       for (const assignment of batch.assignments) assignments.push(assignment);
       if (!batch.complete) pending.putBack(group);
       if (assignments.length >= MAX_ASSIGNMENTS) break;
@@ -46,13 +58,17 @@ export function scheduler(): Scheduler {
     const actions = inBatches(assignments).map(
       (batch): Action => ({ kind: { $case: "assignTasks", value: { tasks: batch } } }),
     );
-    return pending.done ? { actions } : { actions, wakeAt: now };
+    const wakeAt = pending.done ? deferredUntil : now;
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
   };
 }
 
 /** Whether a change may have freed resources, so that pending tasks fit. */
 function mayFreeResources(changed: ChangeSet): boolean {
-  if (changed.full || changed.nodes.size > 0) return true;
+  if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
+  // the label of volumes that are only caches may have been added
+  for (const { before, after } of changed.services.values())
+    if (before && after && dataMounts(after.spec).length < dataMounts(before.spec).length) return true;
   for (const { before, after } of changed.tasks.values()) {
     if (!before || !occupiesNode(before)) continue;
     if (!after || !occupiesNode(after) || (isWanted(before) && !isWanted(after))) return true;
@@ -66,32 +82,37 @@ interface AssignmentBatch {
   complete: boolean;
 }
 
-function assign(
-  view: StoreView,
-  usage: Usage,
-  group: TaskGroup,
-  tasks: PendingTasks,
-  now: Millis,
-  limit: number,
-): AssignmentBatch {
-  const requirements = requirementsOf(view, group);
-  // Either all tasks of a group have a preset node (global services), or none has.
-  const [first] = tasks.values();
-  return first!.nodeId !== ""
-    ? assignToPresetNodes(usage, requirements, tasks, limit)
-    : assignToBestNodes(view, usage, requirements, tasks, now, limit);
+/** What one round of the scheduler works with. */
+interface Round {
+  view: StoreView;
+  usage: Usage;
+  volumes: VolumePlacement;
+  now: Millis;
 }
 
-function assignToPresetNodes(
-  usage: Usage,
-  requirements: Requirements,
+function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
+  const requirements = requirementsOf(round.view, group);
+  // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
+  const [first] = tasks.values();
+  if (first!.nodeId !== "")
+    return assignEach(tasks, limit, (task) =>
+      assignToPresetNode(round.usage, { ...requirements, data: round.volumes.nodesFor(task) }, task),
+    );
+  return dataVolumes(round.view, first!).length > 0
+    ? assignToVolumes(round, requirements, tasks, limit)
+    : assignToBestNodes(round, requirements, tasks, limit);
+}
+
+/** `place` returns a task's assignment, or the reason why there is none. */
+function assignEach(
   tasks: PendingTasks,
   limit: number,
+  place: (task: TaskRecord) => TaskAssignment | string,
 ): AssignmentBatch {
   const assignments: TaskAssignment[] = [];
   for (const task of tasks.values()) {
     if (assignments.length >= limit) return { assignments, complete: false };
-    const result = assignToPresetNode(usage, requirements, task);
+    const result = place(task);
     if (typeof result !== "string") assignments.push(result);
     else if (task.err !== result) assignments.push(refusal(task, result));
   }
@@ -99,26 +120,17 @@ function assignToPresetNodes(
 }
 
 function assignToBestNodes(
-  view: StoreView,
-  usage: Usage,
+  { view, usage, now }: Round,
   requirements: Requirements,
   tasks: PendingTasks,
-  now: Millis,
   limit: number,
 ): AssignmentBatch {
   const batch: TaskRecord[] = [];
-  const returned: TaskAssignment[] = [];
-  let examined = 0;
   for (const task of tasks.values()) {
-    if (batch.length + returned.length >= limit) break;
-    examined++;
-    const result = returnToVolumes(view, usage, requirements, task);
-    if (result === undefined) batch.push(task);
-    else if (typeof result !== "string") returned.push(result);
-    else if (result !== task.err) returned.push(refusal(task, result));
+    if (batch.length >= limit) break;
+    batch.push(task);
   }
-  const complete = examined === tasks.size;
-  if (batch.length === 0) return { assignments: returned, complete };
+  const complete = batch.length === tasks.size;
   const restoreCounts = excludeReplacedTasks(view, usage, batch);
   const ids = batch.map((task) => task.id);
   const { placements, err } = placeTasks(usage, requirements, ids, now);
@@ -128,10 +140,8 @@ function assignToBestNodes(
     err: "",
     ...placement,
   }));
-  append(assignments, returned);
   if (err === "") return { assignments, complete };
-  const unplaced = complete ? batch.slice(placements.length) : [...tasks.values()].slice(placements.length);
-  for (const task of unplaced) {
+  for (const task of [...tasks.values()].slice(placements.length)) {
     if (task.err === err) continue;
     if (assignments.length >= limit) return { assignments, complete: false };
     assignments.push(refusal(task, err));
@@ -140,22 +150,31 @@ function assignToBestNodes(
 }
 
 /**
- * Assigns the task to the node that has the data of its slot, or returns the reason why that is not possible. Undefined if
- * there is no such node.
+ * Assigns each task to a node that has its data. Replicas that start together get a new volume on each of their nodes, unless
+ * another service mounts it too.
  */
-function returnToVolumes(
-  view: StoreView,
-  usage: Usage,
+function assignToVolumes(
+  { view, usage, volumes, now }: Round,
   requirements: Requirements,
-  task: TaskRecord,
-): TaskAssignment | string | undefined {
-  const home = homeOf(view, task, requirements);
-  const info = home && usage.node(home.nodeId);
-  if (!info) return undefined;
-  if (findRejectingFilter(requirements, info))
-    return noSuitableNode({ ...requirements, volumes: home.volumes, home: home.nodeId }, usage.nodes());
-  const genericResources = usage.reserve(info, requirements, task.id);
-  return { taskId: task.id, nodeId: info.node.id, err: "", genericResources };
+  tasks: PendingTasks,
+  limit: number,
+): AssignmentBatch {
+  const restoreCounts = excludeReplacedTasks(view, usage, [...tasks.values()]);
+  const batch = assignEach(tasks, limit, (task) => {
+    const { placements, err } = placeTasks(
+      usage,
+      { ...requirements, data: volumes.nodesFor(task) },
+      [task.id],
+      now,
+    );
+    if (!placements[0]) return err;
+    if (volumes.isShared(task)) volumes.claim(task, placements[0].nodeId);
+    return { taskId: task.id, err: "", ...placements[0] };
+  });
+  restoreCounts();
+  for (const { taskId, nodeId } of batch.assignments)
+    if (nodeId !== "") volumes.claim(tasks.get(taskId)!, nodeId);
+  return batch;
 }
 
 function refusal(task: TaskRecord, err: string): TaskAssignment {

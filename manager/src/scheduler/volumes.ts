@@ -1,108 +1,171 @@
-import { type Node, NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { expandTemplate } from "@creel/shared/task-template";
-import { isPerNode, type StoreView, type TaskGroup, type TaskRecord } from "../store/mod.ts";
+import type { Millis } from "@creel/shared";
+import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { acceptsTasks, isDown, isPerNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import {
+  createdOn,
+  dataMounts,
+  dataVolumes,
+  isOnEachNode,
+  Locations,
+  newCopy,
+  stateOf,
+  userName,
+} from "../volumes/mod.ts";
+import { fitsSpec } from "./filters.ts";
+import type { DataNodes } from "./requirements.ts";
 
-/** Label of services whose volumes are only caches: their tasks may run on any node. */
-const LABEL = "creel.volumes";
+/** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
+const STACK_PAUSE_MS = 1_500;
+const MAX_STACK_WAIT_MS = 30_000;
 
-/** A local volume with data, and the nodes that have it. */
-export interface ExistingVolume {
-  name: string;
-  nodes: Node[];
-}
+/** Decides which nodes a task may run on because of its volumes, during one round of the scheduler. */
+export class VolumePlacement {
+  readonly #view: StoreView;
+  /** Copies that the tasks which were assigned in this round will create. */
+  readonly #claims = new Map<string, VolumeCopy[]>();
+  readonly #companions = new Map<string, Service[]>();
 
-/**
- * The task's named local volumes that exist already: it has to run where they are. Volumes that do not exist yet are created
- * on the task's node.
- */
-export function existingVolumes(
-  view: StoreView,
-  template: Pick<TaskGroup, "serviceId" | "spec">,
-): ExistingVolume[] {
-  return onNodes(
-    view,
-    localVolumes(view, template).filter((name) => !name.includes("{{")),
-  );
-}
+  constructor(view: StoreView) {
+    this.#view = view;
+  }
 
-/** Names of volumes that differ between the service's tasks: `data-{{.Task.Slot}}`. */
-export function volumeTemplates(view: StoreView, template: Pick<TaskGroup, "serviceId" | "spec">): string[] {
-  return localVolumes(view, template).filter((name) => name.includes("{{"));
-}
+  /** The nodes with the task's data, or on which its new volumes are to be; undefined if any node will do. */
+  nodesFor(task: TaskRecord): DataNodes | undefined {
+    const service = this.#view.service(task.serviceId);
+    const names = dataVolumes(this.#view, task);
+    if (!service || names.length === 0) return undefined;
+    const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
+    const [first, ...others] = located;
+    if (!first) return isPerNode(service) ? undefined : this.#nodesForNew(service);
+    return {
+      ids: new Set([...first.ids].filter((id) => others.every(({ ids }) => ids.has(id)))),
+      text: located.map(({ text }) => text).join("; "),
+    };
+  }
 
-function onNodes(view: StoreView, names: string[]): ExistingVolume[] {
-  if (names.length === 0) return [];
-  const nodes = view.nodes().filter(({ description }) => description?.volumes.length);
-  return names
-    .map((name) => ({ name, nodes: nodes.filter((node) => hasVolume(node, name)) }))
-    .filter((volume) => volume.nodes.length > 0);
-}
+  /** The task will create its volumes on this node, unless they are there. */
+  claim(task: TaskRecord, nodeId: string): void {
+    for (const name of dataVolumes(this.#view, task)) {
+      if (this.#copiesOf(name).some((copy) => copy.nodeId === nodeId)) continue;
+      this.#claims.set(name, [...(this.#claims.get(name) ?? []), newCopy(this.#view.node(nodeId)!)]);
+    }
+  }
 
-/**
- * Named volumes on the nodes' own disks that hold a service's data, without those that a driver's options place elsewhere, for
- * example on NFS.
- */
-function localVolumes(view: StoreView, { serviceId, spec }: Pick<TaskGroup, "serviceId" | "spec">): string[] {
-  const service = view.service(serviceId);
-  if (service && (isPerNode(service) || service.spec?.labels[LABEL] === "anywhere")) return [];
-  return (spec.container?.mounts ?? [])
-    .filter(
-      ({ type, source, volumeDriver, volumeOptions }) =>
-        type === "volume" &&
-        source !== "" &&
-        (volumeDriver === "" || volumeDriver === "local") &&
-        volumeOptions.device === undefined,
-    )
-    .map(({ source }) => source);
-}
+  /** Whether other services mount one of the task's volumes. Then its replicas do not get a volume each. */
+  isShared({ serviceId }: TaskRecord): boolean {
+    const service = this.#view.service(serviceId);
+    return service !== undefined && this.#companionsOf(service).length > 1;
+  }
 
-export function hasVolume({ description }: Node, name: string): boolean {
-  return description?.volumes.includes(name) ?? false;
-}
+  /** Until when a task with a new volume waits for further services of its stack, which may mount it too. */
+  waitsUntil(task: TaskRecord): Millis {
+    const service = this.#view.service(task.serviceId);
+    const stack = stackOf(service);
+    const isNew = (name: string) => this.#copiesOf(name).length === 0;
+    if (!service || isPerNode(service) || stack === undefined || !dataVolumes(this.#view, task).some(isNew))
+      return 0;
+    const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
+    const last = this.#view
+      .services()
+      .reduce((time, each) => (stackOf(each) === stack ? Math.max(time, createdAt(each)) : time), 0);
+    return Math.min(last + STACK_PAUSE_MS, createdAt(service) + MAX_STACK_WAIT_MS);
+  }
 
-/** The node that has the data of a task's slot, and the volumes with it. */
-export interface Home {
-  nodeId: string;
-  volumes: ExistingVolume[];
-}
+  #copiesOf(name: string): VolumeCopy[] {
+    return [...Locations.of(this.#view).copiesOf(name), ...(this.#claims.get(name) ?? [])];
+  }
 
-/**
- * Where a task has to run because its slot has its data there. Several nodes may have volumes of the same name, each with its
- * own data: the task returns to the node of the previous task.
- */
-export function homeOf(
-  view: StoreView,
-  task: TaskRecord,
-  { volumes, volumeTemplates: templates }: { volumes: ExistingVolume[]; volumeTemplates: string[] },
-): Home | undefined {
-  if (volumes.length + templates.length === 0) return undefined;
-  const own = onNodes(view, expand(templates, task));
-  const all = [...volumes, ...own];
-  const [first, ...others] = all;
-  const suitable = (first?.nodes ?? []).filter((node) => others.every(({ nodes }) => nodes.includes(node)));
-  const previous = previousNode(view, task);
-  const node = suitable.find(({ id }) => id === previous) ?? (own.length > 0 ? suitable[0] : undefined);
-  return node && { nodeId: node.id, volumes: all };
-}
+  /** The nodes where the task finds its data in one volume; undefined if there is no data. */
+  #locate(name: string, service: Service, task: TaskRecord): DataNodes | undefined {
+    const view = this.#view;
+    const all = this.#copiesOf(name);
+    const user = userName(service, task);
+    const own = all.filter((copy) => Object.hasOwn(copy.users, user));
+    if (isPerNode(service)) {
+      const here = all.filter(({ nodeId }) => nodeId === task.nodeId);
+      return here.length === 0 ? undefined : describe(view, name, here);
+    }
+    if (own.length > 0) return describe(view, name, own);
+    const ofServices = all.filter((copy) => !isOnlyOfGlobals(copy));
+    const copies = ofServices.length > 0 ? ofServices : all;
+    // Names count only where the cluster has no record: for volumes that a user has made, and for further replicas.
+    const mode = service.spec?.mode;
+    const isFurtherReplica = mode?.$case === "replicated" && mode.value.replicas > 1 && !this.isShared(task);
+    const isUnrecorded = (node: Node) =>
+      createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
+    const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
+    const candidates = [...copies, ...named.map(newCopy)];
+    return candidates.length === 0 ? undefined : describe(view, name, candidates);
+  }
 
-/** The names for a task that has no node yet. */
-function expand(templates: string[], record: TaskRecord): string[] {
-  if (templates.length === 0) return [];
-  const context = { task: record.toTask(), nodeId: "", node: NodeDescription.fromPartial({}) };
-  try {
-    return templates.map((text) => expandTemplate(text, context, "mount source"));
-  } catch {
-    // such a task is refused by its node
-    return [];
+  /** For a service whose volumes are all new: the nodes that also suit the services which share volumes with it. */
+  #nodesForNew(service: Service): DataNodes | undefined {
+    const companions = this.#companionsOf(service);
+    if (companions.length < 2) return undefined;
+    const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
+      nodes.some(test) ? nodes.filter(test) : nodes;
+    let nodes = this.#view
+      .nodes()
+      .filter((node) => acceptsTasks(node) && fitsSpec(service.spec!.task!, node));
+    for (const { source } of companions.flatMap(({ spec }) => dataMounts(spec))) {
+      const copies = this.#copiesOf(source);
+      nodes = narrow(nodes, (node) =>
+        copies.length > 0
+          ? copies.some(({ nodeId }) => nodeId === node.id)
+          : createdOn(node, source) !== undefined,
+      );
+    }
+    for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec!.task!, node));
+    if (nodes.length === 0) return undefined;
+    const others = companions.filter((each) => each !== service).map(({ spec }) => spec!.name);
+    return {
+      ids: new Set(nodes.map(({ id }) => id)),
+      text: `it has to run with ${others.join(", ")} to share volumes`,
+    };
+  }
+
+  /** The service, and those that share volumes with it, also by way of others. */
+  #companionsOf(service: Service): Service[] {
+    const known = this.#companions.get(service.id);
+    if (known) return known;
+    const found = new Set([service]);
+    for (const { spec } of found)
+      for (const { source } of dataMounts(spec))
+        for (const other of Locations.of(this.#view).servicesOf(source))
+          if (!isPerNode(other)) found.add(other);
+    this.#companions.set(service.id, [...found]);
+    return [...found];
   }
 }
 
-/** The node of the slot's previous task that ran. */
-function previousNode(view: StoreView, task: TaskRecord): string | undefined {
-  let last: TaskRecord | undefined;
-  for (const other of view.recordsOfService(task.serviceId)) {
-    if (other.slot !== task.slot || other.id === task.id || other.runningSince === 0) continue;
-    if (!last || other.runningSince > last.runningSince) last = other;
+function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
+  const names = Object.keys(users);
+  return names.length > 0 && names.every(isOnEachNode);
+}
+
+/** The nodes that have these copies; the text says what to do if none of them can be used. */
+function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
+  const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
+  const ids = new Set(present.map(({ nodeId }) => nodeId));
+  if (present.length === 0) return { ids, text: missingText(view, name, copies[0]!) };
+  const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId)))
+    ? ", which is down: start it, or remove it with docker node rm --force to start with an empty volume"
+    : "";
+  return {
+    ids,
+    text: `the data of volume ${name} is on ${present.map((c) => c.hostname).join(", ")}${remedy}`,
+  };
+}
+
+function missingText(view: StoreView, name: string, copy: VolumeCopy): string {
+  const was = `the data of volume ${name} was on ${copy.hostname}`;
+  const adopt = (node: string) => `creel volume adopt ${name} ${node}`;
+  switch (stateOf(view, name, copy)) {
+    case "node removed":
+      return `${was}, which was removed from the cluster: let it join again, or start with the volume of another node, restored or empty: ${adopt("NODE")}`;
+    case "replaced":
+      return `${was}, whose volume of that name is another one now; to start with that one: ${adopt(copy.hostname)}`;
+    default:
+      return `${was}, which has no such volume now: restore it, or accept an empty one, and run ${adopt(copy.hostname)}`;
   }
-  return last?.nodeId;
 }

@@ -1,5 +1,12 @@
 import type { ErrorCode, Millis } from "@creel/shared";
-import type { Config, Network, Node, Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type {
+  Config,
+  Network,
+  Node,
+  Secret,
+  Service,
+  VolumeRecord,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { TaskRecord } from "./task-row.ts";
 
 /** The change of one object: `before` is missing if it was created, `after` if it was removed. */
@@ -33,6 +40,7 @@ export interface ChangeSet {
   readonly networks: ReadonlyMap<string, Change<Network>>;
   readonly secrets: ReadonlyMap<string, Change<Secret>>;
   readonly configs: ReadonlyMap<string, Change<Config>>;
+  readonly volumes: ReadonlyMap<string, Change<VolumeRecord>>;
   readonly tasks: ReadonlyMap<string, Change<TaskRecord>>;
   readonly refusals: readonly Refusal[];
 }
@@ -52,6 +60,7 @@ export function noChange(index: number, time: Millis): ChangeSet {
     networks: NONE,
     secrets: NONE,
     configs: NONE,
+    volumes: NONE,
     tasks: NONE,
     refusals: [],
   };
@@ -71,6 +80,7 @@ export function isEmpty(c: ChangeSet): boolean {
     c.networks.size === 0 &&
     c.secrets.size === 0 &&
     c.configs.size === 0 &&
+    c.volumes.size === 0 &&
     c.tasks.size === 0
   );
 }
@@ -92,6 +102,7 @@ export function mergeChanges(first: ChangeSet, then: ChangeSet): ChangeSet {
     networks: mergeMaps(first.networks, then.networks),
     secrets: mergeMaps(first.secrets, then.secrets),
     configs: mergeMaps(first.configs, then.configs),
+    volumes: mergeMaps(first.volumes, then.volumes),
     tasks: mergeMaps(first.tasks, then.tasks),
     refusals: [],
   };

@@ -11,9 +11,26 @@ export {
 } from "./changes.ts";
 export { listenersOn, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
-export { acceptsTasks, isAwaited, isDown, isDrained, isReady, isUnavailable } from "./node-state.ts";
+export {
+  acceptsTasks,
+  hasLeft,
+  isAwaited,
+  isDown,
+  isDrained,
+  isReady,
+  isUnavailable,
+  LEFT,
+} from "./node-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
-export { isGlobal, isJob, isPerNode, isReplicated, isUpdating } from "./service-state.ts";
+export {
+  isGlobal,
+  isJob,
+  isOfCurrentRun,
+  isPerNode,
+  isReplicated,
+  isUpdating,
+  stackOf,
+} from "./service-state.ts";
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";

@@ -28,3 +28,11 @@ export function isDrained(node: Node | undefined): boolean {
 export function acceptsTasks(node: Node): boolean {
   return isReady(node) && node.spec?.availability === Availability.AVAILABILITY_ACTIVE;
 }
+
+/** The status message of a node that has said that it leaves. */
+export const LEFT = "node left the cluster";
+
+/** Whether the node has left the cluster: it does not come back under its id. */
+export function hasLeft(node: Node): boolean {
+  return isDown(node) && node.status?.message === LEFT;
+}

@@ -1,4 +1,5 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { TaskRecord } from "./task-row.ts";
 
 export function isReplicated(service: Service): boolean {
   return service.spec?.mode?.$case === "replicated";
@@ -23,4 +24,16 @@ export function isPerNode(service: Service): boolean {
 /** Whether an update or a rollback of the service is in progress. */
 export function isUpdating({ updateStatus }: Service): boolean {
   return updateStatus?.state === "updating" || updateStatus?.state === "rollback_started";
+}
+
+/** The stack of a service, secret or config; undefined if it belongs to none. */
+export function stackOf(
+  object: { spec?: { labels: Record<string, string> } } | undefined,
+): string | undefined {
+  return object?.spec?.labels["com.docker.stack.namespace"];
+}
+
+/** Whether the task belongs to the job's current run. A new value of a secret changes the spec version, but starts no run. */
+export function isOfCurrentRun(job: Service, task: TaskRecord): boolean {
+  return task.group.jobIteration === job.jobStatus?.iteration;
 }

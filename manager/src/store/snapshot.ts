@@ -22,6 +22,7 @@ export function* snapshotSlices(view: StoreView): Generator<Uint8Array> {
   for (const networks of batches(view.networks())) yield encode({ networks });
   for (const secret of view.secrets()) yield encode({ secrets: [secret] });
   for (const config of view.configs()) yield encode({ configs: [config] });
+  for (const volumes of batches(view.volumes())) yield encode({ volumes });
 
   const numbers = new Map<TaskGroup, number>();
   let sets = new Map<TaskGroup, TaskSet>();
@@ -67,6 +68,7 @@ export function readSnapshot(bytes: Uint8Array): { tables: Tables; index: number
   for (const network of snapshot.networks) tables.networks.put(freeze(network));
   for (const secret of snapshot.secrets) tables.secrets.put(freeze(secret));
   for (const config of snapshot.configs) tables.configs.put(freeze(config));
+  for (const volume of snapshot.volumes) tables.volumes.put(freeze(volume));
   const groups = new Map<number, TaskGroup>();
   for (const set of snapshot.taskSets) {
     const group = groups.get(set.group) ?? readGroup(set);

@@ -4,6 +4,7 @@ import * as attachments from "./apply-attachments.ts";
 import * as objects from "./apply-objects.ts";
 import * as data from "./apply-secrets.ts";
 import * as tasks from "./apply-tasks.ts";
+import { putVolume } from "./apply-volumes.ts";
 import { type ChangeSet, fullChange } from "./changes.ts";
 import { readSnapshot } from "./snapshot.ts";
 import { Tables } from "./tables.ts";
@@ -101,6 +102,8 @@ function applyAction(tx: Transaction, { kind }: Action): Outcome {
       return data.removeConfig(tx, kind.value);
     case "setRevision":
       return data.setRevision(tx, kind.value);
+    case "putVolume":
+      return putVolume(tx, kind.value);
     case "createTasks":
       return tasks.createTasks(tx, kind.value);
     case "allocateTasks":

@@ -9,6 +9,7 @@ import {
   type Service,
   type TaskAttachment,
   TaskState,
+  type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
@@ -26,6 +27,7 @@ export class Tables {
   readonly networks = new CowTable<Network>();
   readonly secrets = new CowTable<Secret>();
   readonly configs = new CowTable<Config>();
+  readonly volumes = new CowTable<VolumeRecord>();
   readonly tasks = new CowTable<TaskRow>();
   private readonly byService = new HandleIndex();
   private readonly byNode = new HandleIndex();
@@ -127,6 +129,7 @@ export class Tables {
       networks: this.networks.view(),
       secrets: this.secrets.view(),
       configs: this.configs.view(),
+      volumes: this.volumes.view(),
       tasks: this.tasks.view(),
       byService: this.byService.view(),
       byNode: this.byNode.view(),

@@ -127,6 +127,7 @@ export class TaskRow {
       jobIteration: this.group.jobIteration,
       runningSince: this.runningSince,
       genericResources: this.genericResources,
+      volumes: {},
       madeBy: this.madeBy,
       stoppedBy: this.stoppedBy,
     };

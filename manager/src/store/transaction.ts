@@ -8,6 +8,7 @@ import type {
   Node,
   Secret,
   Service,
+  VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Change, type ChangeSet, noteChange, type Refusal } from "./changes.ts";
 import type { Tables } from "./tables.ts";
@@ -34,6 +35,7 @@ export class Transaction {
   private readonly networks = new Map<string, Change<Network>>();
   private readonly secrets = new Map<string, Change<Secret>>();
   private readonly configs = new Map<string, Change<Config>>();
+  private readonly volumes = new Map<string, Change<VolumeRecord>>();
   private readonly tasks = new Map<string, Change<TaskRecord>>();
   private readonly refusals: Refusal[] = [];
 
@@ -104,6 +106,15 @@ export class Transaction {
     this.tables.configs.remove(id);
   }
 
+  putVolume(volume: VolumeRecord): void {
+    noteChange(this.volumes, volume.id, this.tables.volumes.get(volume.id), volume);
+    this.tables.volumes.put(volume);
+  }
+  removeVolume(name: string): void {
+    noteChange(this.volumes, name, this.tables.volumes.get(name), undefined);
+    this.tables.volumes.remove(name);
+  }
+
   /** Stores a new row; the caller must not change it afterwards. */
   putTask(row: TaskRow): void {
     row.version = this.index;
@@ -128,6 +139,7 @@ export class Transaction {
       networks: this.networks,
       secrets: this.secrets,
       configs: this.configs,
+      volumes: this.volumes,
       tasks: this.tasks,
       refusals: this.refusals,
     };

@@ -8,6 +8,7 @@ import {
   type Service,
   type Task,
   type TaskState,
+  type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { CowTableView } from "./cow-table.ts";
 import type { HandleIndexView } from "./handle-index.ts";
@@ -23,6 +24,7 @@ export interface ViewParts {
   networks: CowTableView<Network>;
   secrets: CowTableView<Secret>;
   configs: CowTableView<Config>;
+  volumes: CowTableView<VolumeRecord>;
   tasks: CowTableView<TaskRow>;
   byService: HandleIndexView;
   byNode: HandleIndexView;
@@ -102,6 +104,13 @@ export class StoreView {
   }
   configByName(name: string): Config | undefined {
     return this.parts.configs.find((c) => c.spec?.name === name);
+  }
+
+  volumes(): VolumeRecord[] {
+    return [...this.parts.volumes];
+  }
+  volume(name: string): VolumeRecord | undefined {
+    return this.parts.volumes.get(name);
   }
 
   /** The number of objects of each kind. */

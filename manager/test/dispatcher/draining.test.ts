@@ -21,6 +21,21 @@ describe("dispatcher/draining", () => {
     draining.clear();
   });
 
+  it("the next user of its volume on that node is held back with it", () => {
+    const using = (id: string, source: string, nodeId = "n") =>
+      ({ ...task, id, nodeId, spec: { container: { mounts: [{ type: "volume", source }] } } }) as TaskRecord;
+    const [old, next] = [using("old", "data"), using("next", "data")];
+    const draining = new DrainingTasks(new HandClock(), () => {});
+    draining.add([old], endpoints);
+    const held = [next, using("a", "other"), using("b", "data", "m")].map((each) =>
+      draining.holdSuccessor(each),
+    );
+    assert.deepEqual(held, [true, false, false]);
+    assert.deepEqual(draining.release([node(6)]), []);
+    assert.deepEqual(draining.release([node(7)]), [old, next]);
+    draining.clear();
+  });
+
   it("it does not wait for long", () => {
     const clock = new HandClock();
     let released: TaskRecord[] = [];

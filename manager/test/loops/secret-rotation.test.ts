@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
+import { proposalFor } from "../../src/control/control.ts";
 import { rotateSecretOrConfig } from "../../src/control/secrets.ts";
 import { SECRETS } from "../../src/secrets-and-configs.ts";
 import { isFinished } from "../../src/store/mod.ts";
@@ -182,4 +184,84 @@ describe("rotation of secrets and configs", () => {
       }
     });
   }
+});
+
+describe("a new value", () => {
+  const labels = { "com.docker.stack.namespace": "shop" };
+  function request(sim: Sim, kind: ControlRequest["kind"]): void {
+    const clock = { now: () => sim.now, after: () => assert.fail("nothing waits") };
+    const context = { view: sim.view, raft: {} as RaftStatus, clock, random: sim.random };
+    sim.apply(...proposalFor({ kind }, context).actions);
+  }
+  /** As the API sends it: without a revision. */
+  function update(sim: Sim, id: string, image: string, replicas = 2): void {
+    const task = aTaskSpec({ container: { image, secrets: [aReference("key", "key", 0)] } });
+    const value = { id, version: sim.view.service(id)!.meta!.version, rollback: false };
+    request(sim, {
+      $case: "updateService",
+      value: { ...value, spec: aServiceSpec(id, replicas, { labels, task }) },
+    });
+  }
+  /** A stack whose deployment has changed the secret; `pairs` collects the images and revisions of all tasks. */
+  function staged() {
+    const sim = running();
+    sim.apply(putSecret({ ...secret(sim), spec: { ...secret(sim).spec!, labels } }));
+    for (const id of ["a", "b"]) update(sim, id, id);
+    const pairs = new Set<string>();
+    sim.onApply = (view) => {
+      for (const { spec } of view.records())
+        pairs.add(`${spec.container!.image} ${spec.container!.secrets[0]!.revision}`);
+    };
+    const { id, meta, spec } = secret(sim);
+    request(sim, {
+      $case: "updateSecret",
+      value: { id, version: meta!.version, spec, data: Buffer.from("new") },
+    });
+    sim.run(3_000);
+    return { sim, pairs: () => [...pairs].sort() };
+  }
+
+  it("of a deployment reaches a service together with its new image, and goes back with it", () => {
+    const { sim, pairs } = staged();
+    update(sim, "a", "a:2");
+    sim.run(60_000);
+    assert.deepEqual(pins(sim), ["a2", "a2", "b2", "b2"], "b gets it although the client has gone");
+    assert.equal(secret(sim).rotation!.state, "completed");
+    const version = sim.view.service("a")!.meta!.version;
+    request(sim, { $case: "updateService", value: { id: "a", version, spec: undefined, rollback: true } });
+    sim.run(60_000);
+    update(sim, "a", "a", 3);
+    sim.run(60_000);
+    assert.deepEqual(pins(sim), ["a1", "a1", "a1", "b2", "b2"]);
+    assert.deepEqual(pairs(), ["a 1", "a:2 2", "b 1", "b 2"]);
+  });
+
+  it("of a deployment that fails is undone together with the images", () => {
+    const { sim, pairs } = staged();
+    sim.broken.set("b:2", TaskState.TASK_STATE_STARTING);
+    update(sim, "a", "a:2");
+    update(sim, "b", "b:2");
+    sim.run(120_000);
+    assert.equal(secret(sim).rotation!.state, "undone");
+    assert.deepEqual(pins(sim), ["a1", "a1", "b1", "b1"]);
+    assert.deepEqual(pairs(), ["a 1", "a:2 2", "b 1", "b:2 2"]);
+  });
+
+  it("does not run finished jobs again, nor services that run once", () => {
+    const sim = running();
+    sim.short.add("job").add("once");
+    sim.service(
+      "job",
+      spec("job", { mode: { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletions: 2 } } }),
+    );
+    const once = spec("once");
+    sim.service("once", { ...once, task: aTaskSpec({ ...once.task, restart: { condition: "none" } }) });
+    sim.run(30_000);
+    const tasks = () =>
+      ["job", "once"].flatMap((id) => sim.view.recordsOfService(id).map((t) => `${t.id} ${t.state}`));
+    const before = tasks();
+    rotate(sim);
+    sim.run(60_000);
+    assert.deepEqual([secret(sim).rotation!.state, before.length, tasks()], ["completed", 4, before]);
+  });
 });

@@ -1,8 +1,12 @@
 import assert from "node:assert/strict";
-import { Availability, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RaftStatus } from "node-raft-server";
+import { proposalFor } from "../../src/control/control.ts";
+import { LEFT } from "../../src/store/mod.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";
-import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
 
 const withVolume = (replicas: number, image = "db:1", labels: Record<string, string> = {}) =>
   aServiceSpec("db", replicas, {
@@ -18,6 +22,199 @@ function threeNodes(): Sim {
 
 const nodeOf = (sim: Sim, service = "db") => sim.live(service).map((t) => t.nodeId);
 const errors = (sim: Sim) => sim.view.recordsInState(TaskState.TASK_STATE_PENDING).map((t) => t.err);
+
+function request(sim: Sim, kind: ControlRequest["kind"]): string[] {
+  const clock = { now: () => sim.now, after: () => assert.fail("nothing waits") };
+  const { actions, warnings } = proposalFor(
+    { kind },
+    { view: sim.view, raft: {} as RaftStatus, clock, random: sim.random },
+  );
+  sim.apply(...actions);
+  return warnings;
+}
+
+/** A running database, and the nodes with and without its data. */
+function withDatabase() {
+  const sim = threeNodes();
+  sim.service("db", withVolume(1));
+  sim.run(10_000);
+  const [home] = nodeOf(sim);
+  return { sim, home: home!, other: home === "n1" ? "n2" : "n1" };
+}
+
+function removeDatabase(sim: Sim): void {
+  sim.apply({ kind: { $case: "removeService", value: "db" } });
+  sim.run(5_000);
+}
+
+const adopt = (sim: Sim, nodeId: string) =>
+  request(sim, { $case: "adoptVolume", value: { name: "data", nodeId } });
+
+function mounting(name: string, replicas: number, sources: string[], constraints: string[] = []) {
+  const mounts = sources.map((source) => ({ type: "volume", source, target: `/${source}` }));
+  return aServiceSpec(name, replicas, {
+    labels: { "com.docker.stack.namespace": "shop" },
+    task: aTaskSpec({ container: { image: name, mounts }, placement: { constraints } }),
+  });
+}
+
+describe("the record of a volume", () => {
+  it("outlives the service, and is not misled by an empty volume of that name", () => {
+    const { sim, home } = withDatabase();
+    removeDatabase(sim);
+    for (const id of ["n1", "n2", "n3"]) sim.setVolumes(id, ["data"]);
+    sim.kill(home);
+    sim.service("again", withVolume(1));
+    sim.run(20_000);
+    assert.deepEqual(nodeOf(sim, "again"), []);
+    sim.revive(home);
+    sim.run(20_000);
+    assert.deepEqual(nodeOf(sim, "again"), [home]);
+  });
+
+  it("holds if the node has too many volumes to report this one", () => {
+    const { sim, home } = withDatabase();
+    sim.service("db", withVolume(0));
+    sim.run(5_000);
+    sim.setVolumes(
+      home,
+      Array.from({ length: 2_000 }, (_, i) => `a${i}`),
+    );
+    sim.availability(home, Availability.AVAILABILITY_PAUSE);
+    sim.service("db", withVolume(1));
+    sim.run(10_000);
+    assert.match(errors(sim)[0]!, new RegExp(`is on host-${home}$`));
+  });
+
+  it("ends when the user removes the volume after its service", () => {
+    const { sim, home } = withDatabase();
+    removeDatabase(sim);
+    sim.setVolumes(home, []);
+    sim.run(1_000);
+    assert.deepEqual(sim.view.volumes(), []);
+  });
+
+  it("keeps a task waiting whose volume is gone or is another one, until the user adopts it", () => {
+    const { sim, home } = withDatabase();
+    sim.service("db", withVolume(0));
+    sim.run(5_000);
+    sim.setVolumes(home, []);
+    sim.service("db", withVolume(1));
+    sim.run(10_000);
+    assert.match(
+      errors(sim)[0]!,
+      new RegExp(`has no such volume now: .* creel volume adopt data host-${home}`),
+    );
+    sim.setVolumes(home, ["data"]);
+    sim.run(10_000);
+    assert.match(errors(sim)[0]!, /whose volume of that name is another one now/);
+    adopt(sim, home);
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), [home]);
+    assert.deepEqual(sim.refusals, []);
+  });
+
+  it("follows a machine that leaves, is removed and joins again", () => {
+    const { sim, home } = withDatabase();
+    const { description } = sim.view.node(home)!;
+    sim.setNode(home, { state: NodeState.NODE_STATE_DOWN, message: LEFT, addr: "", since: sim.now });
+    request(sim, { $case: "removeNode", value: { id: home, force: false } });
+    sim.run(20_000);
+    assert.match(errors(sim)[0]!, /which was removed from the cluster: let it join again/);
+    sim.apply(putNode(aNode("n4", { description })));
+    sim.run(20_000);
+    assert.deepEqual(nodeOf(sim), ["n4"]);
+  });
+
+  it("moves by adoption only when no task runs with the volume", () => {
+    const { sim, other } = withDatabase();
+    assert.throws(() => adopt(sim, other), /in use by service db/);
+    sim.service("db", withVolume(0));
+    sim.run(5_000);
+    adopt(sim, other);
+    sim.service("db", withVolume(1));
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), [other]);
+  });
+
+  it("is not made for a node that could not create the task's container", () => {
+    const sim = threeNodes();
+    sim.brokenNodes.set(withDatabase().home, TaskState.TASK_STATE_PREPARING);
+    sim.service("db", withVolume(1));
+    sim.run(30_000);
+    assert.ok(sim.view.countInState(TaskState.TASK_STATE_REJECTED) > 0);
+    assert.deepEqual(
+      sim.view.volume("data")!.copies.map((copy) => copy.nodeId),
+      nodeOf(sim),
+    );
+  });
+
+  it("is not stored while a manager of an older release would skip it; the last task shows the node then", () => {
+    const sim = new Sim();
+    sim.apply(putNode(aNode("n1", { manager: { raftId: 1, addr: "n1:2377" } })));
+    sim.service("db", withVolume(1));
+    sim.run(10_000);
+    sim.nodes("n2", "n3");
+    assert.deepEqual([sim.view.volumes(), nodeOf(sim)], [[], ["n1"]]);
+    assert.throws(() => adopt(sim, "n2"), /needs a newer release of Creel on these managers: host-n1/);
+    sim.setVolumes("n2", ["data"]);
+    sim.availability("n1", Availability.AVAILABILITY_DRAIN);
+    sim.run(10_000);
+    assert.deepEqual(nodeOf(sim), []);
+    sim.setNode("n1", undefined, { ...sim.view.node("n1")!.description!, featureLevel: 1 });
+    sim.run(1_000);
+    assert.deepEqual(sim.view.volume("data")!.copies[0]!.users, { "db.1": "db" });
+  });
+});
+
+describe("services that share volumes", () => {
+  it("run on one node that suits them all, in whichever order a stack's services are created", () => {
+    const sim = threeNodes();
+    sim.service("a", mounting("a", 3, ["x"]));
+    sim.run(1_000);
+    sim.service("b", mounting("b", 1, ["y"]));
+    sim.run(1_000);
+    sim.service("c", mounting("c", 1, ["x", "y"], ["node.id==n2"]));
+    sim.run(10_000);
+    assert.deepEqual(
+      ["a", "b", "c"].map((id) => sim.perNode(id)),
+      [{ n2: 3 }, { n2: 1 }, { n2: 1 }],
+    );
+  });
+
+  it("get a warning, once, for two tasks that write at the same time", () => {
+    const sim = threeNodes();
+    const spec = { ...withVolume(2), update: UpdateConfig.fromPartial({ order: "start-first" }) };
+    const warnings = request(sim, { $case: "createService", value: { spec } });
+    assert.deepEqual(
+      warnings.map((text) => /start-first|replicas on one node/.exec(text)?.[0]),
+      ["start-first", "replicas on one node"],
+    );
+    const { id, meta } = sim.view.serviceByName("db")!;
+    assert.deepEqual(
+      request(sim, { $case: "updateService", value: { id, version: meta!.version, spec, rollback: false } }),
+      [],
+    );
+  });
+
+  it("keep their one task when a drain is cancelled", () => {
+    const { sim, home } = withDatabase();
+    const [task] = sim.live("db");
+    // the replacement is created, and the node is active again before it is scheduled
+    sim.availability(home, Availability.AVAILABILITY_DRAIN);
+    let cancelled = false;
+    sim.onApply = (view) => {
+      assert.ok(
+        view.recordsOfService("db").filter((t) => t.desiredState === TaskState.TASK_STATE_RUNNING).length < 2,
+      );
+      if (cancelled || view.recordsOfService("db").length < 2) return;
+      cancelled = true;
+      sim.availability(home, Availability.AVAILABILITY_ACTIVE);
+    };
+    sim.run(20_000);
+    assert.deepEqual([cancelled, sim.live("db"), sim.view.recordsWaiting()], [true, [task], []]);
+  });
+});
 
 describe("services with local volumes", () => {
   it("wait for the node that has the data, and return to it", () => {
@@ -60,14 +257,14 @@ describe("services with local volumes", () => {
     assert.deepEqual(places(), before);
   });
 
-  it("start with an empty volume when the node was removed", () => {
+  it("start with an empty volume when the node was removed by force", () => {
     const sim = threeNodes();
     sim.service("db", withVolume(1));
     sim.run(10_000);
     const [home] = nodeOf(sim);
     sim.kill(home!);
     sim.run(10_000);
-    sim.apply({ kind: { $case: "removeNode", value: home! } });
+    request(sim, { $case: "removeNode", value: { id: home!, force: true } });
     sim.run(10_000);
     assert.equal(nodeOf(sim).length, 1);
     assert.notEqual(nodeOf(sim)[0], home);

@@ -210,13 +210,18 @@ export class Sim {
     const names = (task.spec.container?.mounts ?? [])
       .filter((m) => m.type === "volume")
       .map((m) => expandTemplate(m.source, context, "source"));
-    if (names.every((name) => node.description!.volumes.includes(name))) return;
-    const description = {
-      ...node.description,
-      volumes: [...new Set([...node.description.volumes, ...names])],
-    };
-    const value = { nodeId: node.id, status: node.status, description, dataPathAddr: "" };
-    this.apply({ kind: { $case: "setNodeStatus", value } });
+    this.setVolumes(node.id, [...new Set([...node.description.volumes, ...names])]);
+  }
+
+  /** The node has exactly these volumes; those that it did not have are created now. */
+  setVolumes(id: string, volumes: string[]): void {
+    const { description, status } = this.view.node(id)!;
+    const { volumes: before, volumesCreatedAt: times } = description!;
+    if (volumes.join() === before.join()) return;
+    const volumesCreatedAt = volumes.map(
+      (name) => times[before.indexOf(name)] ?? Math.floor(this.now / 1000),
+    );
+    this.setNode(id, status, { ...description!, volumes, volumesCreatedAt });
   }
 
   private advance(task: TaskRecord): TaskStatus | undefined {
@@ -229,8 +234,11 @@ export class Sim {
     const next = PATH[PATH.indexOf(task.state) + 1];
     if (next === undefined || next > task.desiredState) return undefined;
     const breaksAt = this.brokenNodes.get(task.nodeId) ?? this.broken.get(image);
-    if (next === S.TASK_STATE_READY) this.createVolumes(task);
-    if (breaksAt === undefined || breaksAt > next) return { ...status, state: next };
+    if (breaksAt === undefined || breaksAt > next) {
+      if (next !== S.TASK_STATE_READY) return { ...status, state: next };
+      this.createVolumes(task);
+      return { ...status, state: next, containerId: `c-${task.id}` };
+    }
     if (breaksAt < S.TASK_STATE_STARTING)
       return { ...status, state: S.TASK_STATE_REJECTED, err: "no such image" };
     return this.brokenNodes.has(task.nodeId)

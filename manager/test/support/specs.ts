@@ -27,6 +27,7 @@ export function aNode(id: string, change: Partial<Node> = {}): Node {
       plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
       tunnelKey: Buffer.alloc(32, 1),
       ipv6: true,
+      engineId: `disk-${id}`,
     },
     status: { state: NodeState.NODE_STATE_READY, addr: "10.9.0.1" },
     dataPathAddr: "10.9.0.1",

@@ -384,6 +384,16 @@ export const registry = {
     text: "the cluster is already being rebalanced: {moves} tasks have yet to move",
     hint: "wait until they have moved, then try again",
   },
+  volume_data_missing: {
+    status: 409,
+    grpc: PRECONDITION,
+    text: "the data of volume {name} is missing on this node: the volume was removed, or created again",
+  },
+  managers_outdated: {
+    status: 409,
+    grpc: PRECONDITION,
+    text: "{what} needs a newer release of Creel on these managers: {nodes}",
+  },
   rotation_under_way: {
     status: 409,
     grpc: PRECONDITION,

@@ -103,6 +103,9 @@ function checkContainers(world: World, view: StoreView): string | undefined {
         continue;
       if (!running.has(task.id))
         return `task ${task.id} does not run on ${machine.name}, but is reported as running`;
+      const image = machine.engine.containers.get(task.status.containerId)?.spec?.image;
+      if (task.specVersion === service.specVersion && image !== service.spec?.task?.container?.image)
+        return `task ${task.id} runs ${image}, which its service does not name`;
     }
   }
   return undefined;
@@ -130,6 +133,7 @@ function stateOf(view: StoreView) {
     nodes: byId(view.nodes()),
     services: byId(view.services()),
     networks: byId(view.networks()),
+    volumes: byId(view.volumes()),
     tasks: byId(view.tasks()),
   };
 }

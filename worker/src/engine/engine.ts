@@ -1,14 +1,19 @@
 import { X509Certificate } from "node:crypto";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription, type NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { nodeTlsInfo } from "@creel/shared/tls";
+import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../ports.ts";
+import { TASK_LABEL } from "../tasks/spec.ts";
 import type { EngineClient } from "./client.ts";
 
 /** The part of a node's description that does not come from the engine. */
 export interface NodeFacts {
   hostname(): string;
+  /** The id of the engine, which belongs to its data root. */
+  id: string;
   /** The version of Creel. */
   version: string;
   labels: Record<string, string>;
@@ -21,7 +26,7 @@ export interface NodeFacts {
 }
 
 const RETRY_MS = 500;
-/** The managers receive at most this many listeners, volumes and routes of a node. */
+/** The managers receive at most this many listeners and routes of a node. */
 const MAX_LISTED = 2_000;
 const REMOVE_TIMEOUT_MS = 120_000;
 
@@ -43,6 +48,7 @@ export function workerEngine(
         networks.listListeners({}, limit).catch(() => ({ listeners: [] })),
         client.volumes.list({ sizes: false }, limit),
       ]);
+      const named = await reportedVolumes(client, volumes.volumes);
       const description = NodeDescription.fromPartial({
         hostname: facts.hostname(),
         platform: { os: info.osType || "linux", architecture: info.architecture },
@@ -60,7 +66,10 @@ export function workerEngine(
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,
         listeners: listeners.slice(0, MAX_LISTED),
-        volumes: namedVolumes(volumes.volumes),
+        volumes: named.map(({ name }) => name),
+        volumesCreatedAt: named.map(createdAt),
+        engineId: facts.id,
+        featureLevel: FEATURE_LEVEL,
         tunnelKey: info.tunnelKey,
         ipv6: info.ipv6,
         routedSubnets: info.routedSubnets.slice(0, MAX_LISTED),
@@ -91,6 +100,11 @@ export function workerEngine(
       const open = (await containers.listening({ id })).ports;
       return ports.length === 0 ? open.length > 0 : ports.every((port) => open.includes(port));
     },
+    volumeCreatedAt: (name) =>
+      client.volumes.inspect({ name }).then(createdAt, (error: unknown) => {
+        if (!isCreelError(error, "no_such_volume")) throw error;
+        return undefined;
+      }),
     networks: async () => (await networks.list({})).networks,
     async createNetwork(network) {
       const { networks: known } = await networks.list({});
@@ -105,10 +119,22 @@ export function workerEngine(
   };
 }
 
-/** Volumes that were named by a user: the names of others are random. */
-function namedVolumes(volumes: Volume[]): string[] {
-  const names = volumes.map(({ name }) => name).filter((name) => !/^[0-9a-f]{64}$/.test(name));
-  return names.sort().slice(0, MAX_LISTED);
+/**
+ * Volumes that were named by a user, as the names of others are random. If there are too many: those of tasks, then the
+ * newest.
+ */
+async function reportedVolumes({ containers }: EngineClient, volumes: Volume[]): Promise<Volume[]> {
+  const named = volumes.filter(({ name }) => !/^[0-9a-f]{64}$/.test(name));
+  if (named.length <= MAX_REPORTED_VOLUMES) return named;
+  const tasks = (await containers.list({ all: true, labels: { [TASK_LABEL]: "" } })).containers;
+  const used = new Set(tasks.flatMap(({ spec }) => spec?.mounts.map(({ source }) => source) ?? []));
+  return named
+    .sort((a, b) => Number(used.has(b.name)) - Number(used.has(a.name)) || createdAt(b) - createdAt(a))
+    .slice(0, MAX_REPORTED_VOLUMES);
+}
+
+function createdAt({ createdNanos }: Volume): number {
+  return Number(BigInt(createdNanos) / 1_000_000_000n);
 }
 
 /** Follows the engine's events. After a gap in them, every container is reported as changed. */

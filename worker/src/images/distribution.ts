@@ -70,13 +70,3 @@ async function* fetchOn(
     yield { ...base, state: "failed", error: messageOf(error) };
   }
 }
-
-/** The digest of an image that was not pulled from a registry, on the first of these managers that has it. */
-export async function findDigestOnManagers(
-  managers: { resolve(request: { ref: string }, limits: CallOptions): Promise<{ digest: string }> }[],
-  ref: string,
-  timeoutMs: number,
-): Promise<string | undefined> {
-  const answers = managers.map((manager) => manager.resolve({ ref }, { timeoutMs }).catch(() => undefined));
-  return (await Promise.all(answers)).find((manifest) => manifest !== undefined)?.digest;
-}

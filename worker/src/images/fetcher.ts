@@ -1,7 +1,8 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Clock, CreelError, isCreelError, type Logger, type Random } from "@creel/shared";
+import { type Clock, CreelError, isCreelError, type Logger, messageOf, type Random } from "@creel/shared";
 import type { Progress, RegistryAuth, RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
+import { digestOf, hasRegistry, isImageId, repositoryOf } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
 import { PeerDownloads } from "./peer-downloads.ts";
 import { openPeerSocket } from "./peer-socket.ts";
@@ -9,6 +10,8 @@ import type { PeerDirectory } from "./peers.ts";
 import type { TransferTracker } from "./transfer-tracker.ts";
 
 const PINNED = /^(.+)@(sha256:[0-9a-f]{64})$/;
+/** For a registry to say what a tag means, if this node has an image with that tag. */
+const RESOLVE_TIMEOUT_MS = 5_000;
 
 /** A request for an image on this node. */
 export interface ImageRequest {
@@ -59,7 +62,7 @@ export class ImageFetcher {
   }
 
   /**
-   * Resolves when this node has the image; with true if it had it already. The error of a failed pull holds the registry's
+   * Resolves when this node has the image, of a tag the registry's current one; with true if it had it already. The error of a failed pull holds the registry's
    * response and the nodes that were contacted.
    */
   async ensure(
@@ -67,7 +70,7 @@ export class ImageFetcher {
     signal: AbortSignal,
     onProgress?: (progress: PullProgress) => void,
   ): Promise<boolean> {
-    if (await this.#isPresent(request.ref)) return true;
+    if ((await this.#isPresent(request.ref)) && !(await this.#isOutdated(request))) return true;
     const pull = this.#share(request);
     const timer = onProgress && setInterval(() => onProgress(sumOf(pull.layers.values())), 500);
     try {
@@ -89,6 +92,29 @@ export class ImageFetcher {
     } catch (error) {
       if (isCreelError(error, "no_such_image")) return false;
       throw error;
+    }
+  }
+
+  /**
+   * Whether the registry has another image under the tag than this node. A build whose name has no registry is not looked for, and
+   * a registry that does not answer keeps no task from starting.
+   */
+  async #isOutdated({ ref, auth }: ImageRequest): Promise<boolean> {
+    if (digestOf(ref) !== undefined || isImageId(ref)) return false;
+    const { client, registry, logger } = this.#options;
+    const { repoDigests } = await client.images.inspect({ ref });
+    const pulledAs = repoDigests.filter((name) => repositoryOf(name) === repositoryOf(ref));
+    if (pulledAs.length === 0 && !hasRegistry(ref)) return false;
+    try {
+      const request = { ref, auth, registry: registry(), withConfig: false };
+      const { digest } = await client.images.resolve(request, { timeoutMs: RESOLVE_TIMEOUT_MS });
+      return !pulledAs.some((name) => digestOf(name) === digest);
+    } catch (error) {
+      logger.warn(
+        { image: ref, error: messageOf(error) },
+        "could not ask the registry; using this node's image",
+      );
+      return false;
     }
   }
 

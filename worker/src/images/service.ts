@@ -10,8 +10,10 @@ import type { AuthenticatedCall } from "@creel/shared/tls";
 import type { handleUnaryCall, ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "./fetcher.ts";
+import { findImages } from "./find.ts";
 import { sendBlobFrom } from "./send-blob.ts";
 import type { TransferTracker } from "./transfer-tracker.ts";
+import type { UsedTags } from "./used-tags.ts";
 
 const MAX_DIGESTS = 1000;
 
@@ -19,6 +21,7 @@ export interface NodeImagesOptions {
   client: Pick<EngineClient, "images">;
   fetcher: ImageFetcher;
   transfers: TransferTracker;
+  usedTags: UsedTags;
   /** Rejects if the caller has been removed from the cluster. */
   authorize(call: AuthenticatedCall): Promise<void>;
   logger: Logger;
@@ -39,6 +42,7 @@ export function nodeImagesService(options: NodeImagesOptions): NodeImagesServer 
       return { blobs: digests.map((digest, i) => transfers.stat(digest, sizes[i] ?? -1)) };
     }),
     manifest: unary(authorize, ({ name, digest }) => images.getManifest({ ref: `${name}@${digest}` })),
+    find: unary(authorize, async ({ ref }) => ({ images: await findImages(images, ref, options.usedTags) })),
     resolve: unary(authorize, async ({ ref }) => {
       const { repoDigests } = await images.inspect({ ref });
       if (repoDigests.length > 0) throw new CreelError("no_such_image", { ref });

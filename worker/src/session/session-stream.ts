@@ -30,6 +30,8 @@ export interface SessionHandlers {
   /** A manager has confirmed the session. */
   onOpened(): void;
   onRefusal(refusal: AttachmentRefusal): void;
+  /** The managers have removed this node from the cluster, and given its tasks to others. */
+  onRemoved(): void;
 }
 
 export interface SessionStreamOptions {

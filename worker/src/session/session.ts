@@ -132,6 +132,7 @@ export class Session {
         leader: undefined,
       }));
       if (this.#stop.signal.aborted) return;
+      if (isCreelError(error, "node_removed")) this.#options.handlers.onRemoved();
       const unreachable = isCreelError(error, "remote_unreachable") && !established;
       if (established) backoff.reset();
       if (!unreachable) unreachableBackoff.reset();

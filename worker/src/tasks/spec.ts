@@ -17,6 +17,8 @@ function resourceEnv({ genericResources }: Task): string[] {
   });
 }
 
+/** For tasks without a grace period of their own. */
+export const DEFAULT_GRACE_SECONDS = 10;
 const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 /** Whether load balancers send connections to the task: they have to stop before the task does. */
@@ -109,7 +111,7 @@ export function containerSpec(
 export function graceSeconds(task: Task): number {
   const ms = task.spec?.container?.stopGracePeriod ?? 0;
   if (ms === 0 && task.spec?.container?.stopGracePeriodNanos === 0) return 0;
-  return ms > 0 ? Math.min(Math.max(1, Math.round(ms / 1000)), MAX_GRACE_SECONDS) : 10;
+  return ms > 0 ? Math.min(Math.max(1, Math.round(ms / 1000)), MAX_GRACE_SECONDS) : DEFAULT_GRACE_SECONDS;
 }
 
 /**
@@ -120,11 +122,11 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
   const sorted = [...task.attachments].sort(
     (a, b) => Number(ingress.has(b.networkId)) - Number(ingress.has(a.networkId)),
   );
-  const list = sorted.map(({ networkId, address, aliases }) =>
+  // Without their aliases: those are names of the service, and resolve to its virtual address alone.
+  const list = sorted.map(({ networkId, address }) =>
     NetworkAttachment.fromPartial({
       network: networkId,
       address,
-      aliases,
       driverOptions: task.spec?.networks.find(({ target }) => target === networkId)?.driverOptions,
     }),
   );

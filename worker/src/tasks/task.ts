@@ -7,12 +7,15 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { type TemplateContext, taskName } from "@creel/shared/task-template";
+import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import type { Engine } from "../ports.ts";
+import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import { readinessCheck } from "./readiness.ts";
 import { secretAndConfigFiles, secretAndConfigKeys } from "./secret-files.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
-import { containerSpec, graceSeconds, isLoadBalanced } from "./spec.ts";
+import { containerSpec, graceSeconds, isLoadBalanced, TASK_LABEL } from "./spec.ts";
+import { checkVolumes, hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
 /** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
@@ -20,11 +23,8 @@ const DRAIN_MS = 500;
 const SIGKILLED = 137;
 /** The managers receive at most this many characters of a health check's output. */
 const MAX_HEALTH_OUTPUT = 200;
-/** Errors of calls while the engine restarts or hangs; such calls are retried. */
-const TRANSIENT_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable"] as const;
-
-/** States of containers that do not run any more. */
-const ENDED: ReadonlySet<string> = new Set(["exited", "dead"]);
+/** How often a task looks whether the previous user of its volume has ended. */
+const VOLUME_POLL_MS = 100;
 /** For the values of secrets and configs to arrive on this node. */
 const SECRETS_TIMEOUT_MS = 60_000;
 
@@ -41,33 +41,68 @@ export interface TaskEnvironment {
   report(taskId: string, status: TaskStatus): void;
   /** Sends the node's description to the managers if it has changed. */
   describeNode(): Promise<void>;
+  /** Aborts when the worker stops. */
+  signal: AbortSignal;
 }
+
+/** What the runners of a node share. */
+export interface RunnerEnvironment extends TaskEnvironment {
+  calls: EngineCalls;
+  intentOf(container: Container): Intent;
+}
+
+/** How a container's process has ended. */
+interface Exit {
+  exitCode: number;
+  error: string;
+}
+
+/** How a task has ended; `exitCode` only if its process has run. */
+interface End {
+  state: TaskState;
+  message: string;
+  err?: string;
+  exitCode?: number;
+}
+
+const shutdownBefore = (step: string): End => ({
+  state: TaskState.TASK_STATE_SHUTDOWN,
+  message: `shutdown before it was ${step}`,
+});
+const failed = (message: string, err: string): End => ({ state: TaskState.TASK_STATE_FAILED, message, err });
 
 /**
  * Runs one task: prepares, starts, watches and stops its container. The task's state only moves forward, and each new state
  * is reported. `update` changes the desired state.
+ *
+ * A container runs only while its task does: a final state is reported only after the engine has confirmed that the container
+ * does not run, and a container that is started again afterwards is killed.
  */
 export class TaskRunner {
-  readonly #env: TaskEnvironment;
+  readonly #env: RunnerEnvironment;
   #task: Task;
   #state: TaskState;
+  #status: TaskStatus | undefined;
   #containerId: string;
   #pid = 0;
   #removed = false;
   #changed: () => void = () => {};
   #stopping: Promise<void> | undefined;
+  #ending = false;
+  #ended = false;
   /** Whether the task's container had ended before the worker's start. */
   readonly hadEnded: boolean;
   /** Resolves when the task has ended and its final status is reported. */
   readonly done: Promise<void>;
 
   /** `container`: the task's container, if it exists from before the worker's start. */
-  constructor(env: TaskEnvironment, task: Task, container: Container | undefined) {
+  constructor(env: RunnerEnvironment, task: Task, container: Container | undefined) {
     this.#env = env;
     this.#task = task;
     this.#state = task.status?.state ?? TaskState.TASK_STATE_ASSIGNED;
+    this.#status = task.status;
     this.#containerId = container?.id ?? "";
-    this.hadEnded = ENDED.has(container?.state?.status ?? "");
+    this.hadEnded = container !== undefined && hasEnded(container);
     this.done = this.#run(container);
   }
 
@@ -75,14 +110,22 @@ export class TaskRunner {
     return this.#containerId;
   }
 
+  get intent(): Intent {
+    if (this.#ended) return "ended";
+    return this.#ending || this.#isUnwanted ? "leaving" : "wanted";
+  }
+
   /** The managers have changed the task, for example its desired state. */
   update(task: Task): void {
     this.#task = task;
+    // Managers that were restored from a backup have forgotten reports which they had acknowledged.
+    if (this.#status && (task.status?.state ?? 0) < this.#state) this.#env.report(task.id, this.#status);
     this.#changed();
   }
 
   /** The container's state or health may have changed. */
   onContainerChange(): void {
+    if (this.#ending) void this.#stopContainer(0);
     this.#changed();
   }
 
@@ -94,79 +137,92 @@ export class TaskRunner {
     if (this.#containerId !== "") await this.#removeContainer();
   }
 
-  get #desiredState(): TaskState {
-    return this.#removed ? TaskState.TASK_STATE_REMOVE : this.#task.desiredState;
+  get #isUnwanted(): boolean {
+    return this.#removed || this.#task.desiredState > TaskState.TASK_STATE_RUNNING;
   }
 
   async #run(existing: Container | undefined): Promise<void> {
-    try {
-      if (this.#state > TaskState.TASK_STATE_RUNNING) return;
-      if (
-        existing === undefined &&
-        this.#state > TaskState.TASK_STATE_READY &&
-        this.#desiredState <= TaskState.TASK_STATE_RUNNING
-      ) {
-        this.#report(TaskState.TASK_STATE_FAILED, "failed", "the task's container no longer exists");
-        return;
-      }
-      if (existing === undefined && !(await this.#prepare())) return;
-      if (!(await this.#start(existing))) return;
-      await this.#watch();
-    } catch (error) {
-      this.#log("error", { error: messageOf(error) }, "a task failed unexpectedly");
-      this.#report(TaskState.TASK_STATE_FAILED, "failed", messageOf(error));
-    }
+    const end =
+      this.#state > TaskState.TASK_STATE_RUNNING
+        ? undefined
+        : await this.#runToEnd(existing).catch((error: unknown) => {
+            this.#log("error", { error: messageOf(error) }, "a task failed unexpectedly");
+            return failed("failed", messageOf(error));
+          });
+    this.#ending = true;
+    const hasExited = end?.exitCode !== undefined;
+    // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
+    if (this.#containerId !== "" && (end || !this.hadEnded))
+      await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
+    if (end && !hasExited && (existing?.state?.status ?? "created") === "created")
+      await this.#removeIfSecrets();
+    this.#ended = true;
+    if (end) this.#report(end.state, end.message, end.err, end.exitCode);
   }
 
-  /** Brings the task to READY; false if it ended instead. */
-  async #prepare(): Promise<boolean> {
-    const { engine } = this.#env;
-    if (this.#desiredState > TaskState.TASK_STATE_RUNNING) {
-      this.#report(TaskState.TASK_STATE_SHUTDOWN, "shutdown before it was prepared");
-      return false;
-    }
+  async #runToEnd(existing: Container | undefined): Promise<End> {
+    if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
+      return failed("failed", "the task's container no longer exists");
+    const isNew = (existing?.state?.status ?? "created") === "created";
+    const end = (existing ? undefined : await this.#prepare()) ?? (isNew ? await this.#start() : undefined);
+    return end ?? (await this.#watch());
+  }
+
+  /** Brings the task to READY, unless it ends. */
+  async #prepare(): Promise<End | undefined> {
+    const { engine, calls } = this.#env;
+    if (this.#isUnwanted) return shutdownBefore("prepared");
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
     this.#report(TaskState.TASK_STATE_PREPARING, "preparing");
     try {
       const container = this.#task.spec?.container;
       if (container === undefined)
         throw new CreelError("invalid_parameter", { message: "the task has no container" });
-      if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container))) {
-        this.#report(TaskState.TASK_STATE_SHUTDOWN, "shutdown before it was prepared");
-        return false;
-      }
-      const context = this.#env.context(this.#task);
-      const spec = containerSpec(
-        context,
-        this.#env.networks,
-        secretAndConfigFiles(context, this.#env.secretsAndConfigs),
-      );
-      await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
-      this.#containerId = await this.#retry(() => engine.createContainer(taskName(this.#task), spec));
+      if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container)))
+        return shutdownBefore("prepared");
+      await calls.retry(() => checkVolumes(engine, this.#task));
+      this.#containerId = await this.#createContainer();
     } catch (error) {
-      this.#report(TaskState.TASK_STATE_REJECTED, "preparing", messageOf(error));
-      return false;
+      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", err: messageOf(error) };
+    } finally {
+      // The managers have to know of a new or missing volume before they learn the task's state.
+      if (this.#task.spec?.container?.mounts.some(isNamedVolume))
+        await calls.retry(() => this.#env.describeNode()).catch(() => {});
     }
-    const { mounts = [] } = this.#task.spec?.container ?? {};
-    // The managers have to know where a new volume is before its task runs.
-    if (mounts.some(({ type, source }) => type === "volume" && source !== ""))
-      await this.#env.describeNode().catch(() => {});
     this.#report(TaskState.TASK_STATE_READY, "prepared");
-    return true;
+    return undefined;
+  }
+
+  async #createContainer(): Promise<string> {
+    const { engine, calls, networks, secretsAndConfigs } = this.#env;
+    const context = this.#env.context(this.#task);
+    const spec = containerSpec(context, networks, secretAndConfigFiles(context, secretsAndConfigs));
+    await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
+    return await calls.retry(async () => {
+      try {
+        return await engine.createContainer(taskName(this.#task), spec);
+      } catch (error) {
+        if (!isCreelError(error, "name_in_use")) throw error;
+        // by an attempt whose answer was lost
+        const all = await engine.containersWithLabel(TASK_LABEL);
+        const created = all.find((container) => container.spec?.labels[TASK_LABEL] === this.#task.id);
+        if (!created) throw error;
+        return created.id;
+      }
+    });
   }
 
   /** Pulls the image; false if the task was stopped in the meantime, which cancels the pull. */
   async #fetchImage({ image, registryAuth }: ContainerSpec): Promise<boolean> {
     const abort = new AbortController();
     let fetching = true;
-    const fetched = this.#retry(() =>
-      this.#env.engine.ensureImage(image, registryAuth, abort.signal),
-    ).finally(() => {
-      fetching = false;
-    });
+    const fetched = this.#env.calls
+      .retry(() => this.#env.engine.ensureImage(image, registryAuth, abort.signal))
+      .finally(() => {
+        fetching = false;
+      });
     fetched.catch(() => {});
-    while (fetching && this.#desiredState <= TaskState.TASK_STATE_RUNNING)
-      await Promise.race([fetched, this.#nextChange()]);
+    while (fetching && !this.#isUnwanted) await Promise.race([fetched, this.#nextChange()]);
     if (!fetching) {
       await fetched;
       return true;
@@ -180,7 +236,7 @@ export class TaskRunner {
     const { clock, secretsAndConfigs: values } = this.#env;
     const end = clock.now() + SECRETS_TIMEOUT_MS;
     while (secretAndConfigKeys(container).some((key) => !values.get(key))) {
-      if (this.#desiredState > TaskState.TASK_STATE_RUNNING) return false;
+      if (this.#isUnwanted) return false;
       const remaining = end - clock.now();
       if (remaining <= 0)
         throw new CreelError("timeout", {
@@ -194,60 +250,57 @@ export class TaskRunner {
     return true;
   }
 
-  /** Starts the container once the managers allow it; false if the task ended instead. */
-  async #start(existing: Container | undefined): Promise<boolean> {
-    const { engine } = this.#env;
-    while (this.#desiredState < TaskState.TASK_STATE_RUNNING) await this.#nextChange();
-    if (this.#desiredState > TaskState.TASK_STATE_RUNNING) {
-      if (existing?.state?.status === "running") await this.#stop();
-      else await this.#removeIfSecrets();
-      this.#report(TaskState.TASK_STATE_SHUTDOWN, "shutdown before it was started");
-      return false;
+  /** Starts the container once the managers allow it and its volumes are free, unless the task ends. */
+  async #start(): Promise<End | undefined> {
+    const { engine, calls } = this.#env;
+    while (!this.#removed && this.#task.desiredState < TaskState.TASK_STATE_RUNNING) await this.#nextChange();
+    if (writtenVolumes(this.#task.spec?.container?.mounts).length > 0) await this.#waitForVolumes();
+    if (this.#isUnwanted) return shutdownBefore("started");
+    this.#report(TaskState.TASK_STATE_STARTING, "starting");
+    let attempts = 0;
+    try {
+      await calls.retry(async () => {
+        // An attempt whose answer was lost may have run the process to its end.
+        if (attempts++ > 0 && hasEnded(await engine.inspectContainer(this.#containerId))) return;
+        await engine.startContainer(this.#containerId);
+      });
+    } catch (error) {
+      if (!isCreelError(error, "not_modified")) return failed("starting", messageOf(error));
     }
-    const status = existing?.state?.status ?? "created";
-    if (status === "created") {
-      this.#report(TaskState.TASK_STATE_STARTING, "starting");
-      try {
-        await this.#retry(() => engine.startContainer(this.#containerId));
-      } catch (error) {
-        if (!isCreelError(error, "not_modified")) {
-          await this.#removeIfSecrets();
-          this.#report(TaskState.TASK_STATE_FAILED, "starting", messageOf(error));
-          return false;
-        }
-      }
+    return undefined;
+  }
+
+  /** Resolves when no previous user of the task's volumes runs, or when the task is stopped. */
+  async #waitForVolumes(): Promise<void> {
+    const { engine, calls, clock, intentOf } = this.#env;
+    for (let pause = VOLUME_POLL_MS; !this.#isUnwanted; pause = Math.min(pause * 1.2, 10 * VOLUME_POLL_MS)) {
+      const containers = await calls.retry(() => engine.containersWithLabel(TASK_LABEL));
+      const text = previousUserText(this.#containerId, containers, intentOf);
+      if (text === "") return;
+      if (text !== this.#status?.err) this.#report(this.#state, "waiting for a volume", text);
+      await sleep(clock, pause);
     }
-    return true;
   }
 
   /** Observes the running container until it exits. */
-  async #watch(): Promise<void> {
-    const { engine } = this.#env;
-    let ended: { exitCode: number; error: string } | undefined;
-    const wait = this.#retry(() => engine.waitContainer(this.#containerId), 0).then(
-      (result) => {
-        ended = result;
-        this.#changed();
-      },
-      (error: unknown) => {
-        ended = { exitCode: -1, error: messageOf(error) };
-        this.#changed();
-      },
-    );
-    while (ended === undefined) {
+  async #watch(): Promise<End> {
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    let exit: Exit | undefined;
+    const wait = calls
+      .insist("wait for", id, () => engine.waitContainer(id))
+      .then((result) => {
+        exit = result ?? { exitCode: -1, error: "the task's container no longer exists" };
+      });
+    while (exit === undefined) {
       const change = this.#nextChange();
-      if (this.#desiredState > TaskState.TASK_STATE_RUNNING) {
-        this.#stopping ??= this.#stop();
-        await Promise.race([change, wait]);
-        continue;
-      }
-      await this.#checkContainer();
-      if (ended === undefined && this.#desiredState <= TaskState.TASK_STATE_RUNNING)
-        await Promise.race([change, wait]);
+      if (this.#isUnwanted) this.#stopping ??= this.#stop();
+      else await this.#checkContainer();
+      await Promise.race([change, wait]);
     }
     await this.#stopping;
-    const { exitCode, error } = ended as { exitCode: number; error: string };
-    this.#finish({ exitCode, error: error || (await this.#oomError(exitCode)) });
+    const { exitCode, error } = exit as Exit;
+    return this.#endOf({ exitCode, error: error || (await this.#oomError(exitCode)) });
   }
 
   /** "out of memory" if the kernel killed the container for exceeding its memory limit; otherwise, or if unknown, empty. */
@@ -259,8 +312,9 @@ export class TaskRunner {
 
   /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
   async #checkContainer(): Promise<void> {
-    const container = await this.#retry(() => this.#env.engine.inspectContainer(this.#containerId));
-    const state = container.state;
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    const state = (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state;
     if (state?.status !== "running") return;
     this.#pid = state.pid;
     if (state.health === "unhealthy") {
@@ -277,12 +331,12 @@ export class TaskRunner {
   async #isListening(): Promise<boolean> {
     const { ports, timeoutMs: patience } = readinessCheck(this.#task);
     if (patience === 0) return true;
-    const { clock, engine } = this.#env;
+    const { clock, engine, calls } = this.#env;
     this.#startedAt ||= clock.now();
     const waited = clock.now() - this.#startedAt;
     if (waited >= patience) return true;
     // an error counts as not listening, so that the timeout applies
-    if (await this.#retry(() => engine.isListening(this.#containerId, ports)).catch(() => false)) return true;
+    if (await calls.retry(() => engine.isListening(this.#containerId, ports)).catch(() => false)) return true;
     clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#changed());
     return false;
   }
@@ -302,28 +356,24 @@ export class TaskRunner {
     if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && unhealthy === "") {
       await sleep(this.#env.clock, DRAIN_MS);
     }
-    try {
-      await this.#retry(() => this.#env.engine.stopContainer(this.#containerId, graceSeconds(this.#task)));
-    } catch (error) {
-      if (isCreelError(error, "not_modified") || isCreelError(error, "no_such_container")) return;
-      this.#log("warn", { error: messageOf(error) }, "could not stop the task's container; retrying");
-      await sleep(this.#env.clock, 1000);
-      this.#stopping = undefined;
-      this.#changed();
-    }
+    await this.#stopContainer(graceSeconds(this.#task));
   }
 
-  #finish(result: { exitCode: number; error: string }): void {
-    const { exitCode } = result;
-    if (this.#unhealthy !== "") {
-      this.#report(TaskState.TASK_STATE_FAILED, "failed", exitText(exitCode, this.#unhealthy), exitCode);
-    } else if (this.#desiredState > TaskState.TASK_STATE_RUNNING) {
-      this.#report(TaskState.TASK_STATE_SHUTDOWN, "shutdown", "", exitCode);
-    } else if (exitCode === 0 && result.error === "") {
-      this.#report(TaskState.TASK_STATE_COMPLETE, "finished", "", 0);
-    } else {
-      this.#report(TaskState.TASK_STATE_FAILED, "failed", exitText(exitCode, result.error), exitCode);
-    }
+  /** Resolves when the container does not run. */
+  async #stopContainer(grace: number): Promise<void> {
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    await calls.insist("stop", id, () => engine.stopContainer(id, grace));
+  }
+
+  #endOf({ exitCode, error }: Exit): End {
+    if (this.#unhealthy !== "") return { ...failed("failed", exitText(exitCode, this.#unhealthy)), exitCode };
+    // also if restored managers want it to run again
+    if (this.#isUnwanted || this.#stopping)
+      return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
+    if (exitCode === 0 && error === "")
+      return { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
+    return { ...failed("failed", exitText(exitCode, error)), exitCode };
   }
 
   #report(state: TaskState, message: string, err = "", exitCode = 0): void {
@@ -331,7 +381,7 @@ export class TaskRunner {
     this.#state = state;
     const level = state >= TaskState.TASK_STATE_FAILED ? "info" : "debug";
     this.#log(level, { state, error: err, container: this.#containerId }, message);
-    this.#env.report(this.#task.id, {
+    this.#status = {
       state,
       timestamp: this.#env.clock.now(),
       message,
@@ -340,12 +390,15 @@ export class TaskRunner {
       pid: state === TaskState.TASK_STATE_RUNNING ? this.#pid : 0,
       exitCode,
       hostPorts: this.#task.ports.filter((port) => port.publishMode === "host"),
-    });
+    };
+    this.#env.report(this.#task.id, this.#status);
   }
 
   /** Removes a container that was never started if it has secrets: the engine deletes secrets only when a container exits. */
   async #removeIfSecrets(): Promise<void> {
-    if (secretAndConfigKeys(this.#task.spec!.container!).length > 0) await this.#removeContainer();
+    const container = this.#task.spec?.container;
+    if (this.#containerId !== "" && container && secretAndConfigKeys(container).length > 0)
+      await this.#removeContainer();
   }
 
   #log(level: "debug" | "info" | "warn" | "error", fields: object, message: string): void {
@@ -355,7 +408,7 @@ export class TaskRunner {
 
   async #removeContainer(): Promise<void> {
     try {
-      await this.#retry(() => this.#env.engine.removeContainer(this.#containerId));
+      await this.#env.calls.retry(() => this.#env.engine.removeContainer(this.#containerId));
     } catch (error) {
       if (!isCreelError(error, "no_such_container")) {
         this.#log("warn", { error: messageOf(error) }, "could not remove the task's container");
@@ -368,24 +421,6 @@ export class TaskRunner {
     return new Promise((resolve) => {
       this.#changed = resolve;
     });
-  }
-
-  /** Retries a call while the engine is unavailable, for example during its restart, for at most `limit` ms (0: for ever). */
-  async #retry<T>(call: () => Promise<T>, limit = 60_000): Promise<T> {
-    const { clock } = this.#env;
-    let since = clock.now();
-    for (;;) {
-      const start = clock.now();
-      try {
-        return await call();
-      } catch (error) {
-        const isTransient = TRANSIENT_ERRORS.some((code) => isCreelError(error, code));
-        // a call that took this long shows that the engine was available until now
-        if (clock.now() - start > limit) since = clock.now();
-        if (!isTransient || (limit > 0 && clock.now() - since > limit)) throw error;
-        await sleep(clock, 200);
-      }
-    }
   }
 }
 

@@ -2,15 +2,16 @@ import { type Logger, messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Engine } from "../ports.ts";
-import { TASK_LABEL } from "./spec.ts";
-import { type TaskEnvironment, TaskRunner } from "./task.ts";
+import { EngineCalls } from "./engine-calls.ts";
+import { DEFAULT_GRACE_SECONDS, TASK_LABEL } from "./spec.ts";
+import { type RunnerEnvironment, type TaskEnvironment, TaskRunner } from "./task.ts";
 
 /** For the final statuses of containers that ended before the worker's start. */
 const ENDED_TIMEOUT_MS = 2_000;
 
 /** Runs this node's tasks. */
 export class Tasks {
-  readonly #env: TaskEnvironment;
+  readonly #env: RunnerEnvironment;
   readonly #engine: Engine;
   readonly #logger: Logger;
   readonly #runners = new Map<string, TaskRunner>();
@@ -18,7 +19,11 @@ export class Tasks {
   readonly #adopted = new Map<string, Container>();
 
   constructor(env: TaskEnvironment) {
-    this.#env = env;
+    this.#env = {
+      ...env,
+      calls: new EngineCalls(env),
+      intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "leaving",
+    };
     this.#engine = env.engine;
     this.#logger = env.logger;
   }
@@ -60,15 +65,15 @@ export class Tasks {
     for (const [id, container] of this.#adopted) {
       if (taskIds.has(id)) continue;
       this.#adopted.delete(id);
-      this.#engine
-        .removeContainer(container.id)
-        .catch((error: unknown) =>
-          this.#logger.warn(
-            { container: container.id, error: messageOf(error) },
-            "could not remove the container of a task that no longer exists",
-          ),
-        );
+      void this.#removeOrphan(container);
     }
+  }
+
+  async #removeOrphan({ id, spec }: Container): Promise<void> {
+    const { calls } = this.#env;
+    const grace = spec?.stopTimeoutSeconds ?? DEFAULT_GRACE_SECONDS;
+    await calls.insist("stop", id, () => this.#engine.stopContainer(id, grace));
+    await calls.insist("remove", id, () => this.#engine.removeContainer(id));
   }
 
   /**

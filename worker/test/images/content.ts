@@ -46,6 +46,7 @@ export class TestNode implements ImagePeer {
     const client = { images: this.#engine() } as unknown as EngineClient;
     const service: NodeImagesServer = nodeImagesService({
       client,
+      usedTags: undefined as never,
       fetcher: undefined as never,
       transfers: this.transfers,
       authorize: async () => {},

@@ -1,8 +1,8 @@
+import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { ContextStore, DEFAULT } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
-import { withoutDigest } from "../../output/format.ts";
 
 /** A word that may come next, and its description. */
 export type Candidate = [word: string, description: string];

@@ -1,8 +1,8 @@
+import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
-import { withoutDigest } from "../../output/format.ts";
 import {
   formatList,
   type ListOptions,
@@ -11,7 +11,7 @@ import {
   listOptions,
 } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
-import { modeOf, type Service } from "./types.ts";
+import { modeOf, type PortConfig, type Service } from "./types.ts";
 
 export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "id, label, mode, name")).action(
@@ -38,7 +38,7 @@ export function serviceView(o: ListOptions): ListView<Service> {
       },
       Ports: (service) =>
         (service.Endpoint.Ports ?? [])
-          .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
+          .map((port) => `${addressOf(port)}:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
           .join(", "),
       ...labelFields<Service>((service) => service.Spec.Labels),
     },
@@ -46,6 +46,12 @@ export function serviceView(o: ListOptions): ListView<Service> {
     columns: ["ID", "Name", "Mode", "Replicas", "Image", "Ports"],
     rigid: ["ID", "Mode", "Replicas"],
   };
+}
+
+/** The address of each node on which the port is published. */
+function addressOf({ HostIP }: PortConfig): string {
+  if (!HostIP) return "*";
+  return HostIP.includes(":") ? `[${HostIP}]` : HostIP;
 }
 
 function replicas(service: Service): string {

@@ -60,7 +60,9 @@ export function progressOf(
   const ready = current.filter((task) => isDesiredRunning(task) && task.Status.State === "running");
   const surplus = isJob ? 0 : Math.max(0, running - desired);
   const progress: Progress = {
-    done: isJob ? completed >= total && total > 0 : running === desired && !IN_PROGRESS.has(update),
+    done: isJob
+      ? completed >= total && total > 0
+      : running + ranOnce(current) === desired && !IN_PROGRESS.has(update),
     headline: isJob
       ? `${completed} of ${plural(total, "task")} done, ${running} running`
       : runningText(running, desired),
@@ -72,6 +74,17 @@ export function progressOf(
   const stopped = stopCause(update, message, isRollback);
   if (stopped !== undefined) progress.stopped = stopped;
   return progress;
+}
+
+/** The number of slots whose task has completed and, by the restart policy, is not replaced. */
+function ranOnce(tasks: TaskView[]): number {
+  const busy = new Set(
+    tasks.filter((task) => isDesiredRunning(task) || task.DesiredState === "ready").map(slotKey),
+  );
+  const completed = tasks.filter(
+    (task) => task.Status.State === "complete" && task.DesiredState === "shutdown",
+  );
+  return new Set(completed.map(slotKey).filter((slot) => !busy.has(slot))).size;
 }
 
 function runningText(running: number, desired: number): string {

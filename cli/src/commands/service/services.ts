@@ -1,8 +1,8 @@
+import { withDefaultTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
-import { withDefaultTag } from "../../options/image-name.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { apiPath } from "../../rest/path.ts";
 import { clientWithAuth } from "../image/pull.ts";
@@ -45,10 +45,9 @@ async function createService(context: Context, image: string, args: string[], o:
   };
   const given = o.mode === "replicated" || o.mode === undefined ? o : { ...o, replicas: undefined };
   const spec = await applyOptions(baseSpec, given as SpecOptions, idFinder(context));
-  type CreatedService = { ID: string; Warnings?: string[] | null };
   const { client, query } = imageRequest(context, spec, o);
-  const { ID, Warnings } = await client.post<CreatedService>("/services/create", query, spec);
-  for (const warning of Warnings ?? []) context.warn(warning);
+  const { ID, ...notes } = await client.post<{ ID: string } & Notes>("/services/create", query, spec);
+  showNotes(context, notes, o);
   context.print(ID);
   await waitFor(context, [ID], o);
 }
@@ -80,7 +79,7 @@ async function updateService(context: Context, name: string, o: Options): Promis
   if (o.rollback) return rollBackService(context, name, o, service);
   const spec = await applyOptions(service.Spec, o, idFinder(context));
   const { client, query } = imageRequest(context, spec, o);
-  await postUpdate({ ...context, client }, service, spec, query);
+  showNotes(context, await postUpdate({ ...context, client }, service, spec, query), o);
   context.print(name);
   await waitFor(context, [service.ID], o);
 }
@@ -95,7 +94,7 @@ export function rollback(command: Command, bind: Bind): void {
 }
 
 async function rollBackService(context: Context, name: string, o: Options, service: Service): Promise<void> {
-  await postUpdate(context, service, service.Spec, { rollback: "previous" });
+  showNotes(context, await postUpdate(context, service, service.Spec, { rollback: "previous" }), o);
   context.print(name);
   await waitFor(context, [service.ID], { ...o, rollback: true });
 }
@@ -117,11 +116,8 @@ export function scale(command: Command, bind: Bind): void {
           const service = await findService(context, name);
           if (!service.Spec.Mode.Replicated && !service.Spec.Mode.ReplicatedJob)
             throw invalid(`${name}: scale can only be used with replicated or replicated-job mode`);
-          await postUpdate(
-            context,
-            service,
-            await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup),
-          );
+          const spec = await applyOptions(service.Spec, { replicas, healthcheck: true }, noLookup);
+          showNotes(context, await postUpdate(context, service, spec, { resolveImage: "never" }), o);
           ids.push(service.ID);
           return `${name} scaled to ${replicas}`;
         },
@@ -166,24 +162,31 @@ export function rm(command: Command, bind: Bind): void {
 }
 
 /** The client and query for a request with an image: with `--with-registry-auth`, the user's credentials are sent. */
-function imageRequest(context: Context, { TaskTemplate }: ServiceSpec, o: ImageOptions) {
+function imageRequest(context: Context, { TaskTemplate }: ServiceSpec, o: Options) {
   const image = TaskTemplate.ContainerSpec.Image ?? "";
   const client = o.withRegistryAuth ? clientWithAuth(context, image) : context.client;
-  return { client, query: o.resolveImage === false ? { resolveImage: "never" } : {} };
+  const resolveImage = o.resolveImage === false ? "never" : o.image === undefined ? "changed" : "always";
+  return { client, query: { resolveImage, details: true } };
 }
 
 async function findService({ client }: Context, name: string): Promise<Service> {
   return await client.get<Service>(apiPath("services", name));
 }
 
-async function postUpdate(context: Context, service: Service, spec: ServiceSpec, more = {}): Promise<void> {
+/** What the daemon says about a change of a service. */
+interface Notes {
+  Warnings?: string[] | null;
+  ImageSource?: string;
+}
+
+async function postUpdate(context: Context, service: Service, spec: ServiceSpec, more = {}): Promise<Notes> {
   const query = { version: service.Version.Index, ...more };
-  const reply = await context.client.post<{ Warnings?: string[] | null } | undefined>(
-    `/services/${service.ID}/update`,
-    query,
-    spec,
-  );
-  for (const warning of reply?.Warnings ?? []) context.warn(warning);
+  return (await context.client.post<Notes | undefined>(`/services/${service.ID}/update`, query, spec)) ?? {};
+}
+
+function showNotes(context: Context, { Warnings, ImageSource }: Notes, { quiet }: WaitOptions): void {
+  if (ImageSource !== undefined && !quiet) context.warn(ImageSource);
+  for (const warning of Warnings ?? []) context.warn(warning);
 }
 
 function idFinder({ client }: Context): FindId {

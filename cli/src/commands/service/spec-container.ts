@@ -1,6 +1,6 @@
+import { withDefaultTag } from "@creel/shared/image-reference";
 import { invalid } from "../../invalid.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
-import { withDefaultTag } from "../../options/image-name.ts";
 import { environment } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";
 import { parseDevice, securityFields } from "../../options/security.ts";

@@ -1,7 +1,8 @@
+import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
-import { capitalize, humanDuration, withoutDigest } from "../../output/format.ts";
+import { capitalize, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
 

@@ -11,6 +11,7 @@ import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { apiPath } from "../../rest/path.ts";
 import { clientWithAuth } from "../image/pull.ts";
+import { type ImageOptions, resolveImages } from "./images.ts";
 import { fetchObjects } from "./objects.ts";
 
 /**
@@ -21,10 +22,11 @@ import { fetchObjects } from "./objects.ts";
 export async function applyStack(
   context: Context,
   wanted: StackSpecs,
-  o: { prune?: boolean; withRegistryAuth?: boolean },
+  o: ImageOptions & { prune?: boolean },
 ): Promise<{ changed: boolean; ids: string[] }> {
   const { client } = context;
   const current = await fetchObjects(client, wanted.name);
+  const sources = await resolveImages(context, wanted, current, o);
   const changes = stackChanges(wanted, current, o);
   const changed = changes.some(({ action }) => action !== "compare");
   const ids = new Map(current.services.map(({ ID, Spec }) => [Spec.Name, ID]));
@@ -37,15 +39,24 @@ export async function applyStack(
     await client.post("/creel/plan", undefined, { Requests: changes.flatMap(requestOf) });
   const created: { path: string; name: string }[] = [];
   const objects: StackObjects = { ...current, secrets: [...current.secrets], configs: [...current.configs] };
-  let compared = false;
-  for (const change of changes) {
+  /** The secrets and configs that have got a new value, or new labels. */
+  const renewed: Change[] = [];
+  const withUsers = function* () {
+    yield* changes;
+    yield* usersOf(renewed, changes, wanted, current);
+  };
+  for (const change of withUsers()) {
     if (change.action !== "compare") context.print(describeChange(change));
+    const image = newImageOf(change);
+    if (sources.has(image)) context.warn(sources.get(image)!);
+    sources.delete(image);
     try {
       const id = await applyChange(o.withRegistryAuth ? withAuth(context, change) : context, change, objects);
       if (change.action === "compare" && (await hasChanged(context, change))) {
         context.print(`Updating secret ${change.name}`);
-        compared = true;
+        renewed.push(change);
       }
+      if (change.action === "update" && change.kind !== "service") renewed.push(change);
       if (change.action !== "create") continue;
       created.push({ path: apiPath(`${change.kind}s`, id), name: `${change.kind} ${change.name}` });
       if (change.kind === "service") ids.set(change.name, id);
@@ -54,8 +65,42 @@ export async function applyStack(
       throw changeError(change, error as Error);
     }
   }
-  return { changed: changed || compared, ids: wanted.services.flatMap(({ Name }) => ids.get(Name) ?? []) };
+  return {
+    changed: changed || renewed.length > 0,
+    ids: wanted.services.flatMap(({ Name }) => ids.get(Name) ?? []),
+  };
 }
+
+/** The image that a service gets by the change; empty if there is none, or it stays. */
+function newImageOf(change: Change): string {
+  if (change.kind !== "service" || change.action === "remove") return "";
+  const { Image } = change.spec.TaskTemplate.ContainerSpec;
+  return change.action === "update" && change.current.Spec.TaskTemplate.ContainerSpec.Image === Image
+    ? ""
+    : Image;
+}
+
+/**
+ * Updates of the services that use these secrets and configs, and have no other change. A service takes a new value with its
+ * next update, so that a program and its config change in one step.
+ */
+function usersOf(files: Change[], done: Change[], wanted: StackSpecs, { services }: StackObjects): Change[] {
+  return services.flatMap((current): Change[] => {
+    const { Name: name, TaskTemplate } = current.Spec;
+    const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec;
+    const isUsed = (file: Change) =>
+      file.kind === "secret"
+        ? Secrets.some(({ SecretName }) => SecretName === file.name)
+        : Configs.some(({ ConfigName }) => ConfigName === file.name);
+    const fields = files.filter(isUsed).map((file) => `${file.kind} ${file.name}`);
+    const isDone = done.some((change) => change.kind === "service" && change.name === name);
+    if (fields.length === 0 || isDone || !wanted.services.some(({ Name }) => Name === name)) return [];
+    return [{ action: "update", kind: "service", name, spec: current.Spec, current, fields }];
+  });
+}
+
+/** The images are resolved already, or are not to be. */
+const AS_SENT = { resolveImage: "never" };
 
 /** A context whose requests carry the user's credentials for the service's registry. */
 function withAuth(context: Context, change: Change): Context {
@@ -75,13 +120,14 @@ function requestOf(change: Change): PlannedRequest[] {
   if (change.kind === "secret" || change.kind === "config") return [];
   if (change.action === "remove") return [{ Method: "DELETE", Path: apiPath("services", change.current.ID) }];
   const Body = change.kind === "service" ? withoutMissingIds(change.spec) : change.spec;
-  if (change.action === "create") return [{ Method: "POST", Path: `/${change.kind}s/create`, Body }];
+  if (change.action === "create")
+    return [{ Method: "POST", Path: `/${change.kind}s/create`, Query: AS_SENT, Body }];
   const { ID, Version } = change.current;
   return [
     {
       Method: "POST",
       Path: apiPath("services", ID, "update"),
-      Query: { version: String(Version.Index) },
+      Query: { ...AS_SENT, version: String(Version.Index) },
       Body,
     },
   ];
@@ -118,14 +164,14 @@ const ATTEMPTS = 10;
 const RETRY_MS = 100;
 
 /**
- * Updates an object. Earlier steps of the same deployment may have changed it: a new value of a config updates the services
- * that use it, and services that exchange ports are updated twice. A released port is free a moment later.
+ * Updates an object. Earlier steps of the same deployment may have changed it: services that exchange ports are
+ * updated twice. A released port is free a moment later.
  */
 async function update({ client }: Context, path: string, first: number, spec: object): Promise<Warned> {
   let version = first;
   for (let attempt = 1; ; attempt++) {
     try {
-      return await client.post<Warned>(`${path}/update`, { version }, spec);
+      return await client.post<Warned>(`${path}/update`, { ...AS_SENT, version }, spec);
     } catch (error) {
       const isTemporary = /out of sequence|already in use by service/.test((error as Error).message);
       if (attempt === ATTEMPTS || !isTemporary) throw error;
@@ -156,7 +202,7 @@ async function create(
   objects: StackObjects,
 ): Promise<string> {
   const { client } = context;
-  const post = <T>(spec: object) => client.post<T>(`/${change.kind}s/create`, undefined, spec);
+  const post = <T>(spec: object) => client.post<T>(`/${change.kind}s/create`, AS_SENT, spec);
   switch (change.kind) {
     case "network": {
       const { Id } = await post<{ Id: string }>(change.spec);

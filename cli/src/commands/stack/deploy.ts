@@ -11,10 +11,10 @@ import { booleanOptions, collect } from "../../options/values.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import { applyStack } from "./apply.ts";
 import { collectFiles, type FileOptions, loadFiles, stackName, validStackName } from "./files.ts";
+import type { ImageOptions } from "./images.ts";
 import { removeStack } from "./remove.ts";
 
-type UpOptions = FileOptions &
-  WaitOptions & { project?: string; prune?: boolean; withRegistryAuth?: boolean };
+type UpOptions = FileOptions & WaitOptions & ImageOptions & { project?: string; prune?: boolean };
 
 /** Adds the options that select a stack's files. */
 function fileOptions(command: Command): Command {
@@ -27,8 +27,19 @@ function fileOptions(command: Command): Command {
     .option("--profile <name>", "also deploy services of this profile", collect);
 }
 
+/** Adds the options for the images of a stack's services. */
+function imageOptions(command: Command): Command {
+  const when = new Option(
+    "--resolve-image <when>",
+    "when to look up which image a tag means (default: always)",
+  );
+  return command
+    .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
+    .addOption(when.choices(["always", "changed", "never"]));
+}
+
 export function up(command: Command, bind: Bind): void {
-  booleanOptions(waitOptions(fileOptions(command)), "prune")
+  booleanOptions(imageOptions(waitOptions(fileOptions(command))), "prune")
     .option(
       "-p, --project <name>",
       "name of the stack (default: from the file, or the name of its directory)",
@@ -44,7 +55,7 @@ export function up(command: Command, bind: Bind): void {
 }
 
 export function deploy(command: Command, bind: Bind): void {
-  booleanOptions(waitOptions(command), "prune")
+  booleanOptions(imageOptions(waitOptions(command)), "prune")
     .argument("<stack>")
     .requiredOption(
       "-c, --compose-file <path>",
@@ -52,14 +63,6 @@ export function deploy(command: Command, bind: Bind): void {
       collectFiles,
     )
     .option("--prune", "remove services that are no longer in the files")
-    .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
-    .addOption(
-      new Option("--resolve-image <when>", "ignored: the tag is resolved when the image changes").choices([
-        "always",
-        "changed",
-        "never",
-      ]),
-    )
     .action(
       bind(async (context: Context, name: string, o: UpOptions & { composeFile: string[] }) => {
         await run(context, validStackName(name), loadFiles(context, { file: o.composeFile }), o);

@@ -1,4 +1,4 @@
-import { withDefaultTag } from "../../options/image-name.ts";
+import { withDefaultTag } from "@creel/shared/image-reference";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import type { Deploy, FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
@@ -188,7 +188,8 @@ function restartOf({ restart, deploy }: Service): object | undefined {
     });
   }
   const [condition, attempts] = restart?.split(":") ?? [];
-  if (condition === undefined || condition === "no") return undefined;
+  if (condition === undefined) return undefined;
+  if (condition === "no") return { Condition: "none" };
   const most = Number(attempts ?? 0);
   return {
     Condition: condition === "on-failure" ? "on-failure" : "any",

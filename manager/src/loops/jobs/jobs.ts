@@ -2,7 +2,14 @@ import { append } from "@creel/shared";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fitsSpec } from "../../scheduler/mod.ts";
-import { acceptsTasks, isJob, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import {
+  acceptsTasks,
+  isJob,
+  isOfCurrentRun,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../../store/mod.ts";
 import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { changedServices } from "../changed-services.ts";
 import { fillSlots } from "../fill-slots.ts";
@@ -24,7 +31,7 @@ export const jobs: Loop = (view, changed, context) => {
 
 function reconcile(view: StoreView, service: Service, context: LoopContext): Action[] {
   const slots = slotsOf(view, service);
-  const outdated = [...slots.values()].flat().filter((t) => isWanted(t) && !isCurrent(service, t));
+  const outdated = [...slots.values()].flat().filter((t) => isWanted(t) && !isOfCurrentRun(service, t));
   const mode = service.spec!.mode!;
   return [
     ...setDesiredState(
@@ -47,7 +54,7 @@ function reconcileReplicated(
   const surplus: string[] = [];
   let active = 0;
   for (const [slot, tasks] of slots) {
-    const activeTasks = tasks.filter((t) => isActive(t) && isCurrent(service, t));
+    const activeTasks = tasks.filter((t) => isActive(t) && isOfCurrentRun(service, t));
     if (slot >= totalCompletions)
       append(
         surplus,
@@ -62,7 +69,12 @@ function reconcileReplicated(
   }
   return [
     ...setDesiredState(surplus, TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_MODE)),
-    ...fillSlots(service, free, (slot) => slots.get(slot)?.filter((t) => isCurrent(service, t)), context),
+    ...fillSlots(
+      service,
+      free,
+      (slot) => slots.get(slot)?.filter((t) => isOfCurrentRun(service, t)),
+      context,
+    ),
   ];
 }
 
@@ -86,7 +98,7 @@ function reconcileGlobal(
  * allow replacing the failed one.
  */
 function isBusyOrDone(service: Service, slot: TaskRecord[], now: number): boolean {
-  const tasks = slot.filter((t) => isCurrent(service, t));
+  const tasks = slot.filter((t) => isOfCurrentRun(service, t));
   if (tasks.some((t) => isActive(t) || t.state === TaskState.TASK_STATE_COMPLETE)) return true;
   const last = tasks.at(-1);
   return last !== undefined && endedByItself(last) && !mayRestart(service, tasks, last, now);
@@ -95,8 +107,4 @@ function isBusyOrDone(service: Service, slot: TaskRecord[], now: number): boolea
 /** Whether the task is active. That includes failed tasks that the restart loop has yet to replace. */
 function isActive(task: TaskRecord): boolean {
   return isWanted(task) && task.state !== TaskState.TASK_STATE_COMPLETE;
-}
-
-function isCurrent(service: Service, task: TaskRecord): boolean {
-  return task.specVersion === service.specVersion;
 }

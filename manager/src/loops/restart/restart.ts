@@ -1,12 +1,14 @@
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
 import {
   type ChangeSet,
   isDown,
   isFinished,
   isJob,
   isLive,
+  isOfCurrentRun,
   isPerNode,
   isUnavailable,
   isWanted,
@@ -22,6 +24,11 @@ import { updateSettings } from "../updater/settings.ts";
 /** A task that is being stopped delays its replacement at most for its grace period plus this time. */
 const STOP_TIMEOUT = 60_000;
 const DEFAULT_GRACE = 10_000;
+const MAY_BE_SURPLUS: ReadonlySet<CauseKind | undefined> = new Set([
+  CauseKind.CAUSE_RESTART,
+  CauseKind.CAUSE_NODE_DRAINED,
+  CauseKind.CAUSE_NODE_UNFIT,
+]);
 
 /** Replaces finished tasks as the restart policy allows, and starts waiting tasks when their delay is over. */
 export const restart: Loop = (view, changed, context) => {
@@ -56,7 +63,7 @@ function replace(
   if (!service || (isJob(service) && task.state === TaskState.TASK_STATE_COMPLETE)) return [];
   const stop = setDesiredState([task.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_ENDED));
   const slot = finder.slotOf(service, task);
-  if (isJob(service) && task.specVersion !== service.specVersion) return stop;
+  if (isJob(service) && !isOfCurrentRun(service, task)) return stop;
   const replaced = slot.some((t) => isWanted(t) && byAge(t, task) > 0);
   if (replaced || !mayRestart(service, slot, task, now)) return stop;
   // The update replaces the remaining task of the slot.
@@ -97,16 +104,17 @@ function waitingTasks(view: StoreView, finder: SlotFinder, now: Millis) {
 }
 
 /**
- * Whether the task replaces one that failed during an update, and a rollback has kept the previous task of the slot.
+ * Whether the previous task of the slot stays: a rollback has kept it after its replacement failed, or its node suits it again.
  */
 function isSurplus(view: StoreView, finder: SlotFinder, task: TaskRecord): boolean {
   const service = view.service(task.serviceId);
-  if (!service || task.madeBy?.kind !== CauseKind.CAUSE_RESTART) return false;
+  if (!service || !MAY_BE_SURPLUS.has(task.madeBy?.kind)) return false;
   const isActive = (other: TaskRecord) =>
     isLive(other) &&
     other.state >= TaskState.TASK_STATE_ASSIGNED &&
     other.specVersion === task.specVersion &&
-    !isUnavailable(view.node(other.nodeId));
+    !isUnavailable(view.node(other.nodeId)) &&
+    fitsSpec(other.spec, view.node(other.nodeId)!);
   return finder.slotOf(service, task).some((t) => byAge(t, task) < 0 && isActive(t));
 }
 

@@ -1,13 +1,29 @@
+import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Rotation, Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
+  isSameServiceSpec,
+  keepCompletedTasks,
   pinnedRevisions,
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
   servicesUsing,
 } from "../../secrets-and-configs.ts";
-import { hasFailed, isFinished, isGlobal, isLive, isReplicated, type StoreView } from "../../store/mod.ts";
+import {
+  hasFailed,
+  isFinished,
+  isGlobal,
+  isLive,
+  isReplicated,
+  type StoreView,
+  stackOf,
+} from "../../store/mod.ts";
+import { rollBack } from "../actions.ts";
 import type { Loop } from "../loop.ts";
+
+/** A staged value reaches the remaining services when no service of its stack has changed for so long: the client is gone. */
+const STAGED_PAUSE_MS = 15_000;
+const MAX_STAGED_MS = 600_000;
 
 /**
  * Finishes rotations of secrets and configs: a rotation is completed when all services use the new revision, and undone
@@ -15,39 +31,99 @@ import type { Loop } from "../loop.ts";
  */
 export const secretRotation: Loop = (view, _changed, { now }) => {
   const actions: Action[] = [];
+  let wakeAt = Number.POSITIVE_INFINITY;
   for (const kind of SECRETS_AND_CONFIGS) {
     for (const object of kind.all(view)) {
-      const action =
-        object.rotation?.state === "rotating"
-          ? advance(view, kind, object, object.rotation, now)
-          : object.revisions.length > 1
-            ? removeUnused(view, kind, object)
-            : undefined;
-      if (action) actions.push(action);
+      const { rotation } = object;
+      if (rotation?.state === "rotating") append(actions, advance(view, kind, object, rotation, now));
+      else if (rotation?.state === "staged") {
+        const until = stagedUntil(view, kind, object, rotation);
+        const due = advanceStaged(view, kind, object, rotation, now, until <= now);
+        if (due.length === 0) wakeAt = Math.min(wakeAt, until);
+        append(actions, due);
+      } else if (object.revisions.length > 1) append(actions, removeUnused(view, kind, object));
     }
   }
-  return { actions };
+  return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
 };
+
+/** Until when the services of the stack are left to take a staged value with their own updates. */
+function stagedUntil(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  { to, startedAt }: Rotation,
+): Millis {
+  const stack = view.services().filter((service) => stackOf(service) === stackOf(object));
+  if (stack.every(({ spec }) => pinnedRevisions(kind, spec, object.id).every((revision) => revision === to)))
+    return 0;
+  const lastChange = stack.reduce((last, { meta }) => Math.max(last, meta?.updatedAt ?? 0), startedAt);
+  return Math.min(lastChange + STAGED_PAUSE_MS, startedAt + MAX_STAGED_MS);
+}
+
+function advanceStaged(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  rotation: Rotation,
+  now: Millis,
+  isDue: boolean,
+): Action[] {
+  const updated = servicesUsing(view, kind, object.id).filter(
+    ({ updateStatus }) => (updateStatus?.startedAt ?? 0) >= rotation.startedAt,
+  );
+  const undo = undoIfFailed(view, kind, object, updated, now);
+  if (undo.length > 0 || !isDue) return undo;
+  const rotating = setRevision(object, rotation.to, { ...rotation, state: "rotating" });
+  const behind = (service: Service) =>
+    pinnedRevisions(kind, service.spec, object.id).some((n) => n !== rotation.to);
+  return servicesUsing(view, kind, object.id).some(behind)
+    ? [rotating, ...keepCompletedTasks(view, kind, object.id)]
+    : [rotating];
+}
 
 function advance(
   view: StoreView,
   kind: SecretOrConfigKind,
   object: Secret,
   rotation: Rotation,
-  now: number,
-): Action | undefined {
-  let done = true;
-  for (const service of servicesUsing(view, kind, object.id)) {
+  now: Millis,
+): Action[] {
+  const services = servicesUsing(view, kind, object.id);
+  const undo = undoIfFailed(view, kind, object, services, now);
+  if (undo.length > 0 || !services.every((service) => isUpdated(view, service))) return undo;
+  return [setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now })];
+}
+
+/** Undoes the rotation if it has failed for one of these services. What has changed together with the value goes back with it. */
+function undoIfFailed(
+  view: StoreView,
+  kind: SecretOrConfigKind,
+  object: Secret,
+  services: Service[],
+  now: Millis,
+): Action[] {
+  const rotation = object.rotation!;
+  for (const service of services) {
     const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation);
-    if (failure !== undefined) {
-      const message = `service ${service.spec!.name}: ${failure}`;
-      const undone: Rotation = { ...rotation, state: "undone", completedAt: now, message };
-      return setRevision(object, rotation.from, undone);
-    }
-    done &&= isUpdated(view, service);
+    if (failure === undefined) continue;
+    const message = `service ${service.spec!.name}: ${failure}`;
+    const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
+    const status = { state: "rollback_started", startedAt: now, completedAt: 0, message: text };
+    const changedTogether = ({ spec, previousSpec, jobStatus }: Service) =>
+      jobStatus === undefined &&
+      pinnedRevisions(kind, spec, object.id).includes(rotation.to) &&
+      pinnedRevisions(kind, previousSpec, object.id).includes(rotation.from) &&
+      !isSameServiceSpec(spec, previousSpec);
+    return [
+      ...servicesUsing(view, kind, object.id)
+        .filter(changedTogether)
+        .map((each) => rollBack(each, status)),
+      setRevision(object, rotation.from, { ...rotation, state: "undone", completedAt: now, message }),
+      ...keepCompletedTasks(view, kind, object.id),
+    ];
   }
-  if (!done) return undefined;
-  return setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now });
+  return [];
 }
 
 /** Why the service does not change to the new revision; undefined if it did, or may still do so. */
@@ -83,29 +159,29 @@ function isUpdated(view: StoreView, service: Service): boolean {
   return !old;
 }
 
-function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret): Action | undefined {
+function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret): Action[] {
   const used = new Set([object.revision]);
   for (const service of servicesUsing(view, kind, object.id)) {
     for (const revision of pinnedRevisions(kind, service.spec, object.id)) used.add(revision);
+    // a rollback restores a program together with the value that was deployed for it
+    if (!isSameServiceSpec(service.spec, service.previousSpec))
+      for (const revision of pinnedRevisions(kind, service.previousSpec, object.id)) used.add(revision);
     for (const task of view.recordsOfService(service.id)) {
       if (isFinished(task)) continue;
       for (const ref of kind.refs(task.spec)) if (ref.id === object.id) used.add(ref.revision);
     }
   }
   const unused = object.revisions.map(({ number }) => number).filter((number) => !used.has(number));
-  return unused.length === 0 ? undefined : setRevision(object, object.revision, object.rotation, unused);
+  return unused.length === 0 ? [] : [forget(kind, object, unused)];
 }
 
-function setRevision(
-  { id, meta }: Secret,
-  revision: number,
-  rotation: Rotation | undefined,
-  forget: number[] = [],
-): Action {
-  return {
-    kind: {
-      $case: "setRevision",
-      value: { id, revision, add: undefined, forget, rotation, ifVersion: meta?.version ?? 0 },
-    },
-  };
+/** Deletes revisions; the services keep those that they are pinned to. */
+function forget(kind: SecretOrConfigKind, object: Secret, numbers: number[]): Action {
+  const revisions = object.revisions.filter(({ number }) => !numbers.includes(number));
+  return kind.put({ ...object, revisions }, object.meta?.version ?? 0);
+}
+
+function setRevision({ id, meta }: Secret, revision: number, rotation: Rotation): Action {
+  const value = { id, revision, add: undefined, forget: [], rotation, ifVersion: meta?.version ?? 0 };
+  return { kind: { $case: "setRevision", value } };
 }

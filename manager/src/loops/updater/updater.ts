@@ -7,7 +7,7 @@ import {
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isGlobal, isReplicated, isUpdating, type StoreView, type TaskRecord } from "../../store/mod.ts";
-import { adoptTasks, createTasks, newCause, setDesiredState } from "../actions.ts";
+import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { slotsOf } from "../slots.ts";
@@ -136,16 +136,7 @@ function pauseOrRollBack(service: Service, settings: UpdateSettings, failed: Tas
     ];
   }
   return [
-    {
-      kind: {
-        $case: "putService",
-        value: {
-          service: { ...service, spec: service.previousSpec, previousSpec: undefined },
-          ifVersion: service.meta?.version ?? 0,
-          updateStatus: { ...status, state: "rollback_started", message: `update rolled back ${reason}` },
-        },
-      },
-    },
+    rollBack(service, { ...status, state: "rollback_started", message: `update rolled back ${reason}` }),
   ];
 }
 

@@ -47,6 +47,7 @@ pub fn describe(detail: &ImageDetail, containers: i64) -> proto::Image {
             .map(ToString::to_string)
             .unwrap_or_default(),
         created_nanos: created(&config.created),
+        tagged_nanos: parse_rfc3339(&detail.last_tagged).unwrap_or(0),
         size: image.record.size as i64,
         architecture: config.architecture.clone(),
         variant: config.variant.clone().unwrap_or_default(),

@@ -4,10 +4,13 @@
 use std::path::Path;
 
 use creel_distribution::Error;
-use creel_distribution::registry::{self, Document, ErrorKind, Registry, RegistryError, Repository};
-use creel_image::Reference;
+use creel_distribution::registry::{
+    self, Document, ErrorKind, IndexEntry, Registry, RegistryError, Repository,
+};
+use creel_image::{ImageConfig, Reference};
 
 use super::image_error;
+use crate::clock::parse_rfc3339;
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto;
@@ -109,14 +112,26 @@ impl Engine {
             .manifest(name.unwrap_or_default())
             .await
             .map_err(registry_error)?;
-        let platforms = match manifest.read().map_err(registry_error)? {
-            Document::Index(entries) => entries.into_iter().filter_map(|entry| entry.platform).collect(),
+        let (platforms, config) = match manifest.read().map_err(registry_error)? {
+            Document::Index(entries) => {
+                let is_linux = |entry: &&IndexEntry| entry.platform.as_ref().is_some_and(|p| p.os == "linux");
+                let config = match entries.iter().find(is_linux).filter(|_| request.with_config) {
+                    Some(entry) => config_of_entry(&repository, entry).await?,
+                    None => None,
+                };
+                let platforms = entries.into_iter().filter_map(|entry| entry.platform);
+                (platforms.collect(), config)
+            }
             Document::Image(image) => {
                 let config = repository.read_blob(&image.config, MAX_CONFIG).await;
-                vec![platform_of(&config.map_err(registry_error)?)?]
+                let config = parse_config(&config.map_err(registry_error)?)?;
+                (vec![platform_of(&config)], Some(config))
             }
         };
+        let created = config.as_ref().and_then(|config| config.created.as_deref());
         Ok(proto::ResolveReply {
+            created_nanos: created.and_then(parse_rfc3339).unwrap_or(0),
+            volumes: config.map_or_else(Vec::new, |config| config.config.volumes.into_keys().collect()),
             media_type: manifest.descriptor.media_type,
             digest: manifest.descriptor.digest.to_string(),
             size: manifest.descriptor.size as i64,
@@ -166,17 +181,30 @@ impl Engine {
 /// The maximum size of a configuration that is read to determine its platform.
 const MAX_CONFIG: u64 = 16 << 20;
 
-fn platform_of(config: &[u8]) -> Result<registry::Platform> {
-    let config: creel_image::ImageConfig = serde_json::from_slice(config).map_err(|e| {
+/// The configuration of an image of an index; none if the entry is another index.
+async fn config_of_entry(repository: &Repository, entry: &IndexEntry) -> Result<Option<ImageConfig>> {
+    let manifest = repository.manifest(entry.descriptor.digest.as_str()).await;
+    let Document::Image(image) = manifest.and_then(|found| found.read()).map_err(registry_error)? else {
+        return Ok(None);
+    };
+    let config = repository.read_blob(&image.config, MAX_CONFIG).await;
+    parse_config(&config.map_err(registry_error)?).map(Some)
+}
+
+fn parse_config(config: &[u8]) -> Result<ImageConfig> {
+    serde_json::from_slice(config).map_err(|e| {
         EngineError::new(
             ErrorCode::RegistryBadContent,
             format!("the image's configuration is invalid: {e}"),
         )
-    })?;
-    Ok(registry::Platform {
-        os: config.os,
-        architecture: config.architecture,
-        variant: config.variant.unwrap_or_default(),
-        os_version: config.os_version.unwrap_or_default(),
     })
+}
+
+fn platform_of(config: &ImageConfig) -> registry::Platform {
+    registry::Platform {
+        os: config.os.clone(),
+        architecture: config.architecture.clone(),
+        variant: config.variant.clone().unwrap_or_default(),
+        os_version: config.os_version.clone().unwrap_or_default(),
+    }
 }

@@ -30,6 +30,7 @@ import {
   TaskStatus,
   UpdateStatus,
   VirtualIp,
+  VolumeRecord,
 } from "./objects.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -76,6 +77,7 @@ export interface Action {
     | { $case: "setRebalance"; value: SetRebalance }
     | { $case: "setAttachments"; value: SetAttachments }
     | { $case: "allocateAttachments"; value: AllocateAttachments }
+    | { $case: "putVolume"; value: PutVolume }
     | undefined;
 }
 
@@ -99,6 +101,12 @@ export interface PutService {
 
 export interface PutNetwork {
   network: Network | undefined;
+}
+
+/** A record without copies is removed. */
+export interface PutVolume {
+  volume: VolumeRecord | undefined;
+  ifVersion: number;
 }
 
 /** Creates or replaces a secret; fails if another secret has the same name. */
@@ -282,6 +290,7 @@ export interface Snapshot {
   time: number;
   secrets: Secret[];
   configs: Config[];
+  volumes: VolumeRecord[];
 }
 
 /** Tasks created from the same version of a service. The fields they share are stored once. */
@@ -468,6 +477,9 @@ export const Action: MessageFns<Action> = {
         break;
       case "allocateAttachments":
         AllocateAttachments.encode(message.kind.value, writer.uint32(218).fork()).join();
+        break;
+      case "putVolume":
+        PutVolume.encode(message.kind.value, writer.uint32(226).fork()).join();
         break;
     }
     return writer;
@@ -702,6 +714,14 @@ export const Action: MessageFns<Action> = {
             message.kind = { $case: "allocateAttachments", value: AllocateAttachments.decode(reader, reader.uint32()) };
             continue;
           }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.kind = { $case: "putVolume", value: PutVolume.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -824,6 +844,10 @@ export const Action: MessageFns<Action> = {
         ? { $case: "allocateAttachments", value: AllocateAttachments.fromJSON(object.allocateAttachments) }
         : isSet(object.allocate_attachments)
         ? { $case: "allocateAttachments", value: AllocateAttachments.fromJSON(object.allocate_attachments) }
+        : isSet(object.putVolume)
+        ? { $case: "putVolume", value: PutVolume.fromJSON(object.putVolume) }
+        : isSet(object.put_volume)
+        ? { $case: "putVolume", value: PutVolume.fromJSON(object.put_volume) }
         : undefined,
     };
   },
@@ -884,6 +908,8 @@ export const Action: MessageFns<Action> = {
       obj.setAttachments = SetAttachments.toJSON(message.kind.value);
     } else if (message.kind?.$case === "allocateAttachments") {
       obj.allocateAttachments = AllocateAttachments.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "putVolume") {
+      obj.putVolume = PutVolume.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -1053,6 +1079,12 @@ export const Action: MessageFns<Action> = {
       case "allocateAttachments": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "allocateAttachments", value: AllocateAttachments.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "putVolume": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "putVolume", value: PutVolume.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -1419,6 +1451,97 @@ export const PutNetwork: MessageFns<PutNetwork> = {
     message.network = (object.network !== undefined && object.network !== null)
       ? Network.fromPartial(object.network)
       : undefined;
+    return message;
+  },
+};
+
+function createBasePutVolume(): PutVolume {
+  return { volume: undefined, ifVersion: 0 };
+}
+
+export const PutVolume: MessageFns<PutVolume> = {
+  encode(message: PutVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== undefined) {
+      VolumeRecord.encode(message.volume, writer.uint32(10).fork()).join();
+    }
+    if (message.ifVersion !== 0) {
+      writer.uint32(16).uint64(message.ifVersion);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PutVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePutVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = VolumeRecord.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ifVersion = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): PutVolume {
+    return {
+      volume: isSet(object.volume) ? VolumeRecord.fromJSON(object.volume) : undefined,
+      ifVersion: isSet(object.ifVersion)
+        ? globalThis.Number(object.ifVersion)
+        : isSet(object.if_version)
+        ? globalThis.Number(object.if_version)
+        : 0,
+    };
+  },
+
+  toJSON(message: PutVolume): unknown {
+    const obj: any = {};
+    if (message.volume !== undefined) {
+      obj.volume = VolumeRecord.toJSON(message.volume);
+    }
+    if (message.ifVersion !== 0) {
+      obj.ifVersion = Math.round(message.ifVersion);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<PutVolume>): PutVolume {
+    return PutVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PutVolume>): PutVolume {
+    const message = createBasePutVolume();
+    message.volume = (object.volume !== undefined && object.volume !== null)
+      ? VolumeRecord.fromPartial(object.volume)
+      : undefined;
+    message.ifVersion = object.ifVersion ?? 0;
     return message;
   },
 };
@@ -3849,6 +3972,7 @@ function createBaseSnapshot(): Snapshot {
     time: 0,
     secrets: [],
     configs: [],
+    volumes: [],
   };
 }
 
@@ -3883,6 +4007,9 @@ export const Snapshot: MessageFns<Snapshot> = {
     }
     for (const v of message.configs) {
       Config.encode(v!, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.volumes) {
+      VolumeRecord.encode(v!, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -3980,6 +4107,14 @@ export const Snapshot: MessageFns<Snapshot> = {
             message.configs.push(Config.decode(reader, reader.uint32()));
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.volumes.push(VolumeRecord.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4008,6 +4143,9 @@ export const Snapshot: MessageFns<Snapshot> = {
       time: isSet(object.time) ? globalThis.Number(object.time) : 0,
       secrets: globalThis.Array.isArray(object?.secrets) ? object.secrets.map((e: any) => Secret.fromJSON(e)) : [],
       configs: globalThis.Array.isArray(object?.configs) ? object.configs.map((e: any) => Config.fromJSON(e)) : [],
+      volumes: globalThis.Array.isArray(object?.volumes)
+        ? object.volumes.map((e: any) => VolumeRecord.fromJSON(e))
+        : [],
     };
   },
 
@@ -4043,6 +4181,9 @@ export const Snapshot: MessageFns<Snapshot> = {
     if (message.configs?.length) {
       obj.configs = message.configs.map((e) => Config.toJSON(e));
     }
+    if (message.volumes?.length) {
+      obj.volumes = message.volumes.map((e) => VolumeRecord.toJSON(e));
+    }
     return obj;
   },
 
@@ -4063,6 +4204,7 @@ export const Snapshot: MessageFns<Snapshot> = {
     message.time = object.time ?? 0;
     message.secrets = object.secrets?.map((e) => Secret.fromPartial(e)) || [];
     message.configs = object.configs?.map((e) => Config.fromPartial(e)) || [];
+    message.volumes = object.volumes?.map((e) => VolumeRecord.fromPartial(e)) || [];
     return message;
   },
 };

@@ -58,6 +58,7 @@ export interface ControlRequest {
     { $case: "removeConfig"; value: string }
     | { $case: "rotateConfig"; value: Rotate }
     | { $case: "rebalance"; value: StartRebalance }
+    | { $case: "adoptVolume"; value: AdoptVolume }
     | undefined;
 }
 
@@ -136,6 +137,12 @@ export interface UpdateConfigObject {
 export interface Rotate {
   id: string;
   data: Buffer;
+}
+
+/** The node's volume has the data of that name, or may be created empty. */
+export interface AdoptVolume {
+  name: string;
+  nodeId: string;
 }
 
 export interface StartRebalance {
@@ -229,6 +236,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         break;
       case "rebalance":
         StartRebalance.encode(message.kind.value, writer.uint32(138).fork()).join();
+        break;
+      case "adoptVolume":
+        AdoptVolume.encode(message.kind.value, writer.uint32(146).fork()).join();
         break;
     }
     return writer;
@@ -383,6 +393,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             message.kind = { $case: "rebalance", value: StartRebalance.decode(reader, reader.uint32()) };
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.kind = { $case: "adoptVolume", value: AdoptVolume.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -463,6 +481,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "rotateConfig", value: Rotate.fromJSON(object.rotate_config) }
         : isSet(object.rebalance)
         ? { $case: "rebalance", value: StartRebalance.fromJSON(object.rebalance) }
+        : isSet(object.adoptVolume)
+        ? { $case: "adoptVolume", value: AdoptVolume.fromJSON(object.adoptVolume) }
+        : isSet(object.adopt_volume)
+        ? { $case: "adoptVolume", value: AdoptVolume.fromJSON(object.adopt_volume) }
         : undefined,
     };
   },
@@ -503,6 +525,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.rotateConfig = Rotate.toJSON(message.kind.value);
     } else if (message.kind?.$case === "rebalance") {
       obj.rebalance = StartRebalance.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "adoptVolume") {
+      obj.adoptVolume = AdoptVolume.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -612,6 +636,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "rebalance": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "rebalance", value: StartRebalance.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "adoptVolume": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "adoptVolume", value: AdoptVolume.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -1772,6 +1802,95 @@ export const Rotate: MessageFns<Rotate> = {
     const message = createBaseRotate();
     message.id = object.id ?? "";
     message.data = object.data ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseAdoptVolume(): AdoptVolume {
+  return { name: "", nodeId: "" };
+}
+
+export const AdoptVolume: MessageFns<AdoptVolume> = {
+  encode(message: AdoptVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AdoptVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAdoptVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): AdoptVolume {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
+    };
+  },
+
+  toJSON(message: AdoptVolume): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<AdoptVolume>): AdoptVolume {
+    return AdoptVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AdoptVolume>): AdoptVolume {
+    const message = createBaseAdoptVolume();
+    message.name = object.name ?? "";
+    message.nodeId = object.nodeId ?? "";
     return message;
   },
 };

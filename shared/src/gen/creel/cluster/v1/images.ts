@@ -20,7 +20,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ImageManifest, ImageRef } from "../../engine/v1/engine.ts";
+import { ImageManifest, ImageRef, ResolveReply } from "../../engine/v1/engine.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -30,6 +30,22 @@ export const protobufFileName = "creel/cluster/v1/images.proto";
  * Transfer of image content between nodes, so that only one node needs to have or pull an image. Content is addressed by
  * digest, and the receiver verifies it.
  */
+
+export interface FindImageReply {
+  images: FoundImage[];
+}
+
+export interface FoundImage {
+  image:
+    | ResolveReply
+    | undefined;
+  /** it has the tag on this node; otherwise a task has last run it under that tag */
+  tagged: boolean;
+  /** seconds since the epoch: when it was tagged, or first run */
+  since: number;
+  /** it was pulled or pushed under that name */
+  pulled: boolean;
+}
 
 export interface StatContentRequest {
   digests: string[];
@@ -98,6 +114,194 @@ export interface ImageNode {
   /** the node runs the image or is a manager */
   likely: boolean;
 }
+
+function createBaseFindImageReply(): FindImageReply {
+  return { images: [] };
+}
+
+export const FindImageReply: MessageFns<FindImageReply> = {
+  encode(message: FindImageReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.images) {
+      FoundImage.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindImageReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindImageReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.images.push(FoundImage.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): FindImageReply {
+    return {
+      images: globalThis.Array.isArray(object?.images) ? object.images.map((e: any) => FoundImage.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: FindImageReply): unknown {
+    const obj: any = {};
+    if (message.images?.length) {
+      obj.images = message.images.map((e) => FoundImage.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<FindImageReply>): FindImageReply {
+    return FindImageReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FindImageReply>): FindImageReply {
+    const message = createBaseFindImageReply();
+    message.images = object.images?.map((e) => FoundImage.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseFoundImage(): FoundImage {
+  return { image: undefined, tagged: false, since: 0, pulled: false };
+}
+
+export const FoundImage: MessageFns<FoundImage> = {
+  encode(message: FoundImage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.image !== undefined) {
+      ResolveReply.encode(message.image, writer.uint32(10).fork()).join();
+    }
+    if (message.tagged !== false) {
+      writer.uint32(16).bool(message.tagged);
+    }
+    if (message.since !== 0) {
+      writer.uint32(24).int64(message.since);
+    }
+    if (message.pulled !== false) {
+      writer.uint32(32).bool(message.pulled);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FoundImage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFoundImage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.image = ResolveReply.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.tagged = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.pulled = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): FoundImage {
+    return {
+      image: isSet(object.image) ? ResolveReply.fromJSON(object.image) : undefined,
+      tagged: isSet(object.tagged) ? globalThis.Boolean(object.tagged) : false,
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+      pulled: isSet(object.pulled) ? globalThis.Boolean(object.pulled) : false,
+    };
+  },
+
+  toJSON(message: FoundImage): unknown {
+    const obj: any = {};
+    if (message.image !== undefined) {
+      obj.image = ResolveReply.toJSON(message.image);
+    }
+    if (message.tagged !== false) {
+      obj.tagged = message.tagged;
+    }
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    if (message.pulled !== false) {
+      obj.pulled = message.pulled;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<FoundImage>): FoundImage {
+    return FoundImage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FoundImage>): FoundImage {
+    const message = createBaseFoundImage();
+    message.image = (object.image !== undefined && object.image !== null)
+      ? ResolveReply.fromPartial(object.image)
+      : undefined;
+    message.tagged = object.tagged ?? false;
+    message.since = object.since ?? 0;
+    message.pulled = object.pulled ?? false;
+    return message;
+  },
+};
 
 function createBaseStatContentRequest(): StatContentRequest {
   return { digests: [] };
@@ -1061,7 +1265,17 @@ export const NodeImagesService = {
     responseSerialize: (value: ContentChunk): Buffer => Buffer.from(ContentChunk.encode(value).finish()),
     responseDeserialize: (value: Buffer): ContentChunk => ContentChunk.decode(value),
   },
-  /** For managers: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
+  /** For managers: the images that a name may mean on this node. */
+  find: {
+    path: "/creel.cluster.v1.NodeImages/Find" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ImageRef): Buffer => Buffer.from(ImageRef.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ImageRef => ImageRef.decode(value),
+    responseSerialize: (value: FindImageReply): Buffer => Buffer.from(FindImageReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FindImageReply => FindImageReply.decode(value),
+  },
+  /** For managers of older releases: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
   resolve: {
     path: "/creel.cluster.v1.NodeImages/Resolve" as const,
     requestStream: false as const,
@@ -1090,7 +1304,9 @@ export interface NodeImagesServer extends UntypedServiceImplementation {
   manifest: handleUnaryCall<ManifestRequest, ImageManifest>;
   /** A blob's bytes from `offset` on; `content_busy` while this node has reached its limit of transfers. */
   read: handleServerStreamingCall<ReadContentRequest, ContentChunk>;
-  /** For managers: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
+  /** For managers: the images that a name may mean on this node. */
+  find: handleUnaryCall<ImageRef, FindImageReply>;
+  /** For managers of older releases: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
   resolve: handleUnaryCall<ImageRef, ImageManifest>;
   /** For managers: makes this node fetch an image from other nodes. Sends progress; the last message has `done`. */
   fetch: handleServerStreamingCall<FetchImageRequest, FetchImageProgress>;
@@ -1136,7 +1352,20 @@ export interface NodeImagesClient extends Client {
     metadata?: Metadata,
     options?: Partial<CallOptions>,
   ): ClientReadableStream<ContentChunk>;
-  /** For managers: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
+  /** For managers: the images that a name may mean on this node. */
+  find(request: ImageRef, callback: (error: ServiceError | null, response: FindImageReply) => void): ClientUnaryCall;
+  find(
+    request: ImageRef,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FindImageReply) => void,
+  ): ClientUnaryCall;
+  find(
+    request: ImageRef,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FindImageReply) => void,
+  ): ClientUnaryCall;
+  /** For managers of older releases: the manifest of a tag on this node, if the image was not pulled from a registry; else `no_such_image`. */
   resolve(request: ImageRef, callback: (error: ServiceError | null, response: ImageManifest) => void): ClientUnaryCall;
   resolve(
     request: ImageRef,

@@ -640,7 +640,7 @@ export interface NodeDescription {
     | undefined;
   /** ports that programs of the host have */
   listeners: HostListener[];
-  /** local volumes that a service's tasks have used here */
+  /** its named volumes; of too many, those of tasks and the newest */
   volumes: string[];
   /** its public WireGuard key, for encrypted networks; empty: it cannot encrypt */
   tunnelKey: Buffer;
@@ -648,6 +648,12 @@ export interface NodeDescription {
   ipv6: boolean;
   /** IPv4 CIDRs of the host's own routes, which allocated subnets avoid */
   routedSubnets: string[];
+  /** shared/src/features.ts */
+  featureLevel: number;
+  /** belongs to its data root: stays when the machine joins again, changes with a new disk */
+  engineId: string;
+  /** for each of `volumes`: seconds since the epoch */
+  volumesCreatedAt: number[];
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -759,6 +765,8 @@ export interface ServiceSpec {
   absentSections: string[];
   /** api: likewise those that it has sent with an empty value, and that inspect otherwise leaves out. */
   emptySections: string[];
+  /** api: the user has named the image by its tag alone; its digest is what the tag meant then */
+  imageByTag: boolean;
 }
 
 export interface ServiceSpec_LabelsEntry {
@@ -1014,11 +1022,18 @@ export interface Task {
     | undefined;
   /** scheduler */
   genericResources: GenericResource[];
+  /** dispatcher, not stored: name -> VolumeCopy.created_at of the volumes that its node must have */
+  volumes: { [key: string]: number };
 }
 
 export interface Task_ServiceLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface Task_VolumesEntry {
+  key: string;
+  value: number;
 }
 
 /** Why a task was created or stopped. Written by the component that decides it; `at` is written by the store. */
@@ -1113,6 +1128,36 @@ export interface NetworkSpec_AuxAddressesEntry {
   value: string;
 }
 
+/** Where the data of a named local volume is. Written by loops/volumes, and by control on the user's word. */
+export interface VolumeRecord {
+  /** the volume's name */
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** at most one for each node */
+  copies: VolumeCopy[];
+}
+
+/** A node's volume of that name. Replicas on different nodes have a copy each, with data of its own. */
+export interface VolumeCopy {
+  nodeId: string;
+  hostname: string;
+  /** of the node; empty: unknown */
+  engineId: string;
+  /** seconds; tells it from later volumes of the same name. 0: unknown; -1: it was missing already */
+  createdAt: number;
+  /** a container has had it, or the user has chosen it; otherwise a task is only assigned to the node */
+  settled: boolean;
+  /** "db.1" -> the id of that service; no id: it has used the copy that this one replaces */
+  users: { [key: string]: string };
+}
+
+export interface VolumeCopy_UsersEntry {
+  key: string;
+  value: string;
+}
+
 /**
  * A named secret value that tasks receive as a file. Each value is a revision. Services refer to a fixed revision, so that
  * a new value reaches them through a service update.
@@ -1179,7 +1224,7 @@ export interface Rotation {
   /** revisions */
   from: number;
   to: number;
-  /** rotating, completed, undone */
+  /** staged (services change with their next update), rotating, completed, undone */
   state: string;
   startedAt: number;
   completedAt: number;
@@ -3820,6 +3865,9 @@ function createBaseNodeDescription(): NodeDescription {
     tunnelKey: Buffer.alloc(0),
     ipv6: false,
     routedSubnets: [],
+    featureLevel: 0,
+    engineId: "",
+    volumesCreatedAt: [],
   };
 }
 
@@ -3866,6 +3914,19 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     for (const v of message.routedSubnets) {
       writer.uint32(114).string(v!);
+    }
+    if (message.featureLevel !== 0) {
+      writer.uint32(160).uint32(message.featureLevel);
+    }
+    if (message.engineId !== "") {
+      writer.uint32(170).string(message.engineId);
+    }
+    if (message.volumesCreatedAt.length !== 0) {
+      writer.uint32(178).fork();
+      for (const v of message.volumesCreatedAt) {
+        writer.int64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -3998,6 +4059,40 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.routedSubnets.push(reader.string());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.featureLevel = reader.uint32();
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.engineId = reader.string();
+            continue;
+          }
+          case 22: {
+            if (tag === 176) {
+              message.volumesCreatedAt.push(longToNumber(reader.int64()));
+
+              continue;
+            }
+
+            if (tag === 178) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.volumesCreatedAt.push(longToNumber(reader.int64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4066,6 +4161,21 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : globalThis.Array.isArray(object?.routed_subnets)
         ? object.routed_subnets.map((e: any) => globalThis.String(e))
         : [],
+      featureLevel: isSet(object.featureLevel)
+        ? globalThis.Number(object.featureLevel)
+        : isSet(object.feature_level)
+        ? globalThis.Number(object.feature_level)
+        : 0,
+      engineId: isSet(object.engineId)
+        ? globalThis.String(object.engineId)
+        : isSet(object.engine_id)
+        ? globalThis.String(object.engine_id)
+        : "",
+      volumesCreatedAt: globalThis.Array.isArray(object?.volumesCreatedAt)
+        ? object.volumesCreatedAt.map((e: any) => globalThis.Number(e))
+        : globalThis.Array.isArray(object?.volumes_created_at)
+        ? object.volumes_created_at.map((e: any) => globalThis.Number(e))
+        : [],
     };
   },
 
@@ -4119,6 +4229,15 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.routedSubnets?.length) {
       obj.routedSubnets = message.routedSubnets;
     }
+    if (message.featureLevel !== 0) {
+      obj.featureLevel = Math.round(message.featureLevel);
+    }
+    if (message.engineId !== "") {
+      obj.engineId = message.engineId;
+    }
+    if (message.volumesCreatedAt?.length) {
+      obj.volumesCreatedAt = message.volumesCreatedAt.map((e) => Math.round(e));
+    }
     return obj;
   },
 
@@ -4153,6 +4272,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
     message.ipv6 = object.ipv6 ?? false;
     message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
+    message.featureLevel = object.featureLevel ?? 0;
+    message.engineId = object.engineId ?? "";
+    message.volumesCreatedAt = object.volumesCreatedAt?.map((e) => e) || [];
     return message;
   },
 };
@@ -5332,6 +5454,7 @@ function createBaseServiceSpec(): ServiceSpec {
     endpoint: undefined,
     absentSections: [],
     emptySections: [],
+    imageByTag: false,
   };
 }
 
@@ -5374,6 +5497,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     for (const v of message.emptySections) {
       writer.uint32(98).string(v!);
+    }
+    if (message.imageByTag !== false) {
+      writer.uint32(160).bool(message.imageByTag);
     }
     return writer;
   },
@@ -5490,6 +5616,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.emptySections.push(reader.string());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.imageByTag = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5546,6 +5680,11 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
         : globalThis.Array.isArray(object?.empty_sections)
         ? object.empty_sections.map((e: any) => globalThis.String(e))
         : [],
+      imageByTag: isSet(object.imageByTag)
+        ? globalThis.Boolean(object.imageByTag)
+        : isSet(object.image_by_tag)
+        ? globalThis.Boolean(object.image_by_tag)
+        : false,
     };
   },
 
@@ -5589,6 +5728,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.emptySections?.length) {
       obj.emptySections = message.emptySections;
+    }
+    if (message.imageByTag !== false) {
+      obj.imageByTag = message.imageByTag;
     }
     return obj;
   },
@@ -5646,6 +5788,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
       : undefined;
     message.absentSections = object.absentSections?.map((e) => e) || [];
     message.emptySections = object.emptySections?.map((e) => e) || [];
+    message.imageByTag = object.imageByTag ?? false;
     return message;
   },
 };
@@ -8923,6 +9066,7 @@ function createBaseTask(): Task {
     madeBy: undefined,
     stoppedBy: undefined,
     genericResources: [],
+    volumes: {},
   };
 }
 
@@ -8982,6 +9126,9 @@ export const Task: MessageFns<Task> = {
     for (const v of message.genericResources) {
       GenericResource.encode(v!, writer.uint32(146).fork()).join();
     }
+    globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, number]) => {
+      Task_VolumesEntry.encode({ key: key as any, value }, writer.uint32(154).fork()).join();
+    });
     return writer;
   },
 
@@ -9145,6 +9292,17 @@ export const Task: MessageFns<Task> = {
             message.genericResources.push(GenericResource.decode(reader, reader.uint32()));
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            const entry19 = Task_VolumesEntry.decode(reader, reader.uint32());
+            if (entry19.value !== undefined) {
+              message.volumes[entry19.key] = entry19.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9247,6 +9405,20 @@ export const Task: MessageFns<Task> = {
         : globalThis.Array.isArray(object?.generic_resources)
         ? object.generic_resources.map((e: any) => GenericResource.fromJSON(e))
         : [],
+      volumes: isObject(object.volumes)
+        ? (globalThis.Object.entries(object.volumes) as [string, any][]).reduce(
+          (acc: { [key: string]: number }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.Number(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -9312,6 +9484,15 @@ export const Task: MessageFns<Task> = {
     if (message.genericResources?.length) {
       obj.genericResources = message.genericResources.map((e) => GenericResource.toJSON(e));
     }
+    if (message.volumes) {
+      const entries = globalThis.Object.entries(message.volumes) as [string, number][];
+      if (entries.length > 0) {
+        obj.volumes = {};
+        entries.forEach(([k, v]) => {
+          obj.volumes[k] = Math.round(v);
+        });
+      }
+    }
     return obj;
   },
 
@@ -9352,6 +9533,15 @@ export const Task: MessageFns<Task> = {
       ? Cause.fromPartial(object.stoppedBy)
       : undefined;
     message.genericResources = object.genericResources?.map((e) => GenericResource.fromPartial(e)) || [];
+    message.volumes = (globalThis.Object.entries(object.volumes ?? {}) as [string, number][]).reduce(
+      (acc: { [key: string]: number }, [key, value]: [string, number]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.Number(value);
+        }
+        return acc;
+      },
+      {},
+    );
     return message;
   },
 };
@@ -9437,6 +9627,91 @@ export const Task_ServiceLabelsEntry: MessageFns<Task_ServiceLabelsEntry> = {
     const message = createBaseTask_ServiceLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseTask_VolumesEntry(): Task_VolumesEntry {
+  return { key: "", value: 0 };
+}
+
+export const Task_VolumesEntry: MessageFns<Task_VolumesEntry> = {
+  encode(message: Task_VolumesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(16).int64(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Task_VolumesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTask_VolumesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.value = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Task_VolumesEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.Number(object.value) : 0,
+    };
+  },
+
+  toJSON(message: Task_VolumesEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== 0) {
+      obj.value = Math.round(message.value);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Task_VolumesEntry>): Task_VolumesEntry {
+    return Task_VolumesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Task_VolumesEntry>): Task_VolumesEntry {
+    const message = createBaseTask_VolumesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? 0;
     return message;
   },
 };
@@ -10724,6 +10999,383 @@ export const NetworkSpec_AuxAddressesEntry: MessageFns<NetworkSpec_AuxAddressesE
   },
   fromPartial(object: DeepPartial<NetworkSpec_AuxAddressesEntry>): NetworkSpec_AuxAddressesEntry {
     const message = createBaseNetworkSpec_AuxAddressesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeRecord(): VolumeRecord {
+  return { id: "", meta: undefined, copies: [] };
+}
+
+export const VolumeRecord: MessageFns<VolumeRecord> = {
+  encode(message: VolumeRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.copies) {
+      VolumeCopy.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeRecord {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeRecord();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.copies.push(VolumeCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeRecord {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      copies: globalThis.Array.isArray(object?.copies) ? object.copies.map((e: any) => VolumeCopy.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: VolumeRecord): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.copies?.length) {
+      obj.copies = message.copies.map((e) => VolumeCopy.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeRecord>): VolumeRecord {
+    return VolumeRecord.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeRecord>): VolumeRecord {
+    const message = createBaseVolumeRecord();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.copies = object.copies?.map((e) => VolumeCopy.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeCopy(): VolumeCopy {
+  return { nodeId: "", hostname: "", engineId: "", createdAt: 0, settled: false, users: {} };
+}
+
+export const VolumeCopy: MessageFns<VolumeCopy> = {
+  encode(message: VolumeCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    if (message.engineId !== "") {
+      writer.uint32(26).string(message.engineId);
+    }
+    if (message.createdAt !== 0) {
+      writer.uint32(32).int64(message.createdAt);
+    }
+    if (message.settled !== false) {
+      writer.uint32(40).bool(message.settled);
+    }
+    globalThis.Object.entries(message.users).forEach(([key, value]: [string, string]) => {
+      VolumeCopy_UsersEntry.encode({ key: key as any, value }, writer.uint32(50).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostname = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.engineId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.createdAt = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.settled = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            const entry6 = VolumeCopy_UsersEntry.decode(reader, reader.uint32());
+            if (entry6.value !== undefined) {
+              message.users[entry6.key] = entry6.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeCopy {
+    return {
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
+      hostname: isSet(object.hostname) ? globalThis.String(object.hostname) : "",
+      engineId: isSet(object.engineId)
+        ? globalThis.String(object.engineId)
+        : isSet(object.engine_id)
+        ? globalThis.String(object.engine_id)
+        : "",
+      createdAt: isSet(object.createdAt)
+        ? globalThis.Number(object.createdAt)
+        : isSet(object.created_at)
+        ? globalThis.Number(object.created_at)
+        : 0,
+      settled: isSet(object.settled) ? globalThis.Boolean(object.settled) : false,
+      users: isObject(object.users)
+        ? (globalThis.Object.entries(object.users) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+    };
+  },
+
+  toJSON(message: VolumeCopy): unknown {
+    const obj: any = {};
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
+    }
+    if (message.hostname !== "") {
+      obj.hostname = message.hostname;
+    }
+    if (message.engineId !== "") {
+      obj.engineId = message.engineId;
+    }
+    if (message.createdAt !== 0) {
+      obj.createdAt = Math.round(message.createdAt);
+    }
+    if (message.settled !== false) {
+      obj.settled = message.settled;
+    }
+    if (message.users) {
+      const entries = globalThis.Object.entries(message.users) as [string, string][];
+      if (entries.length > 0) {
+        obj.users = {};
+        entries.forEach(([k, v]) => {
+          obj.users[k] = v;
+        });
+      }
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeCopy>): VolumeCopy {
+    return VolumeCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeCopy>): VolumeCopy {
+    const message = createBaseVolumeCopy();
+    message.nodeId = object.nodeId ?? "";
+    message.hostname = object.hostname ?? "";
+    message.engineId = object.engineId ?? "";
+    message.createdAt = object.createdAt ?? 0;
+    message.settled = object.settled ?? false;
+    message.users = (globalThis.Object.entries(object.users ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseVolumeCopy_UsersEntry(): VolumeCopy_UsersEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeCopy_UsersEntry: MessageFns<VolumeCopy_UsersEntry> = {
+  encode(message: VolumeCopy_UsersEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeCopy_UsersEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeCopy_UsersEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeCopy_UsersEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: VolumeCopy_UsersEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeCopy_UsersEntry>): VolumeCopy_UsersEntry {
+    return VolumeCopy_UsersEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeCopy_UsersEntry>): VolumeCopy_UsersEntry {
+    const message = createBaseVolumeCopy_UsersEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

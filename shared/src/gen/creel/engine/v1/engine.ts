@@ -279,6 +279,8 @@ export interface Image {
   sharedSize: number;
   /** only for inspect: the whole configuration, an OCI document */
   configJson: Buffer;
+  /** when it last got a name on this node; 0: unknown */
+  taggedNanos: string;
 }
 
 export interface Image_LabelsEntry {
@@ -428,7 +430,11 @@ export interface PushedImage {
 export interface ResolveRequest {
   ref: string;
   auth: RegistryAuth | undefined;
-  registry: RegistryOptions | undefined;
+  registry:
+    | RegistryOptions
+    | undefined;
+  /** also reads an image of an index, which registries count as a pull */
+  withConfig: boolean;
 }
 
 export interface ResolveReply {
@@ -437,6 +443,9 @@ export interface ResolveReply {
   digest: string;
   size: number;
   platforms: ImagePlatform[];
+  /** Of the image. For an index only with `with_config`: of its first image for Linux. */
+  createdNanos: string;
+  volumes: string[];
 }
 
 export interface ImagePlatform {
@@ -2952,6 +2961,7 @@ function createBaseImage(): Image {
     diskSize: 0,
     sharedSize: 0,
     configJson: Buffer.alloc(0),
+    taggedNanos: "0",
   };
 }
 
@@ -3016,6 +3026,9 @@ export const Image: MessageFns<Image> = {
     }
     if (message.configJson.length !== 0) {
       writer.uint32(162).bytes(message.configJson);
+    }
+    if (message.taggedNanos !== "0") {
+      writer.uint32(240).int64(message.taggedNanos);
     }
     return writer;
   },
@@ -3199,6 +3212,14 @@ export const Image: MessageFns<Image> = {
             message.configJson = Buffer.from(reader.bytes());
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.taggedNanos = reader.int64().toString();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3302,6 +3323,11 @@ export const Image: MessageFns<Image> = {
         : isSet(object.config_json)
         ? Buffer.from(bytesFromBase64(object.config_json))
         : Buffer.alloc(0),
+      taggedNanos: isSet(object.taggedNanos)
+        ? globalThis.String(object.taggedNanos)
+        : isSet(object.tagged_nanos)
+        ? globalThis.String(object.tagged_nanos)
+        : "0",
     };
   },
 
@@ -3379,6 +3405,9 @@ export const Image: MessageFns<Image> = {
     if (message.configJson.length !== 0) {
       obj.configJson = base64FromBytes(message.configJson);
     }
+    if (message.taggedNanos !== "0") {
+      obj.taggedNanos = globalThis.String(message.taggedNanos);
+    }
     return obj;
   },
 
@@ -3425,6 +3454,7 @@ export const Image: MessageFns<Image> = {
     message.diskSize = object.diskSize ?? 0;
     message.sharedSize = object.sharedSize ?? 0;
     message.configJson = object.configJson ?? Buffer.alloc(0);
+    message.taggedNanos = object.taggedNanos ?? "0";
     return message;
   },
 };
@@ -5507,7 +5537,7 @@ export const PushedImage: MessageFns<PushedImage> = {
 };
 
 function createBaseResolveRequest(): ResolveRequest {
-  return { ref: "", auth: undefined, registry: undefined };
+  return { ref: "", auth: undefined, registry: undefined, withConfig: false };
 }
 
 export const ResolveRequest: MessageFns<ResolveRequest> = {
@@ -5520,6 +5550,9 @@ export const ResolveRequest: MessageFns<ResolveRequest> = {
     }
     if (message.registry !== undefined) {
       RegistryOptions.encode(message.registry, writer.uint32(26).fork()).join();
+    }
+    if (message.withConfig !== false) {
+      writer.uint32(80).bool(message.withConfig);
     }
     return writer;
   },
@@ -5561,6 +5594,14 @@ export const ResolveRequest: MessageFns<ResolveRequest> = {
             message.registry = RegistryOptions.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.withConfig = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5578,6 +5619,11 @@ export const ResolveRequest: MessageFns<ResolveRequest> = {
       ref: isSet(object.ref) ? globalThis.String(object.ref) : "",
       auth: isSet(object.auth) ? RegistryAuth.fromJSON(object.auth) : undefined,
       registry: isSet(object.registry) ? RegistryOptions.fromJSON(object.registry) : undefined,
+      withConfig: isSet(object.withConfig)
+        ? globalThis.Boolean(object.withConfig)
+        : isSet(object.with_config)
+        ? globalThis.Boolean(object.with_config)
+        : false,
     };
   },
 
@@ -5591,6 +5637,9 @@ export const ResolveRequest: MessageFns<ResolveRequest> = {
     }
     if (message.registry !== undefined) {
       obj.registry = RegistryOptions.toJSON(message.registry);
+    }
+    if (message.withConfig !== false) {
+      obj.withConfig = message.withConfig;
     }
     return obj;
   },
@@ -5607,12 +5656,13 @@ export const ResolveRequest: MessageFns<ResolveRequest> = {
     message.registry = (object.registry !== undefined && object.registry !== null)
       ? RegistryOptions.fromPartial(object.registry)
       : undefined;
+    message.withConfig = object.withConfig ?? false;
     return message;
   },
 };
 
 function createBaseResolveReply(): ResolveReply {
-  return { mediaType: "", digest: "", size: 0, platforms: [] };
+  return { mediaType: "", digest: "", size: 0, platforms: [], createdNanos: "0", volumes: [] };
 }
 
 export const ResolveReply: MessageFns<ResolveReply> = {
@@ -5628,6 +5678,12 @@ export const ResolveReply: MessageFns<ResolveReply> = {
     }
     for (const v of message.platforms) {
       ImagePlatform.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.createdNanos !== "0") {
+      writer.uint32(40).int64(message.createdNanos);
+    }
+    for (const v of message.volumes) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -5677,6 +5733,22 @@ export const ResolveReply: MessageFns<ResolveReply> = {
             message.platforms.push(ImagePlatform.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.createdNanos = reader.int64().toString();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.volumes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5701,6 +5773,12 @@ export const ResolveReply: MessageFns<ResolveReply> = {
       platforms: globalThis.Array.isArray(object?.platforms)
         ? object.platforms.map((e: any) => ImagePlatform.fromJSON(e))
         : [],
+      createdNanos: isSet(object.createdNanos)
+        ? globalThis.String(object.createdNanos)
+        : isSet(object.created_nanos)
+        ? globalThis.String(object.created_nanos)
+        : "0",
+      volumes: globalThis.Array.isArray(object?.volumes) ? object.volumes.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -5718,6 +5796,12 @@ export const ResolveReply: MessageFns<ResolveReply> = {
     if (message.platforms?.length) {
       obj.platforms = message.platforms.map((e) => ImagePlatform.toJSON(e));
     }
+    if (message.createdNanos !== "0") {
+      obj.createdNanos = globalThis.String(message.createdNanos);
+    }
+    if (message.volumes?.length) {
+      obj.volumes = message.volumes;
+    }
     return obj;
   },
 
@@ -5730,6 +5814,8 @@ export const ResolveReply: MessageFns<ResolveReply> = {
     message.digest = object.digest ?? "";
     message.size = object.size ?? 0;
     message.platforms = object.platforms?.map((e) => ImagePlatform.fromPartial(e)) || [];
+    message.createdNanos = object.createdNanos ?? "0";
+    message.volumes = object.volumes?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError } from "./errors/mod.ts";
 
 const PATH = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*$/;
 const HOST = /^(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::\d+)?$/;
@@ -47,8 +47,32 @@ export function newImageName(ref: string): string {
 
 /** The full name of an image, with its registry and tag: `docker.io/library/busybox:latest` for `busybox`. */
 export function fullName(ref: string): string {
+  return withDefaultTag(hasRegistry(ref) ? ref : `docker.io/${ref.includes("/") ? ref : `library/${ref}`}`);
+}
+
+/** Whether the reference begins with the host of a registry. */
+export function hasRegistry(ref: string): boolean {
   const [first = ""] = ref.split("/");
-  const hasRegistry = ref.includes("/") && (/[.:]/.test(first) || first === "localhost");
-  const path = hasRegistry ? ref : `docker.io/${ref.includes("/") ? ref : `library/${ref}`}`;
-  return withoutTag(path) === path ? `${path}:latest` : path;
+  return ref.includes("/") && (/[.:]/.test(first) || first === "localhost");
+}
+
+/** Adds Docker's default tag to a reference without tag or digest. */
+export function withDefaultTag(ref: string): string {
+  return ref !== "" && withoutTag(ref) === ref ? `${ref}:latest` : ref;
+}
+
+/** The digest of `name:tag@digest`; undefined if it has none. */
+export function digestOf(ref: string): string | undefined {
+  const at = ref.indexOf("@");
+  return at === -1 ? undefined : ref.slice(at + 1);
+}
+
+/** An image reference without its digest. */
+export function withoutDigest(ref: string): string {
+  return ref.split("@")[0]!;
+}
+
+/** Whether the reference is an image's id, not a name. */
+export function isImageId(ref: string): boolean {
+  return /^(sha256:)?[0-9a-f]{64}$/.test(ref);
 }

@@ -1,0 +1,41 @@
+import type { Clock, Millis } from "@creel/shared";
+import { digestOf, fullName, withoutDigest } from "@creel/shared/image-reference";
+import type { ResolvedImage } from "./image-digest.ts";
+
+const KEPT_MS = 60_000;
+const MAX_LOOKUPS = 256;
+
+/** A client's request for an image's digest. */
+export interface Lookup {
+  /** Whether the client has asked by the tag alone. */
+  byTag: boolean;
+  /** Undefined if the request has failed. */
+  result: ResolvedImage | undefined;
+}
+
+/**
+ * The images that clients have just asked about. Docker's client resolves a tag and then sends the digest, or after a failure
+ * the tag; its request does not tell that from a user who has typed a digest, or `--no-resolve-image`.
+ */
+export class RecentLookups {
+  readonly #clock: Clock;
+  readonly #lookups = new Map<string, Lookup & { at: Millis }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  note(ref: string, result: ResolvedImage | undefined): void {
+    const key = fullName(withoutDigest(ref));
+    this.#lookups.delete(key);
+    this.#lookups.set(key, { byTag: digestOf(ref) === undefined, result, at: this.#clock.now() });
+    if (this.#lookups.size > MAX_LOOKUPS) this.#lookups.delete(this.#lookups.keys().next().value!);
+  }
+
+  /** The last request that has led to this reference. */
+  of(ref: string): Lookup | undefined {
+    const lookup = this.#lookups.get(fullName(withoutDigest(ref)));
+    const isRecent = lookup !== undefined && this.#clock.now() - lookup.at < KEPT_MS;
+    return isRecent && lookup.result?.image.digest === digestOf(ref) ? lookup : undefined;
+  }
+}

@@ -1,0 +1,22 @@
+import { CreelError } from "@creel/shared";
+import { sharedVolume } from "@creel/shared/volume-mounts";
+import type { ApiContext } from "../context.ts";
+
+const TASK_LABEL = "com.docker.swarm.task.id";
+
+/**
+ * Refuses to start the container of a task by hand while another task writes to one of its volumes. The agent would stop it,
+ * but only after it has opened the volume.
+ */
+export async function checkStartOfTask({ cluster, engine }: ApiContext, id: string): Promise<void> {
+  if (cluster.localState() === "inactive") return;
+  const { spec, state, name } = await engine.containers.inspect({ id });
+  if (spec?.labels[TASK_LABEL] === undefined || state?.pid) return;
+  const { containers } = await engine.containers.list({ all: false, labels: { [TASK_LABEL]: "" } });
+  for (const other of containers) {
+    const volume = sharedVolume(spec.mounts, other.spec?.mounts);
+    if (volume === undefined) continue;
+    const message = `${name} belongs to a task that does not run, and ${other.name} uses its volume ${volume}: to restart a service, use docker service update --force`;
+    throw new CreelError("volume_in_use", { message });
+  }
+}

@@ -1,0 +1,159 @@
+import assert from "node:assert/strict";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { creel, docker } from "../cli.ts";
+import { nodesReady } from "../cluster-setup.ts";
+import { nodeState, nodesBy, type Program, programFile } from "../faults.ts";
+import { takeOffline } from "../offline.ts";
+import { until } from "../wait.ts";
+import { insist, type Ledger } from "./ledger.ts";
+
+/** Where something happens: to `node`, by commands on the manager `via`, which is another node. */
+export interface Scene {
+  ledger: Ledger;
+  node: string;
+  via: string;
+  /** How long a fault lasts. */
+  ms: number;
+}
+
+type Events = Record<string, (scene: Scene) => Promise<unknown>>;
+
+const onManager = ({ ledger, via }: Scene, line: string) =>
+  insist(docker(ledger.lab, via), ...line.split(" "));
+/** For commands that may be refused, or meet a fault. */
+const tryOn = ({ ledger }: Scene, node: string, line: string) =>
+  docker(ledger.lab, node).run(line.split(" "));
+
+const signal =
+  (name: "TERM" | "KILL" | "STOP", program: Program) =>
+  async ({ ledger: { lab }, node, ms }: Scene) => {
+    const file = programFile(lab, node, program);
+    const pid = await until(
+      `${program} on ${node}`,
+      async () => existsSync(file) && readFileSync(file, "utf8").trim(),
+    );
+    lab.exec(node, ["kill", `-${name}`, pid]);
+    await delay(name === "STOP" ? ms : 500);
+    if (name === "STOP") lab.exec(node, ["kill", "-CONT", pid]);
+  };
+
+async function databaseContainers(scene: Scene, status: string): Promise<string[]> {
+  const { stdout } = await tryOn(scene, scene.ledger.home, `ps -aq -f name=ledger_db -f status=${status}`);
+  return stdout.split("\n").filter((id) => id !== "");
+}
+
+/** What happens to a node, and its repair. */
+export const FAULTS = {
+  "SIGTERM to creel-engine": signal("TERM", "engine"),
+  "SIGKILL to creel-engine": signal("KILL", "engine"),
+  "SIGSTOP to creel-engine": signal("STOP", "engine"),
+  "SIGTERM to creeld": signal("TERM", "creeld"),
+  "SIGKILL to creeld": signal("KILL", "creeld"),
+  "SIGSTOP to creeld": signal("STOP", "creeld"),
+  async "a cut"({ ledger: { lab }, node, ms }) {
+    lab.cut(node);
+    await delay(ms);
+    lab.heal(node);
+  },
+  async "a crash"({ ledger: { lab }, node, ms }) {
+    await lab.kill(node);
+    await delay(ms);
+    await lab.restart(node);
+    takeOffline(lab);
+  },
+} satisfies Events;
+
+/** The manual's commands for a running cluster; a fault may happen meanwhile. */
+export const COMMANDS = {
+  "a new version": ({ ledger, via }) => ledger.release(via),
+  "service update --force": (scene) => onManager(scene, "service update -d --force ledger_db"),
+  async "service update and rollback"(scene) {
+    await onManager(scene, `service update -d --env-add AT=${Date.now()} ledger_db`);
+    await delay(scene.ms / 4);
+    await onManager(scene, "service rollback -d ledger_db");
+    // a repeated rollback may have restored the update
+    await scene.ledger.up(scene.via);
+  },
+  async "scale to 0 and 1"(scene) {
+    await onManager(scene, "service scale -d ledger_db=0");
+    await onManager(scene, "service scale -d ledger_db=1");
+  },
+  async "drain and active"(scene) {
+    await onManager(scene, `node update --availability drain ${scene.node}`);
+    await onManager(scene, `node update --availability active ${scene.node}`);
+  },
+  async "stack rm and up"(scene) {
+    await until("stack rm", async () => {
+      await tryOn(scene, scene.via, "stack rm ledger");
+      return (await onManager(scene, "service ls -q")) === "";
+    });
+    await scene.ledger.up(scene.via);
+  },
+  async "docker restart"(scene) {
+    for (const id of await databaseContainers(scene, "running"))
+      await tryOn(scene, scene.ledger.home, `restart ${id}`);
+  },
+  async "docker start of ended tasks"(scene) {
+    for (const id of await databaseContainers(scene, "exited"))
+      await tryOn(scene, scene.ledger.home, `start ${id}`);
+  },
+  async "docker kill"(scene) {
+    for (const id of await databaseContainers(scene, "running"))
+      await tryOn(scene, scene.ledger.home, `kill ${id}`);
+  },
+  "a volume's backup on any node": (scene) =>
+    tryOn(
+      scene,
+      scene.via,
+      "run --rm --network none -v ledger_data:/data programs:1 tar -cf /dev/null /data",
+    ),
+  "system prune": (scene) => tryOn(scene, scene.via, "system prune -f --volumes"),
+  "secret rotate": ({ ledger, via }) =>
+    creel(ledger.lab, via).run(["secret", "rotate", "-d", "ledger_token", "--from", "-"], {
+      input: `${Date.now()}`,
+    }),
+  rebalance: ({ ledger, via }) => creel(ledger.lab, via).run(["cluster", "rebalance", "--max", "10"]),
+} satisfies Events;
+
+/** The manual's procedures that change the cluster's members or keys, while no other fault happens. */
+export const PROCEDURES = {
+  "a new root certificate": (scene) => onManager(scene, "swarm ca --rotate --quiet"),
+  async "leave, node rm and join"(scene) {
+    const { ledger, node, via, ms } = scene;
+    const { lab } = ledger;
+    await ledger.verify();
+    const { ID } = (await nodesBy(lab, via)).get(node)!;
+    await onManager(scene, `node demote ${ID}`);
+    await insist(docker(lab, node), "swarm", "leave");
+    assert.ok(!existsSync(join(ledger.dataOn(node), "pg/postmaster.pid")), "the server had its grace period");
+    await nodeState(lab, via, node, "down");
+    await onManager(scene, `node rm ${ID}`);
+    await delay(ms / 4);
+    const token = await onManager(scene, "swarm join-token -q manager");
+    const addresses = ["--advertise-addr", lab.node(node).address, lab.node(via).address];
+    await docker(lab, node).ok("swarm", "join", "--token", token, ...addresses);
+  },
+  async "backup, a new version, and restore"({ ledger }) {
+    const { lab, version } = ledger;
+    const file = join(lab.dir, `backup-${Date.now()}`);
+    await ledger.verify();
+    await creel(lab).ok("cluster", "backup", file);
+    await ledger.release("node1");
+    await ledger.verify();
+    const others = lab.nodes.slice(1).map(({ name }) => name);
+    for (const node of others) {
+      await docker(lab).ok("node", "demote", node);
+      const isManager = () => docker(lab, node).ok("info", "-f", "{{.Swarm.ControlAvailable}}");
+      await until(`${node} is a worker`, async () => (await isManager()) === "false");
+    }
+    await docker(lab).ok("swarm", "leave", "--force");
+    await creel(lab).ok("cluster", "restore", "--advertise-addr", lab.node("node1").address, file);
+    // The backup's tasks have ended, which their nodes have reported to managers that are gone.
+    await ledger.client.verify(version);
+    await nodesReady(lab);
+    await docker(lab).ok("node", "promote", ...others);
+    await ledger.up("node1");
+  },
+} satisfies Events;

@@ -1,0 +1,30 @@
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { buildImage, type ImageFile } from "../../../tools/src/image.ts";
+import { busyboxFiles, withLibraries } from "../images.ts";
+
+/** `programs:1`: this machine's PostgreSQL and nginx, from Debian's packages, on top of busybox. */
+export function programsImage(): Promise<Buffer> {
+  const version = readdirSync("/usr/lib/postgresql").sort().at(-1)!;
+  const [home, share] = [`/usr/lib/postgresql/${version}`, `/usr/share/postgresql/${version}`];
+  const programs = [
+    ...["postgres", "initdb", "psql", "pg_isready"].map((name) => `${home}/bin/${name}`),
+    ...["plpgsql", "dict_snowball"].map((name) => `${home}/lib/${name}.so`),
+    "/usr/sbin/nginx",
+    "/usr/bin/flock",
+  ];
+  const data = readdirSync(share, { recursive: true, encoding: "utf8" })
+    .filter((path) => !/^(man|extension\/(?!plpgsql))/.test(path))
+    .map((path) => join(share, path))
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+  const files: ImageFile[] = [
+    ...busyboxFiles(),
+    ...withLibraries(...programs),
+    ...[...data, "/usr/share/zoneinfo/UTC"].map((path) => ({
+      path: path.slice(1),
+      content: readFileSync(path),
+    })),
+    { path: "data/", mode: 0o777 },
+  ];
+  return buildImage({ tag: "programs:1", files, env: [`PATH=${home}/bin:/usr/sbin:/usr/bin:/bin`] });
+}

@@ -1,0 +1,126 @@
+import { CreelError } from "@creel/shared";
+import { managersWithout } from "@creel/shared/features";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
+import {
+  canRecordVolumes,
+  createdOn,
+  dataMounts,
+  hasUnreportedVolumes,
+  isTemplate,
+  Locations,
+  newCopy,
+  putVolume,
+  stateOf,
+} from "../volumes/mod.ts";
+import type { Proposal, RequestContext } from "./proposal.ts";
+
+/**
+ * Takes the user's word that a node's volume has the data, or that it may be empty. It replaces the copies that are missing or
+ * on nodes that are down; if there are none, all others.
+ */
+export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
+  const node = view.node(nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const outdated = managersWithout("volumeRecords", view.nodes());
+  if (outdated.length > 0)
+    throw new CreelError("managers_outdated", { what: "adopting a volume", nodes: hostnames(outdated) });
+  const locations = Locations.of(view);
+  const copies = locations.copiesOf(name);
+  if (copies.length === 0 && locations.servicesOf(name).length === 0 && createdOn(node, name) === undefined)
+    throw new CreelError("no_such_volume", { name });
+  const unusable = copies.filter((c) => stateOf(view, name, c) !== "present" || isDown(view.node(c.nodeId)));
+  const isHere = (copy: VolumeCopy) => copy.nodeId === nodeId;
+  const replaced = unusable.some(isHere) ? unusable.filter(isHere) : unusable.length > 0 ? unusable : copies;
+  const user = locations
+    .tasksOf(name)
+    .find(
+      (t) =>
+        occupiesNode(t) &&
+        t.nodeId !== nodeId &&
+        !isDown(view.node(t.nodeId)) &&
+        replaced.some((c) => c.nodeId === t.nodeId),
+    );
+  if (user) {
+    const where = hostnames([view.node(user.nodeId)!]);
+    const message = `volume ${name} is in use by service ${user.group.serviceName} on ${where}: stop it first, with docker service scale ${user.group.serviceName}=0`;
+    throw new CreelError("volume_in_use", { message });
+  }
+  const merged = copies.filter((copy) => replaced.includes(copy) || isHere(copy));
+  // without their services' ids, since no service has used this copy yet
+  const users = Object.fromEntries(
+    merged.flatMap((copy) => Object.keys(copy.users)).map((each) => [each, ""]),
+  );
+  const adopted = { ...newCopy(node), settled: true, users };
+  return {
+    actions: [putVolume(name, [...copies.filter((copy) => !merged.includes(copy)), adopted])],
+    id: name,
+    warnings: [],
+  };
+}
+
+/** The actions that give up the data on a node. */
+export function forgetVolumesOn(nodeId: string, view: StoreView): Action[] {
+  if (!canRecordVolumes(view)) return [];
+  return view.volumes().flatMap(({ id, copies }) => {
+    const others = copies.filter((copy) => copy.nodeId !== nodeId);
+    return others.length < copies.length ? [putVolume(id, others)] : [];
+  });
+}
+
+/** What a user should know about the volumes of a spec, without what applied to the service's `existing` spec already. */
+export function volumeWarnings(
+  spec: ServiceSpec,
+  existing: ServiceSpec | undefined,
+  view: StoreView,
+): string[] {
+  const before = existing ? sharingWarnings(existing) : [];
+  const known = dataMounts(existing).map(({ source }) => source);
+  const added = dataMounts(spec).filter(({ source }) => !isTemplate(source) && !known.includes(source));
+  return [
+    ...sharingWarnings(spec).filter((warning) => !before.includes(warning)),
+    ...(replicasOf(spec) === 1 ? added.flatMap(({ source }) => ambiguity(source, view) ?? []) : []),
+  ];
+}
+
+/** Where the spec asks for two tasks that write to one volume. */
+function sharingWarnings(spec: ServiceSpec): string[] {
+  const written = dataMounts(spec).filter(({ readOnly }) => !readOnly);
+  const isStartFirst = spec.update?.order === "start-first" || spec.rollback?.order === "start-first";
+  const isOnePerNode = spec.task?.placement?.maxReplicas === 1;
+  return written.flatMap(({ source }) => [
+    ...(isStartFirst
+      ? [
+          `service ${spec.name}: with the order start-first, the old and the new task write to volume ${source} at the same time, which damages a database: use stop-first for one`,
+        ]
+      : []),
+    ...(replicasOf(spec) > 1 && !isTemplate(source) && !isOnePerNode
+      ? [
+          `service ${spec.name}: replicas on one node write to volume ${source} at the same time, which damages a database, and those on other nodes have other data: for a volume each, name it ${source}-{{.Task.Slot}}`,
+        ]
+      : []),
+  ]);
+}
+
+/** Why the cluster may not find the data that the user means by a volume without a record. */
+function ambiguity(name: string, view: StoreView): string | undefined {
+  if (Locations.of(view).copiesOf(name).length > 0) return undefined;
+  const having = view.nodes().filter((node) => createdOn(node, name) !== undefined);
+  const choose = `if one of them has its data, scale the service to 0 and run creel volume adopt ${name} NODE`;
+  if (having.length > 1)
+    return `volume ${name} exists on ${hostnames(having)}, and the task takes any of them: ${choose}`;
+  const crowded = having.length === 0 ? view.nodes().filter(hasUnreportedVolumes) : [];
+  return crowded.length === 0
+    ? undefined
+    : `volume ${name} starts empty, but nodes with too many volumes to report all (${hostnames(crowded)}) may have it: ${choose}`;
+}
+
+function replicasOf({ mode }: ServiceSpec): number {
+  return mode?.$case === "replicated" ? mode.value.replicas : 0;
+}
+
+function hostnames(nodes: Node[]): string {
+  return nodes.map(({ id, description }) => description?.hostname || id).join(", ");
+}

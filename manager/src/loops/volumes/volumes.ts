@@ -1,0 +1,27 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ChangeSet, StoreView } from "../../store/mod.ts";
+import { canRecordVolumes, dataVolumes, Locations, putVolume } from "../../volumes/mod.ts";
+import type { Loop } from "../loop.ts";
+
+/** Records on which nodes the data of volumes is, so that it is known without their tasks and without these nodes. */
+export const volumes: Loop = (view, changed) => {
+  const names = changedVolumes(view, changed);
+  if (names.size === 0 || !canRecordVolumes(view)) return { actions: [] };
+  const actions: Action[] = [];
+  for (const name of names) {
+    const record = view.volume(name);
+    const copies = Locations.of(view).copiesOf(name);
+    if (!isDeepStrictEqual(copies, record?.copies ?? []))
+      actions.push(putVolume(name, copies, record?.meta?.version));
+  }
+  return { actions };
+};
+
+function changedVolumes(view: StoreView, changed: ChangeSet): Set<string> {
+  if (changed.full || changed.nodes.size > 0 || changed.services.size > 0) return Locations.of(view).names();
+  const names = new Set(changed.volumes.keys());
+  for (const { before, after } of changed.tasks.values())
+    for (const name of dataVolumes(view, (after ?? before)!)) names.add(name);
+  return names;
+}

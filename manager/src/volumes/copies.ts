@@ -1,0 +1,74 @@
+import type { Node, NodeDescription, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
+import type { StoreView } from "../store/mod.ts";
+import { dataMounts, isTemplate } from "./names.ts";
+
+/** `createdAt` of a copy whose volume was missing when the managers first recorded it. */
+export const LOST = -1;
+/** `createdAt` of a volume that is not created yet, or is on a node that does not report the time. */
+export const UNKNOWN = 0;
+
+/**
+ * What has become of a copy: its node has it, has no volume of that name, has another volume of that name, or was removed from
+ * the cluster.
+ */
+export type CopyState = "present" | "missing" | "replaced" | "node removed";
+
+const reported = new WeakMap<NodeDescription, Map<string, number>>();
+
+/** When the node's volume of this name was created; undefined if the node reports none. */
+export function createdOn({ description }: Node, name: string): number | undefined {
+  if (!description) return undefined;
+  let times = reported.get(description);
+  if (!times) {
+    times = new Map(description.volumes.map((each, i) => [each, description.volumesCreatedAt[i] ?? UNKNOWN]));
+    reported.set(description, times);
+  }
+  return times.get(name);
+}
+
+/** Whether the node may have volumes that it does not report. */
+export function hasUnreportedVolumes({ description }: Node): boolean {
+  return (description?.volumes.length ?? 0) >= MAX_REPORTED_VOLUMES;
+}
+
+/** Whether the node has the data root on which the copy was made, as far as both are known. */
+export function isSameDisk({ engineId }: VolumeCopy, { description }: Node): boolean {
+  return engineId === "" || !description?.engineId || engineId === description.engineId;
+}
+
+/**
+ * Whether a service that has used the copy still mounts the volume. Otherwise nobody misses its data, and a user who removes the
+ * volume means that.
+ */
+export function isNeeded(view: StoreView, name: string, copy: VolumeCopy): boolean {
+  return [...new Set(Object.values(copy.users))].some((id) =>
+    dataMounts(view.service(id)?.spec).some(({ source }) => source === name || isTemplate(source)),
+  );
+}
+
+/** Compares a copy with what its node reports. */
+export function stateOf(view: StoreView, name: string, copy: VolumeCopy): CopyState {
+  const node = view.node(copy.nodeId);
+  if (!node) return "node removed";
+  const found = createdOn(node, name);
+  if (!copy.settled || (copy.createdAt === UNKNOWN && !isNeeded(view, name, copy))) return "present";
+  // The node itself checks a volume that it does not report.
+  if (found === undefined)
+    return hasUnreportedVolumes(node) && isSameDisk(copy, node) ? "present" : "missing";
+  const isSame = found === copy.createdAt || found === UNKNOWN || copy.createdAt === UNKNOWN;
+  return isSame ? "present" : "replaced";
+}
+
+/** The copy as one of this node. */
+export function onNode<T extends object>(
+  copy: T,
+  { id, description }: Node,
+): T & Pick<VolumeCopy, "nodeId" | "hostname"> {
+  return { ...copy, nodeId: id, hostname: description?.hostname || id };
+}
+
+/** A copy that a task is about to use or create on the node. */
+export function newCopy(node: Node): VolumeCopy {
+  return onNode({ engineId: "", createdAt: UNKNOWN, settled: false, users: {} }, node);
+}

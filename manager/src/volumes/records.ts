@@ -1,0 +1,16 @@
+import { managersWithout } from "@creel/shared/features";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StoreView } from "../store/mod.ts";
+
+/** Whether all managers store records of volumes. Until then, {@link Locations} has only the tasks to go by. */
+export function canRecordVolumes(view: StoreView): boolean {
+  return managersWithout("volumeRecords", view.nodes()).length === 0;
+}
+
+/** The action that records where a volume's data is. */
+export function putVolume(name: string, copies: VolumeCopy[], ifVersion = 0): Action {
+  return {
+    kind: { $case: "putVolume", value: { volume: { id: name, meta: undefined, copies }, ifVersion } },
+  };
+}

@@ -1,0 +1,20 @@
+import type { Mount } from "./gen/creel/engine/v1/container.ts";
+
+/** A node reports at most this many volumes to the managers. */
+export const MAX_REPORTED_VOLUMES = 2_000;
+
+/** Whether the mount is that of a named volume. */
+export function isNamedVolume({ type, source }: Mount): boolean {
+  return type === "volume" && source !== "";
+}
+
+/** The named volumes that a container with these mounts can write to. */
+export function writtenVolumes(mounts: readonly Mount[] = []): string[] {
+  return mounts.filter((mount) => isNamedVolume(mount) && !mount.readOnly).map(({ source }) => source);
+}
+
+/** A named volume that both containers can write to. */
+export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = []): string | undefined {
+  const others = writtenVolumes(b);
+  return writtenVolumes(a).find((name) => others.includes(name));
+}

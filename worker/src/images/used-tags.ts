@@ -1,0 +1,58 @@
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { type Clock, type Logger, messageOf } from "@creel/shared";
+import { digestOf, fullName, withoutDigest } from "@creel/shared/image-reference";
+
+const MAX_TAGS = 1_000;
+
+/** The image that a task has run under a tag, and since when, in seconds since the epoch. */
+export interface UsedTag {
+  digest: string;
+  since: number;
+}
+
+/**
+ * What the tags meant that tasks have run on this node. Tasks get their images by digest, so without this a tag would be gone
+ * with the node that has built its image.
+ */
+export class UsedTags {
+  readonly #path: string;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #tags: Map<string, UsedTag>;
+
+  constructor(path: string, clock: Clock, logger: Logger) {
+    this.#path = path;
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#tags = read(path);
+  }
+
+  get(ref: string): UsedTag | undefined {
+    return this.#tags.get(fullName(ref));
+  }
+
+  /** A task runs `name:tag@digest`; references without a digest are ignored. */
+  note(ref: string): void {
+    const digest = digestOf(ref);
+    const tag = fullName(withoutDigest(ref));
+    if (digest === undefined || this.#tags.get(tag)?.digest === digest) return;
+    this.#tags.delete(tag);
+    this.#tags.set(tag, { digest, since: Math.floor(this.#clock.now() / 1000) });
+    if (this.#tags.size > MAX_TAGS) this.#tags.delete(this.#tags.keys().next().value!);
+    try {
+      writeFileSync(`${this.#path}.tmp`, JSON.stringify([...this.#tags]));
+      renameSync(`${this.#path}.tmp`, this.#path);
+    } catch (error) {
+      this.#logger.warn({ error: messageOf(error) }, "could not save the tags of the tasks' images");
+    }
+  }
+}
+
+/** Empty if the file is missing or damaged: other nodes know the tags, too. */
+function read(path: string): Map<string, UsedTag> {
+  try {
+    return new Map(JSON.parse(readFileSync(path, "utf8")) as [string, UsedTag][]);
+  } catch {
+    return new Map();
+  }
+}

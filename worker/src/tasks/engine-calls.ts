@@ -1,0 +1,72 @@
+import { type Clock, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+
+/** Errors of calls while the engine restarts or hangs. */
+const TRANSIENT_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable"] as const;
+const RETRY_LIMIT_MS = 60_000;
+const RETRY_MS = 200;
+const MAX_RETRY_MS = 10_000;
+
+/**
+ * Repeats calls of the engine. Once `signal` has aborted, no call is made and none returns: the containers belong to the next
+ * worker then, or the node has left its cluster.
+ */
+export class EngineCalls {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #signal: AbortSignal;
+
+  constructor({ clock, logger, signal }: { clock: Clock; logger: Logger; signal: AbortSignal }) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#signal = signal;
+  }
+
+  /** Repeats a call while the engine is unavailable, for example during its restart, for at most a minute. */
+  async retry<T>(call: () => Promise<T>): Promise<T> {
+    const clock = this.#clock;
+    let since = clock.now();
+    for (;;) {
+      const start = clock.now();
+      try {
+        return await this.#call(call);
+      } catch (error) {
+        // a call that took this long shows that the engine was available until now
+        if (clock.now() - start > RETRY_LIMIT_MS) since = clock.now();
+        if (!isTransient(error) || clock.now() - since > RETRY_LIMIT_MS) throw error;
+        await sleep(clock, RETRY_MS);
+      }
+    }
+  }
+
+  /**
+   * Repeats a call about a container until the engine has answered it: an error says nothing about the container's process.
+   * Undefined if the container does not exist, or is in the requested state already.
+   */
+  async insist<T>(what: string, container: string, call: () => Promise<T>): Promise<T | undefined> {
+    for (let pause = RETRY_MS; ; ) {
+      try {
+        return await this.#call(call);
+      } catch (error) {
+        if (isCreelError(error, "no_such_container") || isCreelError(error, "not_modified")) return undefined;
+        if (isTransient(error) || isCreelError(error, "stopped")) pause = RETRY_MS;
+        else {
+          pause = Math.min(pause * 2, MAX_RETRY_MS);
+          if (pause < MAX_RETRY_MS)
+            this.#logger.warn(
+              { container, error: messageOf(error) },
+              `could not ${what} the container of a task; retrying`,
+            );
+        }
+        await sleep(this.#clock, pause);
+      }
+    }
+  }
+
+  #call<T>(call: () => Promise<T>): Promise<T> {
+    return this.#signal.aborted ? new Promise(() => {}) : call();
+  }
+}
+
+function isTransient(error: unknown): boolean {
+  return TRANSIENT_ERRORS.some((code) => isCreelError(error, code));
+}

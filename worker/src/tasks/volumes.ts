@@ -1,0 +1,43 @@
+import { CreelError } from "@creel/shared";
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { sharedVolume } from "@creel/shared/volume-mounts";
+import type { Engine } from "../ports.ts";
+
+/** What a task's container is to do: run, end, or stay as it is because it has ended. */
+export type Intent = "wanted" | "leaving" | "ended";
+
+/** Throws unless this node has the volumes with the task's data: the engine would create empty ones. */
+export async function checkVolumes(engine: Pick<Engine, "volumeCreatedAt">, task: Task): Promise<void> {
+  for (const [name, expected] of Object.entries(task.volumes)) {
+    const found = await engine.volumeCreatedAt(name);
+    if (found === undefined || (expected !== 0 && found !== expected))
+      throw new CreelError("volume_data_missing", { name });
+  }
+}
+
+/**
+ * Why the container `id` may not start yet: one of its volumes is written to by a container that is not wanted any more, but has
+ * not ended. Empty if it may start. Wanted tasks share a volume because the user has asked for that.
+ */
+export function previousUserText(
+  id: string,
+  containers: Container[],
+  intentOf: (container: Container) => Intent,
+): string {
+  const mounts = containers.find((container) => container.id === id)?.spec?.mounts;
+  for (const other of containers) {
+    const volume = other.id === id ? undefined : sharedVolume(mounts, other.spec?.mounts);
+    if (volume === undefined || hasEnded(other)) continue;
+    const intent = intentOf(other);
+    // the start of a container may be under way until its task has ended
+    if (intent === "leaving" || (intent === "ended" && other.state?.status !== "created"))
+      return `waiting for volume ${volume}, which ${other.name} uses until it has stopped`;
+  }
+  return "";
+}
+
+/** Whether the container has run, and does not run any more. */
+export function hasEnded({ state }: Container): boolean {
+  return state?.status === "exited" || state?.status === "dead";
+}
