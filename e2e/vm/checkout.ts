@@ -16,10 +16,12 @@ import { packDebian } from "../../tools/src/package/debian.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
+import { programsImage } from "../src/database/programs.ts";
 import { busyboxImage } from "../src/images.ts";
 import { validationSuite } from "../src/validation.ts";
 import { suiteOf } from "./guest/checks.ts";
 import { storageSuiteCheck } from "./guest/devicemapper.ts";
+import { powerChecks } from "./guest/power.ts";
 import { contains, type Selection } from "./guest/suite.ts";
 import { TESTS } from "./guest/validation.ts";
 import { must } from "./must.ts";
@@ -65,6 +67,10 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
     cpSync(realpathSync(which("docker")), join(tree, "guest/docker"));
     writeFileSync(join(tree, "guest/whoami.tar"), await whoamiImage());
     writeFileSync(join(tree, "guest/busybox.tar"), await busyboxImage());
+    if (contains(suiteOf("v2", selection), powerChecks.name)) {
+      writeFileSync(join(tree, "guest/programs.tar"), await programsImage());
+      cpSync(join(root, "e2e/stacks/ledger"), join(tree, "guest/ledger"), { recursive: true });
+    }
     copySuite(join(tree, "guest/oci"));
     if (contains(suiteOf("v2", selection), storageSuiteCheck.name))
       copyProgram(storageSuite(), join(tree, "guest/storage-suite"));

@@ -6,6 +6,7 @@ import { failedInstallChecks, installedCheck, machineCheck, removalCheck } from 
 import { ociChecks } from "./oci.ts";
 import { oldKernelChecks } from "./old-kernel.ts";
 import { ensureInstalled, ensurePurged } from "./package.ts";
+import { powerChecks } from "./power.ts";
 import { leaveCheck, serviceChecks, withService } from "./service.ts";
 import { type Item, type Machine, type Selection, select } from "./suite.ts";
 import { rebootChecks, restartChecks } from "./systemd.ts";
@@ -32,6 +33,7 @@ const all: Item[] = [
       userChecks,
       ...deviceMapperChecks,
       withService([...serviceChecks, ...restartChecks, rebootChecks, leaveCheck]),
+      powerChecks,
       removalCheck,
     ],
   },

@@ -24,6 +24,15 @@ async function reboot(group: Group): Promise<never> {
   throw new Error(`the machine did not reboot: ${stderr}`);
 }
 
+/** Resets the machine as soon as the group's hook has ended, without writing what is in the page cache. */
+async function losePowerAfter(group: Group): Promise<never> {
+  writeFileSync(REBOOTED, group.name);
+  await ok("sync");
+  await group.before?.();
+  writeFileSync("/proc/sysrq-trigger", "b");
+  throw new Error("the machine was not reset");
+}
+
 /** Reports a failure under each of these names, with the end of the daemons' logs. */
 async function fail(names: string[], error: unknown): Promise<void> {
   for (const name of names) {
@@ -42,6 +51,7 @@ async function cleanUp(item: Item, hook: Group["after"]): Promise<void> {
 async function runGroup(group: Group, resumeAt?: string): Promise<void> {
   try {
     if (resumeAt === undefined) {
+      if (group.reboot === "without power") await losePowerAfter(group);
       await group.before?.();
       if (group.reboot) await reboot(group);
     }

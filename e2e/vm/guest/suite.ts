@@ -20,7 +20,7 @@ export interface Group {
   name: string;
   before?: Step;
   /** Whether the machine reboots after `before`. */
-  reboot?: boolean;
+  reboot?: true | "without power";
   /** Runs before each item; a subgroup counts as one item. */
   beforeEach?: Step;
   afterEach?: Step;
