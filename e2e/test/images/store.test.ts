@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildImage } from "../../../tools/src/image.ts";
+import { buildImage, tar } from "../../../tools/src/image.ts";
 import { type Cli, creel, docker } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
@@ -57,6 +57,25 @@ describe("the image store", function () {
       await cli.ok("rm", "source");
       await cli.ok("rmi", `by-${program}`, "busybox");
     }
+  });
+
+  it("takes the keys of an image's configuration in any case", async () => {
+    const layer = await tar([{ path: "busybox", content: readFileSync("/bin/busybox"), mode: 0o755 }]);
+    const diffId = `sha256:${createHash("sha256").update(layer).digest("hex")}`;
+    const config = {
+      OS: "linux",
+      Config: { user: "1234", CMD: ["/busybox", "id", "-u"] },
+      RootFS: { type: "layers", diff_ids: [diffId] },
+    };
+    const manifest = [{ Config: "config.json", RepoTags: ["cased:1"], Layers: ["layer.tar"] }];
+    await load(
+      await tar([
+        { path: "layer.tar", content: layer },
+        { path: "config.json", content: Buffer.from(JSON.stringify(config)) },
+        { path: "manifest.json", content: Buffer.from(JSON.stringify(manifest)) },
+      ]),
+    );
+    assert.equal(await cli.ok("run", "--rm", "cased:1"), "1234");
   });
 
   it("finds an image by its manifest's digest", async () => {

@@ -56,6 +56,12 @@ pub async fn run(config: Config) -> Result<()> {
     // Calls that take longer are aborted.
     let _ = tokio::time::timeout(GRACE, serve).await;
     let _ = tokio::time::timeout(GRACE, engine.builds.steps_ended()).await;
+    let store = engine.images.store.clone();
+    if let Ok(Ok(Err(error))) =
+        tokio::time::timeout(GRACE, tokio::task::spawn_blocking(move || store.compact())).await
+    {
+        tracing::warn!(%error, "the journal of the images stays: an earlier release would miss its changes");
+    }
     let alone = engine.has_stopped_containers();
     let _ = match alone {
         true => tokio::time::timeout(GRACE_ALONE, engine.networks.leave_host()).await,

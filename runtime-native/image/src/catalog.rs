@@ -1,6 +1,6 @@
 //! An index of the images in memory: metadata, configurations and names, and how a name or id is resolved.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use creel_storage::Digest;
@@ -9,29 +9,88 @@ use crate::config::ImageConfig;
 use crate::error::{ErrorKind, ImageError, Result};
 use crate::image::Image;
 use crate::manifest;
-use crate::metadata::{ImageRecord, Metadata};
+use crate::metadata::{Changes, ImageRecord, Metadata};
 use crate::reference::Reference;
 
-#[derive(Clone)]
+/// An image's record, and its configuration unless that is damaged.
+type Entry = (ImageRecord, Option<Arc<ImageConfig>>);
+
+/// What an image or a name was before a change.
+enum Undo {
+    Image(Digest, Option<Box<Entry>>),
+    Name(String, Option<Digest>),
+}
+
+/// The cost of a lookup or a change does not depend on the number of images.
+#[derive(Default)]
 pub(crate) struct ImageCatalog {
+    /// Changed only by the methods of the catalog, which keep the indexes.
     pub metadata: Metadata,
     /// Images with a damaged configuration have no entry.
     pub configs: HashMap<Digest, Arc<ImageConfig>>,
     /// Images by the digests of their manifests and of the indexes that reference these, newest last.
     manifests: HashMap<Digest, Vec<Digest>>,
+    /// The names of each image that has some, by their full text.
+    names: HashMap<Digest, BTreeMap<String, Reference>>,
+    /// How many images have this parent.
+    children: HashMap<Digest, usize>,
+    /// How often images reference a blob, or a layer by its chain id.
+    needed: HashMap<Digest, usize>,
+    unsaved_images: BTreeSet<Digest>,
+    unsaved_names: BTreeSet<String>,
+    /// Present during [`Self::transaction`].
+    undo: Option<Vec<Undo>>,
 }
 
 impl ImageCatalog {
-    pub(crate) fn new(metadata: Metadata, configs: HashMap<Digest, Arc<ImageConfig>>) -> Self {
-        let mut catalog = Self {
-            metadata,
-            configs,
-            manifests: HashMap::new(),
-        };
-        for id in catalog.metadata.images.keys().cloned().collect::<Vec<_>>() {
-            catalog.index(&id);
+    pub(crate) fn new(metadata: Metadata, mut configs: HashMap<Digest, Arc<ImageConfig>>) -> Self {
+        let mut catalog = Self::default();
+        for (id, mut record) in metadata.images {
+            // Earlier releases generated manifests with Docker's layer types. Their digests still find the image.
+            if let Some(mended) = record.with_oci_layers() {
+                record.update(&id, mended);
+            }
+            catalog.put_image(&id, Some((record, configs.remove(&id))));
         }
+        for (name, id) in metadata.references {
+            catalog.put_name(name, Some(id));
+        }
+        catalog.mark_saved();
         catalog
+    }
+
+    /// Runs `work`, and takes back its changes if it fails.
+    pub(crate) fn transaction<T>(&mut self, work: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.undo = Some(Vec::new());
+        let result = work(self);
+        let steps = self.undo.take().filter(|_| result.is_err());
+        for step in steps.into_iter().flatten().rev() {
+            match step {
+                Undo::Image(id, entry) => drop(self.put_image(&id, entry.map(|entry| *entry))),
+                Undo::Name(name, id) => drop(self.put_name(name, id)),
+            }
+        }
+        result
+    }
+
+    /// What has changed since [`Self::mark_saved`].
+    pub(crate) fn unsaved(&self) -> Changes {
+        let Metadata {
+            images, references, ..
+        } = &self.metadata;
+        Changes {
+            images: (self.unsaved_images.iter())
+                .map(|id| (id.clone(), images.get(id).cloned()))
+                .collect(),
+            references: (self.unsaved_names.iter())
+                .map(|name| (name.clone(), references.get(name).cloned()))
+                .collect(),
+        }
+    }
+
+    pub(crate) fn mark_saved(&mut self) {
+        self.unsaved_images.clear();
+        self.unsaved_names.clear();
     }
 
     /// An image by its id. A damaged image is an error.
@@ -65,7 +124,10 @@ impl ImageCatalog {
         }
         let prefix = name.strip_prefix("sha256:").unwrap_or(name);
         if is_id_prefix(name) {
-            let mut found = self.listed().filter(|(id, _)| id.hex().starts_with(prefix));
+            let lowest = Digest::from_hex(&format!("{prefix:0<64}"))?;
+            let mut found = (self.metadata.images.range(lowest..))
+                .take_while(|(id, _)| id.hex().starts_with(prefix))
+                .filter(|(_, record)| record.step.is_none());
             if let Some((id, _)) = found.next() {
                 if found.next().is_some() {
                     let text = format!("No such image: {name}: several images have an id with this prefix");
@@ -95,8 +157,8 @@ impl ImageCatalog {
         // A digest identifies the image on its own, whatever name and tag precede it.
         let wanted = reference.digest()?;
         self.by_digest(wanted).or_else(|| {
-            let mut references = self.references();
-            let found = references.find(|(other, _)| other.digest() == Some(wanted));
+            let mut references = self.metadata.references.iter();
+            let found = references.find(|(name, _)| name.ends_with(wanted.as_str()));
             found.map(|(_, id)| id.clone())
         })
     }
@@ -119,64 +181,133 @@ impl ImageCatalog {
 
     /// The references to one image.
     pub(crate) fn references_of(&self, id: &Digest) -> Vec<Reference> {
-        self.references()
-            .filter(|(_, other)| *other == id)
-            .map(|(reference, _)| reference)
-            .collect()
+        let names = self.names.get(id).into_iter().flat_map(BTreeMap::values);
+        names.cloned().collect()
+    }
+
+    pub(crate) fn has_children(&self, id: &Digest) -> bool {
+        self.children.contains_key(id)
     }
 
     /// Adds a name to an image. Returns the image that had the name before, if it was another one.
     pub(crate) fn set_reference(&mut self, reference: &Reference, id: &Digest) -> Option<Digest> {
-        if let Some(record) = self.metadata.images.get_mut(id) {
+        if let Some(record) = self.touch(id) {
             record.tagged_at = Some(crate::time::now().0);
         }
-        let before = self.metadata.references.insert(reference.to_string(), id.clone());
+        let before = self.put_name(reference.to_string(), Some(id.clone()));
         before.filter(|before| before != id)
     }
 
+    /// Removes a name. Returns whether an image had it.
+    pub(crate) fn remove_reference(&mut self, reference: &Reference) -> bool {
+        self.put_name(reference.to_string(), None).is_some()
+    }
+
+    /// An image's record, to change its times and counts and nothing else. Such changes are never taken back.
+    pub(crate) fn touch(&mut self, id: &Digest) -> Option<&mut ImageRecord> {
+        let record = self.metadata.images.get_mut(id)?;
+        self.unsaved_images.insert(id.clone());
+        Some(record)
+    }
+
     pub(crate) fn insert(&mut self, id: &Digest, config: ImageConfig, record: ImageRecord) {
-        self.configs.insert(id.clone(), Arc::new(config));
-        match self.metadata.images.get_mut(id) {
-            Some(known) => known.update(id, record),
-            None => drop(self.metadata.images.insert(id.clone(), record)),
+        let mut record = record.with_oci_layers().unwrap_or(record);
+        if let Some(mut known) = self.metadata.images.get(id).cloned() {
+            known.update(id, record);
+            record = known;
         }
-        self.index(id);
+        self.put_image(id, Some((record, Some(Arc::new(config)))));
     }
 
     /// Removes an image. Its names must have been removed.
-    pub(crate) fn remove(&mut self, id: &Digest) -> Option<(ImageRecord, Option<Arc<ImageConfig>>)> {
-        let record = self.metadata.images.remove(id)?;
-        self.manifests.retain(|_, images| {
-            images.retain(|other| other != id);
-            !images.is_empty()
-        });
-        Some((record, self.configs.remove(id)))
+    pub(crate) fn remove(&mut self, id: &Digest) -> Option<Entry> {
+        self.put_image(id, None)
     }
 
-    fn index(&mut self, id: &Digest) {
-        if self.metadata.images[id].step.is_some() {
+    /// Sets or removes an image. Returns what it was.
+    fn put_image(&mut self, id: &Digest, entry: Option<Entry>) -> Option<Entry> {
+        let before = self.metadata.images.remove(id);
+        let before = before.map(|record| (record, self.configs.remove(id)));
+        if let Some(before) = &before {
+            self.index(id, before, false);
+        }
+        if let Some(entry) = entry {
+            self.index(id, &entry, true);
+            self.metadata.images.insert(id.clone(), entry.0);
+            self.configs.extend(entry.1.map(|config| (id.clone(), config)));
+        }
+        self.unsaved_images.insert(id.clone());
+        if let Some(undo) = &mut self.undo {
+            undo.push(Undo::Image(id.clone(), before.clone().map(Box::new)));
+        }
+        before
+    }
+
+    /// Sets or removes a name. Returns the image that had it.
+    fn put_name(&mut self, name: String, id: Option<Digest>) -> Option<Digest> {
+        let before = self.metadata.references.remove(&name);
+        if let Some(before) = &before
+            && let Some(names) = self.names.get_mut(before)
+        {
+            names.remove(&name);
+            if names.is_empty() {
+                self.names.remove(before);
+            }
+        }
+        if let Some(id) = id {
+            if let Ok(reference) = Reference::parse(&name) {
+                let names = self.names.entry(id.clone()).or_default();
+                names.insert(name.clone(), reference);
+            }
+            self.metadata.references.insert(name.clone(), id);
+        }
+        if let Some(undo) = &mut self.undo {
+            undo.push(Undo::Name(name.clone(), before.clone()));
+        }
+        self.unsaved_names.insert(name);
+        before
+    }
+
+    /// Adds an image to the indexes, or takes it out.
+    fn index(&mut self, id: &Digest, (record, config): &Entry, add: bool) {
+        let layers = config.iter().flat_map(|config| config.chain_ids());
+        for digest in record.blobs(id).cloned().chain(layers) {
+            count(&mut self.needed, digest, add);
+        }
+        if let Some(parent) = &record.parent {
+            count(&mut self.children, parent.clone(), add);
+        }
+        if record.step.is_some() {
             return;
         }
-        for digest in manifest::digests(id, &self.metadata.images[id]) {
-            let images = self.manifests.entry(digest).or_default();
+        for digest in manifest::digests(id, record) {
+            let images = self.manifests.entry(digest.clone()).or_default();
             images.retain(|other| other != id);
-            images.push(id.clone());
+            if add {
+                images.push(id.clone());
+            } else if images.is_empty() {
+                self.manifests.remove(&digest);
+            }
         }
     }
 
-    /// Whether [`Self::needed`] includes the layers of all images. The layers of a damaged configuration are unknown.
+    /// Whether [`Self::needs`] knows the layers of all images. The layers of a damaged configuration are unknown.
     pub(crate) fn all_layers_known(&self) -> bool {
         self.configs.len() == self.metadata.images.len()
     }
 
-    /// The blobs, and the layers by chain id, that the images reference.
-    pub(crate) fn needed(&self) -> HashSet<Digest> {
-        let images = self.metadata.images.iter();
-        let mut needed: HashSet<_> = images
-            .flat_map(|(id, record)| record.blobs(id).cloned())
-            .collect();
-        needed.extend(self.configs.values().flat_map(|config| config.chain_ids()));
-        needed
+    /// Whether an image references this blob, or the layer with this chain id.
+    pub(crate) fn needs(&self, digest: &Digest) -> bool {
+        self.needed.contains_key(digest)
+    }
+}
+
+/// Counts up or down. What reaches zero is removed.
+fn count(counts: &mut HashMap<Digest, usize>, digest: Digest, up: bool) {
+    if up {
+        *counts.entry(digest).or_default() += 1;
+    } else if let Some(count @ 2..) = counts.remove(&digest) {
+        counts.insert(digest, count - 1);
     }
 }
 

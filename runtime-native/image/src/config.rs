@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use creel_storage::{Digest, chain_ids};
+use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
@@ -38,6 +39,14 @@ pub struct ImageConfig {
 }
 
 impl ImageConfig {
+    /// Parses the document. As with Docker, its keys may have any case.
+    pub fn parse(document: &[u8]) -> serde_json::Result<Self> {
+        let mut json = serde_json::Deserializer::from_slice(document);
+        let value = crate::config_keys::IMAGE.deserialize(&mut json)?;
+        json.end()?;
+        serde_json::from_value(value)
+    }
+
     /// The chain ids of the layers, bottom first.
     pub fn chain_ids(&self) -> Vec<Digest> {
         chain_ids(&self.rootfs.diff_ids)
@@ -180,10 +189,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn keys_have_any_case_and_the_last_spelling_counts() {
+        let text = r#"{"OS":"linux","Config":{"User":"root","user":"app","USER":null,"labels":{"user":"a","User":"b"},
+            "healthCheck":{"test":["NONE"]}},"config":{"workingdir":"/w"},"RootFS":{"Type":"layers"},
+            "History":[{"Empty_Layer":true}]}"#;
+        let image = ImageConfig::parse(text.as_bytes()).unwrap();
+        let config = &image.config;
+        assert_eq!(
+            [&image.os, &config.user, &config.working_dir],
+            ["linux", "app", "/w"]
+        );
+        assert_eq!(config.labels.keys().collect::<Vec<_>>(), ["User", "user"]);
+        assert_eq!(config.healthcheck.as_ref().unwrap().test, ["NONE"]);
+        assert!(image.history[0].empty_layer && image.other.is_empty() && config.other.is_empty());
+        assert!(ImageConfig::parse(br#"{"config":{"user":1000},"rootfs":{"type":"layers"}}"#).is_err());
+    }
+
+    #[test]
     fn nulls_and_unknown_fields() {
         let text = r#"{"architecture":"amd64","os":"linux","config":{"Env":null,"Cmd":["sh"],"Labels":null,"Tty":true},
             "rootfs":{"type":"layers","diff_ids":null},"history":null,"x":1}"#;
-        let config: ImageConfig = serde_json::from_str(text).unwrap();
+        let config = ImageConfig::parse(text.as_bytes()).unwrap();
         assert_eq!(config.config.cmd.as_deref(), Some(&["sh".to_owned()][..]));
         let back = serde_json::to_value(&config).unwrap();
         assert_eq!(

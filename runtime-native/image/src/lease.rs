@@ -56,17 +56,16 @@ impl ImageStore {
         let mut deleted = Vec::new();
         let mut discarded = Vec::new();
         let catalog = self.read_catalog();
-        let needed = catalog.needed();
         // Locked until the content is out of sight, so that no lease can start to use it meanwhile.
         let leases = self.leases();
         for blob in blobs {
-            if !leases.contains_key(&blob) && !needed.contains(&blob) {
+            if !leases.contains_key(&blob) && !catalog.needs(&blob) {
                 self.content.remove(&blob)?;
             }
         }
         layers.sort_by(|a, b| b.cmp(a));
         for (_, chain) in layers {
-            if leases.contains_key(&chain) || needed.contains(&chain) || self.driver.layer(&chain).is_none() {
+            if leases.contains_key(&chain) || catalog.needs(&chain) || self.driver.layer(&chain).is_none() {
                 continue;
             }
             match self.driver.remove_layer(&chain) {

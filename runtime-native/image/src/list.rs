@@ -144,6 +144,11 @@ impl ImageStore {
         Ok(list)
     }
 
+    /// The number of images.
+    pub fn count(&self) -> usize {
+        self.read_catalog().listed().count()
+    }
+
     /// The details of one image.
     pub fn inspect(&self, name: &str) -> Result<ImageDetail> {
         let catalog = self.read_catalog();
@@ -197,13 +202,6 @@ impl ImageCatalog {
     fn created(&self, id: &Digest) -> (i64, u32) {
         let created = self.configs.get(id).and_then(|config| config.created.as_deref());
         created.and_then(time::parse).unwrap_or((0, 0))
-    }
-
-    pub(crate) fn has_children(&self, id: &Digest) -> bool {
-        self.metadata
-            .images
-            .values()
-            .any(|record| record.parent.as_ref() == Some(id))
     }
 }
 

@@ -8,6 +8,8 @@ use crate::metadata::{Descriptor, ImageRecord, StoredManifest};
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+const LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
+const DOCKER_LAYER: &str = "application/vnd.docker.image.rootfs.diff.tar";
 
 /// A manifest, or the index that references it, with its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,7 +20,29 @@ pub struct Manifest {
     pub layers: Vec<Descriptor>,
 }
 
+/// The layers with OCI's media types, which are the only ones that an OCI manifest may have.
+pub(crate) fn oci_layers(layers: &[Descriptor]) -> Vec<Descriptor> {
+    let converted = |layer: &Descriptor| Descriptor {
+        media_type: match layer.media_type.strip_prefix(DOCKER_LAYER) {
+            Some(compression) => format!("{LAYER}{}", compression.replace('.', "+")),
+            None => layer.media_type.clone(),
+        },
+        ..layer.clone()
+    };
+    layers.iter().map(converted).collect()
+}
+
 impl ImageRecord {
+    /// The record with [`oci_layers`], if its manifest is generated and it has others.
+    pub(crate) fn with_oci_layers(&self) -> Option<Self> {
+        let layers = oci_layers(&self.layers);
+        let differs = self.manifest.is_none() && self.step.is_none() && layers != self.layers;
+        differs.then(|| Self {
+            layers,
+            ..self.clone()
+        })
+    }
+
     /// Merges the metadata of a repeated pull or load. The earlier manifest is kept beside the new one.
     pub(crate) fn update(&mut self, id: &Digest, new: Self) {
         for index in new.indexes {

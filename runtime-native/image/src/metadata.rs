@@ -1,12 +1,7 @@
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
 
-use creel_storage::{Digest, write_atomic};
+use creel_storage::Digest;
 use serde::{Deserialize, Serialize};
-
-use crate::error::{ImageError, Result};
 
 /// A blob as referenced by a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,59 +97,46 @@ impl ImageRecord {
     }
 }
 
-/// All images and their names; one file, which is replaced as a whole.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+/// The format of [`Metadata`].
+pub(crate) const VERSION: u32 = 1;
+
+/// All images and their names.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Metadata {
-    version: u32,
+    pub version: u32,
     pub images: BTreeMap<Digest, ImageRecord>,
     /// Full references, `docker.io/library/alpine:latest`.
     pub references: BTreeMap<String, Digest>,
 }
 
-const VERSION: u32 = 1;
-
-/// The file that holds [`Metadata`].
-pub(crate) struct MetadataFile {
-    path: PathBuf,
+impl Default for Metadata {
+    fn default() -> Self {
+        Self {
+            version: VERSION,
+            images: BTreeMap::new(),
+            references: BTreeMap::new(),
+        }
+    }
 }
 
-impl MetadataFile {
-    pub(crate) fn open(data_root: &Path) -> Result<(Self, Metadata)> {
-        let directory = data_root.join("image");
-        fs::create_dir_all(&directory).map_err(|e| ImageError::path("create", &directory, e))?;
-        for entry in fs::read_dir(&directory)
-            .map_err(|e| ImageError::path("read", &directory, e))?
-            .flatten()
-        {
-            if entry.file_name().to_string_lossy().starts_with('.') {
-                let _ = fs::remove_file(entry.path());
+/// New values of images and names; none for those that were removed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Changes {
+    pub images: BTreeMap<Digest, Option<ImageRecord>>,
+    pub references: BTreeMap<String, Option<Digest>>,
+}
+
+impl Metadata {
+    pub(crate) fn apply(&mut self, changes: Changes) {
+        fn apply<K: Ord, V>(map: &mut BTreeMap<K, V>, changes: BTreeMap<K, Option<V>>) {
+            for (key, value) in changes {
+                match value {
+                    Some(value) => map.insert(key, value),
+                    None => map.remove(&key),
+                };
             }
         }
-        let path = directory.join("images.json");
-        let metadata: Metadata = match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|e| ImageError::path("read", &path, io::Error::from(e)))?,
-            Err(e) if e.kind() == io::ErrorKind::NotFound => Metadata {
-                version: VERSION,
-                ..Metadata::default()
-            },
-            Err(e) => return Err(ImageError::path("read", &path, e)),
-        };
-        if metadata.version != VERSION {
-            let text = format!(
-                "{} has format version {}, but this program only supports version {VERSION}",
-                path.display(),
-                metadata.version
-            );
-            return Err(ImageError::new(crate::error::ErrorKind::Unsupported, text));
-        }
-        Ok((Self { path }, metadata))
-    }
-
-    /// Writes the metadata atomically: after a crash the file has the old or the new content.
-    pub(crate) fn save(&self, metadata: &Metadata) -> Result<()> {
-        let bytes = serde_json::to_vec(metadata)
-            .map_err(|e| ImageError::path("write", &self.path, io::Error::from(e)))?;
-        Ok(write_atomic(&self.path, &bytes)?)
+        apply(&mut self.images, changes.images);
+        apply(&mut self.references, changes.references);
     }
 }

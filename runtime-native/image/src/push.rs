@@ -12,7 +12,7 @@ use crate::store::ImageStore;
 impl Image {
     /// The manifest of the image with its layers in the form in which they were pushed.
     pub fn manifest_with(&self, layers: &[Descriptor]) -> Manifest {
-        manifest::generate(&self.id, self.record.config_size, layers)
+        manifest::generate(&self.id, self.record.config_size, &manifest::oci_layers(layers))
     }
 }
 

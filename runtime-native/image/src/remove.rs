@@ -278,12 +278,7 @@ fn check(catalog: &ImageCatalog, id: &Digest, force: bool, names_go: bool, in_us
 }
 
 fn untag(catalog: &mut ImageCatalog, reference: &Reference, removal: &mut Removal) {
-    if catalog
-        .metadata
-        .references
-        .remove(&reference.to_string())
-        .is_some()
-    {
+    if catalog.remove_reference(reference) {
         removal.steps.push(Removed::Untagged(reference.familiar()));
     }
 }

@@ -243,7 +243,7 @@ impl ImageStore {
         }
         lease.protect_image(&image);
         let now = time::now();
-        if let Some(record) = catalog.metadata.images.get_mut(&id) {
+        if let Some(record) = catalog.touch(&id) {
             record.last_used = Some(now.0);
             if let Some(step) = &mut record.step {
                 step.last_used_nanos = nanos(now);
@@ -343,7 +343,7 @@ impl ImageStore {
             let text = format!("the image configuration is larger than {MAX_DOCUMENT} bytes");
             return Err(ImageError::invalid(text));
         }
-        let parsed: ImageConfig = serde_json::from_slice(config)
+        let parsed = ImageConfig::parse(config)
             .map_err(|e| ImageError::invalid(format!("the image configuration cannot be read: {e}")))?;
         if !parsed.os.is_empty() && parsed.os != "linux" {
             let text = format!(

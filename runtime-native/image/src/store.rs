@@ -10,7 +10,7 @@ use crate::config::ImageConfig;
 use crate::content::ContentStore;
 use crate::error::{ImageError, Result};
 use crate::image::Image;
-use crate::metadata::MetadataFile;
+use crate::metadata_file::MetadataFile;
 use crate::reference::Reference;
 
 /// The maximum size of a configuration or manifest.
@@ -20,7 +20,7 @@ pub(crate) const MAX_DOCUMENT: u64 = 16 << 20;
 pub struct ImageStore {
     pub(crate) content: ContentStore,
     pub(crate) driver: Arc<dyn StorageDriver>,
-    file: MetadataFile,
+    file: Mutex<MetadataFile>,
     catalog: RwLock<ImageCatalog>,
     leases: Mutex<HashMap<Digest, usize>>,
     /// When images were last used, if that is not on disk yet.
@@ -41,8 +41,8 @@ impl ImageStore {
         let mut configs = HashMap::new();
         let mut damaged_steps = Vec::new();
         for (id, record) in &metadata.images {
-            match read_config(&content, id) {
-                Ok((config, _)) => drop(configs.insert(id.clone(), Arc::new(config))),
+            match read_stored_config(&content, id) {
+                Ok(config) => drop(configs.insert(id.clone(), Arc::new(config))),
                 Err(_) if record.step.is_some() => damaged_steps.push(id.clone()),
                 Err(error) => {
                     tracing::warn!(%id, %error, "an image's configuration is damaged");
@@ -57,7 +57,7 @@ impl ImageStore {
         let store = Self {
             content,
             driver,
-            file,
+            file: Mutex::new(file),
             catalog: RwLock::new(ImageCatalog::new(metadata, configs)),
             leases: Mutex::default(),
             uses: Mutex::default(),
@@ -138,20 +138,46 @@ impl ImageStore {
     /// Changes the metadata on disk and in memory. If writing fails, nothing is changed.
     pub(crate) fn change<T>(&self, work: impl FnOnce(&mut ImageCatalog) -> Result<T>) -> Result<T> {
         let mut catalog = self.synced_catalog()?;
-        let mut next = catalog.clone();
-        let result = work(&mut next)?;
         let uses = self.uses().clone();
-        for (id, at) in &uses {
-            if let Some(record) = next.metadata.images.get_mut(id) {
-                record.last_used = Some(*at);
+        let result = catalog.transaction(|catalog| {
+            let result = work(catalog)?;
+            for (id, at) in &uses {
+                if let Some(record) = catalog.touch(id) {
+                    record.last_used = Some(*at);
+                }
             }
-        }
-        self.file.save(&next.metadata)?;
+            self.file().save(&catalog.metadata, &catalog.unsaved())?;
+            Ok(result)
+        })?;
+        catalog.mark_saved();
         self.steps_changed.store(false, Ordering::Release);
-        *catalog = next;
         self.uses().retain(|id, at| uses.get(id) != Some(at));
         Ok(result)
     }
+
+    /// Moves the journal's changes into the metadata's main file, which is all that earlier releases read.
+    pub fn compact(&self) -> Result<()> {
+        if !self.file().has_journal() {
+            return Ok(());
+        }
+        let catalog = self.synced_catalog()?;
+        self.file().rewrite(&catalog.metadata)
+    }
+
+    fn file(&self) -> MutexGuard<'_, MetadataFile> {
+        self.file.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The configuration of an image that the store has. Earlier releases ignored keys in another case, whatever their values.
+fn read_stored_config(content: &ContentStore, id: &Digest) -> Result<ImageConfig> {
+    read_config(content, id)
+        .map(|(config, _)| config)
+        .or_else(|error| {
+            let bytes = content.read(id, MAX_DOCUMENT)?;
+            let config = serde_json::from_slice(&bytes).ok();
+            config.filter(|_| Digest::of(&bytes) == *id).ok_or(error)
+        })
 }
 
 /// Reads and verifies a configuration. Returns it with its size.
@@ -162,7 +188,7 @@ pub(crate) fn read_config(content: &ContentStore, id: &Digest) -> Result<(ImageC
             "image configuration {id} is damaged"
         )));
     }
-    let config = serde_json::from_slice(&bytes)
+    let config = ImageConfig::parse(&bytes)
         .map_err(|e| ImageError::archive(format!("image configuration {id} cannot be read: {e}")))?;
     Ok((config, bytes.len() as u64))
 }

@@ -132,8 +132,7 @@ impl Images {
 
     /// The number of images.
     pub fn count(&self) -> i64 {
-        let all = self.store.list(&creel_image::ImageFilter::default(), true);
-        all.map_or(0, |images| images.len() as i64)
+        self.store.count() as i64
     }
 }
 

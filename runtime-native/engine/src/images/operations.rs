@@ -88,16 +88,12 @@ impl Engine {
             prune_parents: !request.no_prune,
         };
         let id = self.images.find(&request.r#ref)?.id.to_string();
-        let before = self.images.store.disk_size().map_err(image_error)?;
         let steps = self
             .images
             .store
             .remove(&request.r#ref, options, &|id| self.image_use(id))
             .map_err(image_error)?;
-        let mut reply = self.removed(&id, steps);
-        let after = self.images.store.disk_size().map_err(image_error)?;
-        reply.freed_bytes = before.saturating_sub(after) as i64;
-        Ok(reply)
+        Ok(self.removed(&id, steps))
     }
 
     /// Removes unused images.

@@ -4,6 +4,7 @@ mod common;
 mod crash;
 mod digests;
 mod fuzz;
+mod journal;
 mod lifecycle;
 mod load;
 mod policy;

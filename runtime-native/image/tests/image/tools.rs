@@ -1,4 +1,4 @@
-//! Archives of other tools in, and ours to them. Each part runs where the tool is installed and says so where not.
+//! Archives of other tools in, and ours to them.
 
 use std::fs;
 use std::path::Path;
@@ -8,19 +8,9 @@ use crate::common::{Node, layer};
 use creel_image::ImportOptions;
 use creel_storage::PrepareOptions;
 
-fn installed(tool: &str) -> bool {
-    let found = Command::new(tool)
-        .arg("--version")
-        .output()
-        .is_ok_and(|out| out.status.success());
-    if !found {
-        eprintln!("{tool} is not installed: left out");
-    }
-    found
-}
-
 fn run(command: &str, arguments: &[&str]) -> Vec<u8> {
-    let out = Command::new(command).args(arguments).output().unwrap();
+    let out = Command::new(command).args(arguments).output();
+    let out = out.unwrap_or_else(|error| panic!("{command} is needed: apt-get install {command} ({error})"));
     assert!(
         out.status.success(),
         "{command} {arguments:?}: {}",
@@ -38,9 +28,6 @@ fn load(node: &Node, path: &Path) -> creel_image::Loaded {
 
 #[test]
 fn skopeo_reads_what_is_saved_and_writes_what_loads() {
-    if !installed("skopeo") {
-        return;
-    }
     let node = Node::new();
     let options = ImportOptions {
         reference: Some("reg.example/team/app:1".to_owned()),
@@ -92,9 +79,6 @@ fn skopeo_reads_what_is_saved_and_writes_what_loads() {
 
 #[test]
 fn umoci_layers_with_whiteouts() {
-    if !installed("umoci") {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let layout = dir.path().join("layout");
     let image = format!("{}:new", layout.display());

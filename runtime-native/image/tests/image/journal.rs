@@ -1,0 +1,127 @@
+//! The metadata of many images, on a full disk, and as earlier releases wrote it.
+
+use std::fs;
+use std::io::Write;
+
+use crate::common::{Node, docker_archive, layer};
+use creel_image::{ErrorKind, ImageFilter, RemoveOptions};
+use creel_storage::Digest;
+
+/// Loads `app:0` and so on, each with the same layer of `bytes`.
+fn load(node: &Node, count: usize, bytes: usize) {
+    let names: Vec<_> = (0..count).map(|n| format!("app:{n}")).collect();
+    let layers = [layer(&[("file", &"x".repeat(bytes))])];
+    for name in &names {
+        let archive = docker_archive(&[(&[name], &layers, name)]);
+        node.store.load(&archive[..], |_| {}).unwrap();
+    }
+}
+
+fn names(node: &Node) -> Vec<String> {
+    let listed = node.store.list(&ImageFilter::default(), true).unwrap();
+    listed.into_iter().flat_map(|image| image.repo_tags).collect()
+}
+
+fn remove(node: &Node, name: &str) {
+    node.store
+        .remove(name, RemoveOptions::default(), &|_| None)
+        .unwrap();
+}
+
+#[test]
+fn a_change_of_many_images_is_one_line_that_survives_a_restart() {
+    let mut node = Node::new();
+    load(&node, 60, 1);
+    node.store.compact().unwrap();
+    let (main, journal) = (
+        node.path().join("image/images.json"),
+        node.path().join("image/journal"),
+    );
+    let whole = fs::read(&main).unwrap();
+    remove(&node, "app:1");
+    let before = names(&node);
+    node.store.tag("app:2", "other:1").unwrap();
+    assert_eq!(fs::read(&main).unwrap(), whole);
+    let after = names(&node);
+    node.reopen();
+    assert_eq!(names(&node), after);
+
+    // A line that a power cut has torn is lost, and the next one takes its place.
+    let mut bytes = fs::read(&journal).unwrap();
+    let end = bytes.iter().position(|byte| *byte == 0).unwrap();
+    bytes[end - 20] = 0;
+    fs::write(&journal, bytes).unwrap();
+    node.reopen();
+    assert_eq!(names(&node), before);
+    remove(&node, "app:3");
+    let last = names(&node);
+    node.reopen();
+    assert_eq!(names(&node), last);
+
+    node.store.compact().unwrap();
+    fs::remove_file(&journal).unwrap();
+    node.reopen();
+    assert_eq!((last.len(), names(&node)), (58, last));
+}
+
+#[test]
+fn a_refused_removal_changes_nothing() {
+    let node = Node::new();
+    load(&node, 1, 1);
+    let id = node.store.resolve("app:0").unwrap().id;
+    // The first question is asked before the name is removed, the second after it.
+    let asked = std::cell::Cell::new(false);
+    let user = |_: &Digest| {
+        asked.replace(true).then(|| creel_image::ImageUse {
+            container: "c".into(),
+            running: true,
+        })
+    };
+    let error = node
+        .store
+        .remove(id.as_str(), RemoveOptions::default(), &user)
+        .unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Conflict);
+    node.store.sweep().unwrap();
+    assert_eq!(names(&node), ["app:0"]);
+    assert_eq!(node.store.verify(&[], false).unwrap().faults, []);
+}
+
+#[test]
+fn images_are_removed_from_a_full_disk() {
+    for count in [3, 60] {
+        let mut node = Node::with_space(8 << 20);
+        load(&node, count, 100_000);
+        let mut filler = fs::File::create(node.path().join("filler")).unwrap();
+        let mut fill = || while filler.write_all(&[1; 4096]).is_ok() {};
+        fill();
+        remove(&node, "app:0");
+        fill();
+        node.reopen();
+        assert_eq!(names(&node).len(), count - 1);
+        let pruned = node
+            .store
+            .prune(&ImageFilter::default(), true, &|_| None)
+            .unwrap();
+        assert!(pruned.reclaimed > 200_000 && node.is_empty());
+        fill();
+        node.reopen();
+        assert_eq!(names(&node), [""; 0]);
+    }
+}
+
+#[test]
+fn a_generated_manifest_with_dockers_layer_type_is_replaced_and_still_found() {
+    const OCI: &str = "application/vnd.oci.image.layer.v1.tar";
+    const DOCKER: &str = "application/vnd.docker.image.rootfs.diff.tar";
+    let mut node = Node::new();
+    load(&node, 1, 1);
+    let right = node.store.manifest("app:0").unwrap().1.document;
+    let mixed = String::from_utf8(right.clone()).unwrap().replace(OCI, DOCKER);
+    let path = node.path().join("image/images.json");
+    fs::write(&path, fs::read_to_string(&path).unwrap().replace(OCI, DOCKER)).unwrap();
+    node.reopen();
+    assert_eq!(node.store.manifest("app:0").unwrap().1.document, right);
+    let pinned = format!("app@{}", Digest::of(mixed.as_bytes()));
+    assert_eq!(node.store.manifest(&pinned).unwrap().1.document, mixed.as_bytes());
+}
