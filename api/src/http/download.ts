@@ -1,24 +1,32 @@
 import { Readable } from "node:stream";
-import type { ReadableStream } from "node:stream/web";
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError } from "@creel/shared";
+import type { Progress } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { ApiContext } from "../context.ts";
+import { connectStreamSocket } from "./proxy.ts";
 
-/** Downloads `address` as a stream; without a scheme, `http://` is assumed. */
-export async function download(address: string, signal: AbortSignal): Promise<Readable> {
+/** The bytes that the engine writes to its socket. They end only after it has reported success. */
+async function* bytesOf(progress: AsyncIterable<Progress>): AsyncGenerator<Buffer> {
+  for await (const { kind } of progress)
+    if (kind?.$case === "socket") yield* await connectStreamSocket(kind.value);
+}
+
+/**
+ * Downloads `address` as a stream; without a scheme, `http://` is assumed. The engine makes the connection, so that it has
+ * the proxies and the trust of all others.
+ */
+export async function download(context: ApiContext, address: string, signal: AbortSignal): Promise<Readable> {
   const url = URL.parse(/^[a-z]+:\/\//i.test(address) ? address : `http://${address}`);
   if (url === null || !["http:", "https:"].includes(url.protocol))
     throw new CreelError("invalid_parameter", {
       message: `cannot download ${address}: it is not an http or https URL`,
     });
-  const response = await fetch(url, { signal }).catch((error: Error) => {
-    throw new CreelError("internal", {
-      message: `cannot download ${address}: ${messageOf(error.cause ?? error)}`,
-    });
-  });
-  if (!response.ok || response.body === null) {
-    await response.body?.cancel();
-    throw new CreelError("internal", {
-      message: `cannot download ${address}: the server returned status ${response.status}`,
-    });
-  }
-  return Readable.fromWeb(response.body as ReadableStream);
+  const bytes = bytesOf(
+    context.engine.images.download({ url: url.href, registry: context.registry() }, { signal }),
+  );
+  // a refusal is thrown here, before the response begins
+  const first = await bytes.next();
+  const body = Readable.from(bytes, { objectMode: false });
+  if (!first.done) body.unshift(first.value);
+  // its reader sees the error; one that comes when there is none must not end the process
+  return body.on("error", () => {});
 }

@@ -32,7 +32,7 @@ export function imageArchiveRoutes(app: FastifyInstance, context: ApiContext): v
       if (source === "")
         throw new CreelError("invalid_parameter", { message: "either fromImage or fromSrc must be given" });
       const signal = disconnectSignal(reply.raw);
-      const body = source === "-" ? request.raw : await download(source, signal);
+      const body = source === "-" ? request.raw : await download(context, source, signal);
       const { repo, tag } = splitRepo(text(query, "repo"), text(query, "tag"));
       const progress = images.import(
         {

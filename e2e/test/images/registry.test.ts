@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -258,6 +260,60 @@ describe("pull, push and login", function () {
       const line = `${save} < ${registry.certificates}/ca.pem > /etc/docker/certs.d/${registry.address}/ca.crt`;
       assert.equal(fixture.lab.exec("node1", ["sh", "-c", line]).code, 0);
       await cli.ok("pull", name);
+    }
+  });
+
+  it("an image that is made on one with Docker's manifest is pushed in a form that skopeo takes", async () => {
+    const [base, made] = [`${OPEN}/formats/base:1`, `${OPEN}/formats/made:1`];
+    open.put(`docker-archive:${archive}`, "formats/base:1", "--format", "v2s2");
+    await removeImages();
+    await cli.ok("run", "--name", "changed", base, "touch", "/new");
+    await cli.ok("commit", "changed", `${made}-commit`);
+    await cli.ok("rm", "changed");
+    const built = await cli.run(["build", "-t", made, "-"], { input: `FROM ${base}\nRUN touch /new\n` });
+    assert.equal(built.code, 0, built.stderr);
+    // the cache would keep the base's layer from other tests
+    await cli.ok("builder", "prune", "-af");
+    for (const name of [made, `${made}-commit`]) {
+      await cli.ok("push", name);
+      const skopeo = (...args: string[]) =>
+        fixture.lab.exec("node1", ["skopeo", "--insecure-policy", ...args]);
+      const { stdout } = skopeo("inspect", "--raw", "--tls-verify=false", `docker://${name}`);
+      assert.match(stdout, /vnd\.oci\.image\.layer/);
+      assert.doesNotMatch(stdout, /vnd\.docker/);
+      const copy = join(mkdtempSync(join(dir, "copy-")), "image.tar");
+      const { code, stderr } = skopeo(
+        "copy",
+        "--src-tls-verify=false",
+        `docker://${name}`,
+        `docker-archive:${copy}`,
+      );
+      assert.equal(code, 0, stderr);
+    }
+  });
+
+  it("import downloads through the configured proxy, and names a refusal", async () => {
+    // the proxy is a web server whose only file is found by the whole URL
+    const server = `require("http").createServer((request, response) => {
+      const known = request.url === "http://files.test/root.tar";
+      response.writeHead(known ? 200 : 403).end(known ? require("fs").readFileSync(process.argv[1]) : "not for you");
+    }).listen(3128, "127.0.0.1", () => console.log("ready"))`;
+    const [program, ...args] = fixture.lab.command("node1", [process.execPath, "-e", server, archive]);
+    const proxy = spawn(program!, args, { stdio: ["ignore", "pipe", "inherit"] });
+    try {
+      await once(proxy.stdout, "data");
+      configure({ proxies: { "http-proxy": "127.0.0.1:3128" } });
+      reload();
+      await until("the proxy is known", async () => (await cli.ok("info", "-f", "{{.HTTPProxy}}")) !== "");
+      await cli.ok("import", "http://files.test/root.tar", "downloaded");
+      const size = Number(await cli.ok("image", "inspect", "-f", "{{.Size}}", "downloaded"));
+      assert.ok(size > 1e6, `${size} bytes`);
+      const { stderr } = await cli.fails("import", "http://files.test/other.tar");
+      assert.match(stderr, /not for you \(GET http:\/\/files.test\/other.tar: 403 Forbidden\)/);
+    } finally {
+      proxy.kill();
+      configure({});
+      reload();
     }
   });
 

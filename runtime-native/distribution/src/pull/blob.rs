@@ -114,8 +114,8 @@ fn write(
     let id = layer_id(&blob.digest);
     if content.size(&blob.digest) == Some(blob.size) {
         download.begin(content.reader(&blob.digest)?, blob.size);
-        download.end(End::Whole);
         context.progress.state(id, "Download complete");
+        download.end(End::Whole);
         return Ok(());
     }
     let mut writer = content.writer(Some(&blob.digest))?;
@@ -151,9 +151,10 @@ fn write(
     }
     context.progress.state(id, "Verifying Checksum");
     writer.verify()?;
+    // Reported first, since the end lets another thread report the next steps.
+    context.progress.state(id, "Download complete");
     // The layer can be unpacked before the blob is synced to disk.
     download.end(End::Whole);
-    context.progress.state(id, "Download complete");
     writer.finish()?.publish()?;
     Ok(())
 }

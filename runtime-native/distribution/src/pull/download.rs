@@ -60,6 +60,11 @@ impl Download {
         self.lock().end == Some(End::Failed)
     }
 
+    /// Waits until the blob is complete and verified.
+    pub(crate) fn wait_for_end(&self) -> io::Result<()> {
+        self.wait(u64::MAX).map(drop)
+    }
+
     /// Waits until there are bytes after `offset`. None at the blob's end.
     fn wait(&self, offset: u64) -> io::Result<Option<Arc<File>>> {
         let mut state = self.lock();

@@ -71,7 +71,7 @@ pub(crate) async fn select_platform(context: &PullContext, top: Manifest, wanted
 /// Reads the configuration and rejects an unusable image before its layers are downloaded.
 pub(crate) fn read_config(document: &[u8], image: &ImageManifest) -> Result<ImageConfig> {
     let id = &image.config.digest;
-    let config: ImageConfig = serde_json::from_slice(document)
+    let config = ImageConfig::parse(document)
         .map_err(|e| Error::damaged(format!("image configuration {id} is invalid: {e}")))?;
     if !config.os.is_empty() && config.os != "linux" {
         return Err(Error::unsupported(format!(

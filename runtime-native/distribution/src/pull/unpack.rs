@@ -25,12 +25,15 @@ pub(crate) struct Layer {
 /// Unpacks the layers, bottom first.
 pub(crate) fn unpack(context: &Arc<PullContext>, layers: Vec<Layer>) -> Result<()> {
     for layer in layers {
-        let Some(_locked) = context.layers.lock(&layer.chain, &context.cancellation) else {
+        let Some(locked) = context.layers.lock(&layer.chain, &context.cancellation) else {
             return Err(Error::Cancelled);
         };
         if context.store.driver().layer(&layer.chain).is_none() {
             apply(context, &layer)?;
         }
+        drop(locked);
+        // The blob of a layer that was unpacked before may still be on its way.
+        layer.download.wait_for_end().map_err(|_| Error::Cancelled)?;
         context.progress.state(layer_id(&layer.blob), "Pull complete");
     }
     Ok(())

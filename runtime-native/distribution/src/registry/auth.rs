@@ -11,8 +11,9 @@ use tokio::sync::Mutex;
 use super::challenge::Challenge;
 use super::error::{ErrorKind, RegistryError, Result};
 use super::options::{RegistryAuth, RegistryOptions};
+use super::proxy::is_below;
 use super::response;
-use super::transport;
+use super::transport::{self, MAX_REDIRECTS};
 use super::trust;
 
 /// The minimum lifetime of tokens, whatever the server states; old clients relied on it.
@@ -41,13 +42,13 @@ struct Token {
 
 #[derive(Deserialize)]
 struct TokenResponse {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "response::or_default")]
     token: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "response::or_default")]
     access_token: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "response::or_default")]
     refresh_token: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "response::or_default")]
     expires_in: u64,
 }
 
@@ -58,6 +59,21 @@ pub(super) struct TokenRequest<'a> {
     pub options: &'a RegistryOptions,
     /// Whether to request a refresh token, which clients save instead of the password.
     pub offline: bool,
+}
+
+impl TokenRequest<'_> {
+    /// Refuses to send the credentials of a registry with TLS to a server without.
+    async fn check_encrypted(&self, url: &Url) -> Result<()> {
+        let host = transport::authority(url);
+        if url.scheme() == "https"
+            || self.registry.scheme() == "http"
+            || trust::is_insecure(self.options, &host).await
+        {
+            return Ok(());
+        }
+        let text = format!("the registry requests the password for {host} without TLS, which is not allowed");
+        Err(RegistryError::new(ErrorKind::Unauthorized, text))
+    }
 }
 
 impl Authenticator {
@@ -76,7 +92,8 @@ impl Authenticator {
     /// Reads the challenge of a response. Earlier tokens are discarded.
     pub(super) async fn learn(&self, headers: &HeaderMap) {
         let mut state = self.state.lock().await;
-        state.challenge = Challenge::read(headers);
+        // Some registries refuse an expired token without a challenge.
+        state.challenge = Challenge::read(headers).or(state.challenge.take());
         state.tokens.clear();
     }
 
@@ -162,41 +179,23 @@ impl Authenticator {
             .filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
             .ok_or_else(|| RegistryError::damaged("invalid token auth challenge realm"))?;
         let with_password = !self.auth.username.is_empty() && !self.auth.password.is_empty();
-        if (with_password || !refresh_token.is_empty()) && url.scheme() == "http" {
-            let host = url.host_str().unwrap_or_default();
-            let host = url
-                .port()
-                .map_or(host.to_owned(), |port| format!("{host}:{port}"));
-            if request.registry.scheme() == "https" && !trust::is_insecure(request.options, &host).await {
-                let text = format!(
-                    "the registry requests the password for {host} without TLS, which is not allowed"
-                );
-                return Err(RegistryError::new(ErrorKind::Unauthorized, text));
-            }
-        }
         let silence = request.options.silence_timeout;
-        let sent = if refresh_token.is_empty() {
-            {
-                let mut query = url.query_pairs_mut();
-                if !service.is_empty() {
-                    query.append_pair("service", service);
-                }
-                for scope in scopes {
-                    query.append_pair("scope", scope);
-                }
-                if request.offline {
-                    query.append_pair("offline_token", "true");
-                }
-                query.append_pair("client_id", CLIENT_ID);
-                if with_password {
-                    query.append_pair("account", &self.auth.username);
-                }
+        let form = if refresh_token.is_empty() {
+            let mut query = url.query_pairs_mut();
+            if !service.is_empty() {
+                query.append_pair("service", service);
             }
-            let mut get = request.client.get(url.clone());
+            for scope in scopes {
+                query.append_pair("scope", scope);
+            }
+            if request.offline {
+                query.append_pair("offline_token", "true");
+            }
+            query.append_pair("client_id", CLIENT_ID);
             if with_password {
-                get = get.header(AUTHORIZATION, self.basic(request.client)?);
+                query.append_pair("account", &self.auth.username);
             }
-            transport::send(get, &url, silence).await?
+            None
         } else {
             let mut form = Url::parse("form:").map_err(|error| RegistryError::invalid(error.to_string()))?;
             form.query_pairs_mut()
@@ -205,12 +204,32 @@ impl Authenticator {
                 .append_pair("service", service)
                 .append_pair("scope", &scopes.join(" "))
                 .append_pair("client_id", CLIENT_ID);
-            let body = form.query().unwrap_or_default().to_owned();
-            let post = request.client.post(url.clone());
-            let post = post
-                .header("content-type", "application/x-www-form-urlencoded")
-                .body(body);
-            transport::send(post, &url, silence).await?
+            Some(form.query().unwrap_or_default().to_owned())
+        };
+        let realm = url.host_str().unwrap_or_default().to_owned();
+        let mut redirects = 0;
+        let sent = loop {
+            // As with dockerd, the password follows a redirect only within the realm's domain.
+            let host = url.host_str().unwrap_or_default();
+            let with_password = with_password && (host == realm || is_below(host, &realm));
+            if with_password || form.is_some() {
+                request.check_encrypted(&url).await?;
+            }
+            let next = match &form {
+                Some(form) => (request.client.post(url.clone()))
+                    .header("content-type", "application/x-www-form-urlencoded")
+                    .body(form.clone()),
+                None if with_password => {
+                    (request.client.get(url.clone())).header(AUTHORIZATION, self.basic(request.client)?)
+                }
+                None => request.client.get(url.clone()),
+            };
+            let sent = transport::send(next, &url, silence).await?;
+            match transport::redirect(&sent)? {
+                Some(_) if redirects == MAX_REDIRECTS => return Err(transport::too_many_redirects(&url)),
+                Some(target) => (url, redirects) = (target, redirects + 1),
+                None => break sent,
+            }
         };
         if !sent.status().is_success() {
             return Err(response::error_of(sent, "UNAUTHORIZED", silence).await);

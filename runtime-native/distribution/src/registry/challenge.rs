@@ -34,15 +34,18 @@ impl Challenge {
         basic
     }
 
-    /// The registry's error code in a challenge.
-    pub(super) fn error_in(headers: &HeaderMap) -> Option<&'static str> {
+    /// The registry's error code in a challenge, and its description.
+    pub(super) fn error_in(headers: &HeaderMap) -> Option<(&'static str, String)> {
         let mut bearer = challenges(headers)
             .into_iter()
             .filter(|(scheme, _)| scheme == "bearer");
-        bearer.find_map(|(_, parameters)| match parameters.get("error")?.as_str() {
-            "insufficient_scope" => Some("DENIED"),
-            "invalid_token" => Some("UNAUTHORIZED"),
-            _ => None,
+        bearer.find_map(|(_, mut parameters)| {
+            let code = match parameters.get("error")?.as_str() {
+                "insufficient_scope" => "DENIED",
+                "invalid_token" => "UNAUTHORIZED",
+                _ => return None,
+            };
+            Some((code, parameters.remove("error_description").unwrap_or_default()))
         })
     }
 }
@@ -94,7 +97,10 @@ mod tests {
         ] {
             assert_eq!(Challenge::read(&headers(text)), expected, "{text}");
         }
-        assert_eq!(Challenge::error_in(&headers(BEARER)), Some("DENIED"));
+        assert_eq!(
+            Challenge::error_in(&headers(BEARER)),
+            Some(("DENIED", String::new()))
+        );
     }
 
     #[test]

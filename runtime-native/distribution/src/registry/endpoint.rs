@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue, LOCATION};
+use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderMap, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};
 use tokio::sync::OnceCell;
 
@@ -14,10 +14,8 @@ use super::error::{ErrorKind, RegistryError, Result, Retry};
 use super::options::{RegistryAuth, RegistryOptions};
 use super::response;
 use super::tls::Certificates;
-use super::transport::{self, Clients};
+use super::transport::{self, Clients, MAX_REDIRECTS};
 use super::trust;
-
-const MAX_REDIRECTS: usize = 10;
 
 /// The address of a server.
 #[derive(Debug, Clone)]
@@ -113,12 +111,14 @@ impl Endpoint {
                 let clients = Clients::socket(&self.options, path)?;
                 return Ok(Connection { base, clients });
             }
-            Address::Url(url) => authority(url),
+            Address::Url(url) => transport::authority(url),
             Address::Host(host) => host.clone(),
         };
         let insecure = trust::is_insecure(&self.options, &host).await;
         let certificates = Certificates::read(&self.options.certificates, &host)?;
-        let verify = !insecure || certificates.has_authorities();
+        // A CA counts for a loopback address, but not for a registry that was configured as insecure.
+        let verify =
+            !insecure || certificates.has_authorities() && !trust::is_listed(&self.options, &host).await;
         let clients = Clients::new(&self.options, &certificates, verify)?;
         if let Address::Url(url) = &self.address {
             return self.ping(url.clone(), clients).await;
@@ -148,8 +148,8 @@ impl Endpoint {
         // Fail early if the registry is unreachable.
         let response = sent.map_err(|error| error.with_retry(Retry::No))?;
         if response.status() == StatusCode::BAD_REQUEST {
-            let text = format!("Get \"{url}\": {}", response.status());
-            return Err(RegistryError::invalid(text));
+            let error = response::error_of(response, "", silence).await;
+            return Err(RegistryError::invalid(error.to_string()));
         }
         if response.status() == StatusCode::UNAUTHORIZED {
             self.credentials.learn(response.headers()).await;
@@ -169,7 +169,7 @@ impl Endpoint {
             return Ok(None);
         }
         let request = TokenRequest {
-            client: &connection.clients.other,
+            client: &connection.clients.own,
             registry: &connection.base,
             options: &self.options,
             offline,
@@ -178,12 +178,16 @@ impl Endpoint {
         header.map_err(|error| error.within(format_args!("Get \"{}\"", transport::shown(url))))
     }
 
-    /// Sends a request, authenticating if required. A status of 400 or more is an error.
+    /// Sends a request, authenticating if required. Any status but success is an error.
     pub(super) async fn send(&self, call: &Call) -> Result<Response> {
-        let response = self.exchange(call, false).await?;
-        match response.status().as_u16() {
-            400.. => Err(response::error_of(response, call.missing, self.options.silence_timeout).await),
-            _ => Ok(response),
+        self.accepted(call, self.exchange(call, false).await?).await
+    }
+
+    /// The response to `call`, or its error.
+    pub(super) async fn accepted(&self, call: &Call, response: Response) -> Result<Response> {
+        match response.status().is_success() {
+            true => Ok(response),
+            false => Err(response::error_of(response, call.missing, self.options.silence_timeout).await),
         }
     }
 
@@ -223,35 +227,18 @@ impl Endpoint {
                 request = request.header(AUTHORIZATION, authorization.clone());
             }
             if !call.body.is_empty() || call.method == Method::POST {
-                request = request.body(call.body.clone());
+                // The library leaves out the length of an empty body, and some servers then answer 411.
+                request = request
+                    .header(CONTENT_LENGTH, call.body.len())
+                    .body(call.body.clone());
             }
             let response = transport::send(request, &url, self.options.silence_timeout).await?;
-            let redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-            match response.headers().get(LOCATION) {
-                Some(location) if redirect => url = self.location(&url, location)?,
-                _ => return Ok(response),
+            match transport::redirect(&response)? {
+                Some(next) => url = next,
+                None => return Ok(response),
             }
         }
-        let text = format!("Get \"{}\": too many redirects", transport::shown(&url));
-        Err(RegistryError::new(ErrorKind::Unavailable, text))
-    }
-
-    /// The URL of a `Location` header. A registry behind a TLS proxy may return `http` URLs: these are changed to
-    /// HTTPS.
-    pub(super) fn location(&self, from: &Url, location: &HeaderValue) -> Result<Url> {
-        let text = location.to_str().ok();
-        let mut url = text
-            .and_then(|text| from.join(text).ok())
-            .filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
-            .ok_or_else(|| RegistryError::damaged("the registry redirects to an invalid address"))?;
-        let same_host = url.host_str() == from.host_str() && url.port() == from.port();
-        if same_host && from.scheme() == "https" && url.scheme() == "http" && url.set_scheme("https").is_err()
-        {
-            return Err(RegistryError::damaged(
-                "the registry redirects to an address without TLS, which is not allowed",
-            ));
-        }
-        Ok(url)
+        Err(transport::too_many_redirects(&url))
     }
 }
 
@@ -275,11 +262,4 @@ pub(super) fn join(base: &Url, target: &str) -> Result<Url> {
 
 fn same_origin(one: &Url, other: &Url) -> bool {
     one.origin() == other.origin()
-}
-
-/// `HOST[:PORT]` of a URL.
-pub(super) fn authority(url: &Url) -> String {
-    let host = url.host_str().unwrap_or_default();
-    url.port()
-        .map_or(host.to_owned(), |port| format!("{host}:{port}"))
 }

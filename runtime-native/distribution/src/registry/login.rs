@@ -38,7 +38,7 @@ impl Registry {
         } else {
             error.kind()
         };
-        Err(RegistryError::new(kind, text))
+        Err(RegistryError::new(kind, format!("{text}: {error}")))
     }
 
     /// The address of a registry, by its host name.

@@ -25,6 +25,7 @@ mod error;
 mod login;
 mod manifest;
 mod options;
+mod proxy;
 mod repository;
 mod response;
 mod retry;
@@ -33,6 +34,7 @@ mod tls;
 mod transport;
 mod trust;
 mod upload;
+mod verifier;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -51,7 +53,7 @@ pub use repository::Repository;
 pub use retry::Wait;
 pub use search::SearchResult;
 pub use tls::client_tls;
-pub use transport::http_client;
+pub use transport::{download, http_client};
 pub use upload::{BlobSource, Uploaded};
 
 /// A client for all registries.

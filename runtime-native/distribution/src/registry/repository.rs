@@ -290,7 +290,17 @@ impl Repository {
 
 /// A request whose response is read as a whole.
 async fn small(endpoint: &Endpoint, call: &Call, limit: usize) -> Result<Answer> {
-    let response = endpoint.send(call).await?;
+    let mut response = endpoint.exchange(call, false).await?;
+    // Some servers refuse HEAD, and none can say why in its answer. A missing blob needs no reason.
+    let status = response.status().as_u16();
+    if call.method == Method::HEAD && status >= 300 && (status, call.missing) != (404, "BLOB_UNKNOWN") {
+        let get = Call {
+            method: Method::GET,
+            ..call.clone()
+        };
+        response = endpoint.exchange(&get, false).await?;
+    }
+    let response = endpoint.accepted(call, response).await?;
     let (headers, url) = (response.headers().clone(), response.url().clone());
     let body = match call.method {
         Method::HEAD => Bytes::new(),

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use reqwest::{Response, StatusCode};
-use serde::Deserialize;
+use reqwest::{Method, Response, StatusCode};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 
 use super::challenge::Challenge;
 use super::error::{ErrorKind, RegistryError, Result, Retry};
@@ -12,10 +13,12 @@ use super::retry::retry_after;
 use super::transport;
 
 const MAX_ERROR: usize = 64 << 10;
+/// The most characters of a server's message that are shown.
+const MAX_WORDS: usize = 1000;
 
 /// Reads the whole body, which must not exceed `limit` bytes.
 pub(super) async fn body(mut response: Response, limit: usize, silence: Duration) -> Result<Bytes> {
-    let url = response.url().clone();
+    let url = transport::shown(response.url());
     let too_large = || {
         RegistryError::damaged(format!(
             "the response to Get \"{url}\" is larger than {limit} bytes"
@@ -37,45 +40,53 @@ pub(super) async fn body(mut response: Response, limit: usize, silence: Duration
     Ok(body.freeze())
 }
 
-#[derive(Deserialize)]
-struct ErrorBody {
-    #[serde(default)]
-    errors: Vec<ErrorItem>,
-    /// Some registries return only this field.
-    #[serde(default)]
-    details: String,
+/// For fields that servers set to `null` instead of leaving them out.
+pub(super) fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+    from: D,
+) -> std::result::Result<T, D::Error> {
+    Ok(Option::<T>::deserialize(from)?.unwrap_or_default())
 }
 
-#[derive(Deserialize, Default)]
-struct ErrorItem {
-    #[serde(default)]
+/// What a server says about a request that it refuses. Both may be empty.
+struct Refusal {
     code: String,
-    #[serde(default)]
     message: String,
 }
 
-/// Converts a response with a status of 400 or more to an error. `missing` is the code for a 404 without a code.
+/// The request and the status of a response: `PUT https://host/v2/…: 413 Payload Too Large`.
+fn summary(response: &Response) -> String {
+    let method = response.extensions().get::<Method>().unwrap_or(&Method::GET);
+    format!(
+        "{method} {}: {}",
+        transport::shown(response.url()),
+        response.status()
+    )
+}
+
+/// Converts an unexpected response to an error with the server's words, the request and the status. It begins as dockerd's
+/// does, since clients search for that. `missing` is the code for a 404 without a code.
 pub(super) async fn error_of(response: Response, missing: &str, silence: Duration) -> RegistryError {
-    let status = response.status();
-    let request = format!("Get \"{}\"", response.url());
+    let (status, request) = (response.status(), summary(&response));
     let later = Retry::Later(retry_after(response.headers()));
     let challenge = Challenge::error_in(response.headers());
     let body = body(response, MAX_ERROR, silence).await.unwrap_or_default();
-    let mut item = first_error(&body);
-    if let Some(code) = challenge {
-        item = ErrorItem {
-            code: code.to_owned(),
-            message: String::new(),
-        };
+    let mut item = refusal(&body);
+    if let Some((code, description)) = challenge {
+        // The body's message belongs to the body's code.
+        if !item.code.is_empty() && item.code != code && item.message == message_of(&item.code) {
+            item.message.clear();
+        }
+        item.code = code.to_owned();
+        item.message = joined(&item.message, &printable(&description, MAX_WORDS));
     }
     if status.is_server_error() {
-        let more = if item.message.is_empty() {
-            String::new()
-        } else {
-            format!(": {}", item.message)
-        };
-        let text = format!("{request}: received unexpected HTTP status: {status}{more}");
-        return RegistryError::new(ErrorKind::Unavailable, text).with_retry(later);
+        let text = joined(
+            &format!("received unexpected HTTP status: {status}"),
+            &item.message,
+        );
+        return RegistryError::new(ErrorKind::Unavailable, text)
+            .and(request)
+            .with_retry(later);
     }
     if item.code.is_empty() {
         item.code = code_of(status, missing).to_owned();
@@ -95,31 +106,65 @@ pub(super) async fn error_of(response: Response, missing: &str, silence: Duratio
         _ if status == StatusCode::REQUEST_TIMEOUT => later,
         _ => Retry::No,
     };
-    let text = format!("{}: {}", item.code.to_lowercase().replace('_', " "), item.message);
-    RegistryError::new(kind, text)
-        .with_code(&item.code)
-        .with_retry(retry)
+    let error = match item.code.as_str() {
+        "" | "UNKNOWN" => RegistryError::new(kind, joined(&request, &item.message)),
+        code => {
+            let name = code.to_lowercase().replace('_', " ");
+            let text = format!("{name}: {}", item.message);
+            RegistryError::new(kind, text.trim_end_matches([':', ' '])).and(request)
+        }
+    };
+    error.with_code(&item.code).with_retry(retry)
 }
 
-fn first_error(body: &[u8]) -> ErrorItem {
-    let Ok(read) = serde_json::from_slice::<ErrorBody>(body) else {
-        return ErrorItem::default();
-    };
-    let first = read.errors.into_iter().next().unwrap_or_default();
-    let message = if first.message.is_empty() {
-        read.details
-    } else {
-        first.message
-    };
-    ErrorItem {
-        code: printable(&first.code, 64),
-        message: printable(&message, 1000),
+/// Reads the error format of the specification, those of token servers and gateways, or any text.
+fn refusal(body: &[u8]) -> Refusal {
+    let json: Value = serde_json::from_slice(body).unwrap_or_default();
+    let first = &json["errors"][0];
+    let places = [
+        &first["message"],
+        &first["detail"],
+        &json["details"],
+        &json["message"],
+        &json["error"],
+        &json["error_description"],
+    ];
+    let words = places.into_iter().filter_map(Value::as_str);
+    let mut message = words.fold(String::new(), |all, more| joined(&all, more));
+    let code = printable(first["code"].as_str().unwrap_or_default(), 64);
+    if message.is_empty() && code.is_empty() {
+        message = without_markup(&String::from_utf8_lossy(body));
+    }
+    Refusal {
+        code,
+        message: printable(&message, MAX_WORDS),
     }
 }
 
-/// Makes foreign text safe for terminals: removes control characters and limits the length.
+/// The text of an HTML or XML page. Other text stays as it is.
+fn without_markup(text: &str) -> String {
+    if !text.trim_start().starts_with('<') {
+        return text.to_owned();
+    }
+    let text = text.find("<body").map_or(text, |at| &text[at..]);
+    let pieces = text.split('<').filter_map(|piece| piece.split_once('>'));
+    let shown = pieces.filter(|(tag, _)| !tag.starts_with("script") && !tag.starts_with("style"));
+    shown.map(|(_, text)| text).collect::<Vec<_>>().join(" ")
+}
+
+/// Two texts with a colon between, or one if the other is empty or the same.
+fn joined(first: &str, second: &str) -> String {
+    match (first, second) {
+        ("", only) | (only, "") => only.to_owned(),
+        _ if first == second => first.to_owned(),
+        _ => format!("{first}: {second}"),
+    }
+}
+
+/// Makes foreign text safe for terminals: one line without control characters, of limited length.
 fn printable(text: &str, most: usize) -> String {
-    text.chars().filter(|c| !c.is_control()).take(most).collect()
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    line.chars().filter(|c| !c.is_control()).take(most).collect()
 }
 
 fn code_of(status: StatusCode, missing: &str) -> &str {
@@ -141,6 +186,6 @@ fn message_of(code: &str) -> &'static str {
         "BLOB_UNKNOWN" => "blob unknown to registry",
         "TOOMANYREQUESTS" => "too many requests",
         "UNSUPPORTED" => "The operation is unsupported.",
-        _ => "unknown error",
+        _ => "",
     }
 }

@@ -15,6 +15,7 @@ const DEFAULT_LIMIT: u32 = 25;
 #[serde(default)]
 pub struct SearchResult {
     pub name: String,
+    #[serde(deserialize_with = "response::or_default")]
     pub description: String,
     #[serde(rename = "star_count")]
     pub stars: i64,
@@ -27,7 +28,7 @@ pub struct SearchResult {
 
 #[derive(Deserialize)]
 struct Answer {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "response::or_default")]
     results: Vec<SearchResult>,
 }
 
@@ -66,7 +67,7 @@ impl Registry {
             let refusal = response::error_of(response, "UNSUPPORTED", silence).await;
             let error = RegistryError::new(
                 refusal.kind(),
-                format!("Unexpected status code {}", status.as_u16()),
+                format!("Unexpected status code {}: {refusal}", status.as_u16()),
             );
             let error = if refusal.kind() == ErrorKind::NotFound {
                 error.and("this registry does not support searching")

@@ -4,20 +4,22 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::client::ResolvesClientCert;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, SignatureScheme};
 
 use super::error::{RegistryError, Result};
+use super::verifier::Verifier;
 
 /// The configured certificates for one registry.
 #[derive(Default)]
 pub(super) struct Certificates {
     authorities: Vec<CertificateDer<'static>>,
-    identity: Option<(Vec<CertificateDer<'static>>, PathBuf)>,
+    /// Client certificates with the paths of their keys, in the order of their names.
+    identities: Vec<(Vec<CertificateDer<'static>>, PathBuf)>,
 }
 
 impl Certificates {
@@ -48,7 +50,7 @@ impl Certificates {
                         );
                         return Err(RegistryError::invalid(text));
                     }
-                    found.identity.get_or_insert((read_certificates(path)?, key));
+                    found.identities.push((read_certificates(path)?, key));
                 }
                 Some("key") if !files.contains(&path.with_extension("cert")) => {
                     let text = format!("missing client certificate for key {}", path.display());
@@ -60,59 +62,64 @@ impl Certificates {
         Ok(found)
     }
 
-    /// Whether CA certificates are configured: then they are used, also for insecure registries.
+    /// Whether CA certificates are configured: then they are used, also for loopback addresses.
     pub(super) fn has_authorities(&self) -> bool {
         !self.authorities.is_empty()
     }
 
-    /// Whether there is a client certificate, which only the registry itself may get.
+    /// Whether there is a client certificate, which only the registry and its token server may get.
     pub(super) fn has_identity(&self) -> bool {
-        self.identity.is_some()
+        !self.identities.is_empty()
     }
 
     /// The settings of a connection; `verify` is false for insecure registries, `identify` for other hosts.
     pub(super) fn config(&self, verify: bool, identify: bool) -> Result<ClientConfig> {
         let provider = provider();
-        let verifier: Arc<dyn ServerCertVerifier> = match verify {
-            true => self.verifier()?,
-            false => Arc::new(AnyCertificate(provider.clone())),
+        let verifier = match verify {
+            true => Verifier::trusting(provider.clone(), &self.authorities)?,
+            false => Verifier::any(provider.clone()),
         };
-        let builder = ClientConfig::builder_with_provider(provider)
+        let mut identities = Vec::new();
+        for (chain, path) in self.identities.iter().filter(|_| identify) {
+            let bad = |error: &dyn std::fmt::Display| {
+                RegistryError::invalid(format!(
+                    "cannot use the client certificate of {}: {error}",
+                    path.display()
+                ))
+            };
+            let key = PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| bad(&error))?;
+            let identity =
+                CertifiedKey::from_der(chain.clone(), key, &provider).map_err(|error| bad(&error))?;
+            identities.push(Arc::new(identity));
+        }
+        let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| RegistryError::invalid(error.to_string()))?
             .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        let mut config = match &self.identity {
-            Some((chain, path)) if identify => {
-                let bad = |error: &dyn std::fmt::Display| {
-                    RegistryError::invalid(format!(
-                        "cannot use the client certificate of {}: {error}",
-                        path.display()
-                    ))
-                };
-                let key = PrivateKeyDer::from_pem_slice(&read_pem(path)?).map_err(|error| bad(&error))?;
-                builder
-                    .with_client_auth_cert(chain.clone(), key)
-                    .map_err(|error| bad(&error))?
-            }
-            _ => builder.with_no_client_auth(),
-        };
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(Arc::new(Identities(identities)));
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(config)
     }
+}
 
-    fn verifier(&self) -> Result<Arc<WebPkiServerVerifier>> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        roots.add_parsable_certificates(self.authorities.iter().cloned());
-        if roots.is_empty() {
-            let text =
-                "no CA certificates are installed, so no server can be verified: install ca-certificates";
-            return Err(RegistryError::invalid(text));
-        }
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider())
-            .build()
-            .map_err(|error| RegistryError::invalid(error.to_string()))
+/// Client certificates. A server gets the first one from a CA that it names, or else the first of all.
+#[derive(Debug)]
+struct Identities(Vec<Arc<CertifiedKey>>);
+
+impl ResolvesClientCert for Identities {
+    fn resolve(&self, authorities: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        let is_wanted = |certificate: &CertificateDer<'_>| {
+            let parsed = webpki::EndEntityCert::try_from(certificate);
+            // The server's names have a header that the issuer lacks.
+            parsed.is_ok_and(|parsed| authorities.iter().any(|name| name.ends_with(parsed.issuer())))
+        };
+        let wanted = self.0.iter().find(|identity| identity.cert.iter().any(is_wanted));
+        wanted.or(self.0.first()).cloned()
+    }
+
+    fn has_certs(&self) -> bool {
+        !self.0.is_empty()
     }
 }
 
@@ -145,9 +152,9 @@ pub fn client_tls(
 ) -> Result<ClientConfig> {
     let certificates = Certificates {
         authorities: authorities.map_or(Ok(Vec::new()), read_certificates)?,
-        identity: match identity {
-            Some((chain, key)) => Some((read_certificates(chain)?, key.to_owned())),
-            None => None,
+        identities: match identity {
+            Some((chain, key)) => vec![(read_certificates(chain)?, key.to_owned())],
+            None => Vec::new(),
         },
     };
     let mut config = certificates.config(verify, true)?;
@@ -162,53 +169,4 @@ fn provider() -> Arc<CryptoProvider> {
     PROVIDER
         .get_or_init(|| Arc::new(ring::default_provider()))
         .clone()
-}
-
-/// Accepts any certificate, for insecure registries.
-#[derive(Debug)]
-struct AnyCertificate(Arc<CryptoProvider>);
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> std::result::Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(
-            message,
-            certificate,
-            signature,
-            &self.0.signature_verification_algorithms,
-        )
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(
-            message,
-            certificate,
-            signature,
-            &self.0.signature_verification_algorithms,
-        )
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
 }

@@ -6,20 +6,24 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use reqwest::header::{HeaderValue, LOCATION};
 use reqwest::redirect::Policy;
-use reqwest::{Client, NoProxy, Proxy, RequestBuilder, Response, Url};
+use reqwest::{Client, RequestBuilder, Response, Url};
 
 use super::error::{ErrorKind, RegistryError, Result, Retry};
 use super::options::RegistryOptions;
+use super::proxy::with_proxies;
+use super::response;
 use super::tls::Certificates;
+use super::verifier;
 
 const USER_AGENT: &str = concat!("creel/", env!("CARGO_PKG_VERSION"));
-const MAX_REDIRECTS: usize = 10;
+pub(super) const MAX_REDIRECTS: usize = 10;
 
 /// The HTTP clients for one registry.
 #[derive(Clone)]
 pub(super) struct Clients {
-    /// For the registry itself.
+    /// For the registry itself and its token server.
     pub own: Client,
     /// For hosts that the registry redirects to, such as blob storage: without the client certificate.
     pub other: Client,
@@ -29,12 +33,8 @@ impl Clients {
     /// Clients that do or do not verify the registry's certificate.
     pub(super) fn new(options: &RegistryOptions, certificates: &Certificates, verify: bool) -> Result<Self> {
         let build = |identify| -> Result<Client> {
-            let mut builder =
-                Client::builder().tls_backend_preconfigured(certificates.config(verify, identify)?);
-            for proxy in proxies(options)? {
-                builder = builder.proxy(proxy);
-            }
-            finish(builder, options)
+            let builder = Client::builder().tls_backend_preconfigured(certificates.config(verify, identify)?);
+            finish(with_proxies(builder, options)?, options)
         };
         let own = build(true)?;
         let other = if certificates.has_identity() {
@@ -64,10 +64,7 @@ impl Clients {
 /// redirects.
 pub fn http_client(options: &RegistryOptions) -> Result<Client> {
     let tls = Certificates::default().config(true, false)?;
-    let mut builder = Client::builder().tls_backend_preconfigured(tls);
-    for proxy in proxies(options)? {
-        builder = builder.proxy(proxy);
-    }
+    let builder = with_proxies(Client::builder().tls_backend_preconfigured(tls), options)?;
     build(builder.redirect(Policy::limited(MAX_REDIRECTS)), options)
 }
 
@@ -83,35 +80,61 @@ fn build(builder: reqwest::ClientBuilder, options: &RegistryOptions) -> Result<C
         .map_err(|error| RegistryError::invalid(format!("cannot set up HTTP: {}", innermost(&error))))
 }
 
-fn proxies(options: &RegistryOptions) -> Result<Vec<Proxy>> {
-    // Loopback addresses never use a proxy. The port of an entry is ignored: the whole host is excluded.
-    let mut without = vec!["localhost".to_owned(), "127.0.0.0/8".to_owned(), "::1".to_owned()];
-    for entry in options.no_proxy.split(',').map(str::trim) {
-        let host = match entry.split_once(':') {
-            Some((host, port)) if !port.contains(':') => host,
-            _ => entry,
-        };
-        without.push(host.to_owned());
+/// Downloads a URL with [`http_client`]. Writing to `out` may block.
+pub async fn download(url: &str, options: &RegistryOptions, out: &mut impl io::Write) -> Result<()> {
+    let url = Url::parse(url).map_err(|error| RegistryError::invalid(format!("invalid URL: {error}")))?;
+    let silence = options.silence_timeout;
+    let mut sent = send(http_client(options)?.get(url.clone()), &url, silence).await?;
+    if !sent.status().is_success() {
+        return Err(response::error_of(sent, "", silence).await);
     }
-    let without = NoProxy::from_string(&without.join(","));
-    let unreadable = |_| RegistryError::invalid("the address of the proxy is invalid");
-    let mut proxies = Vec::new();
-    if !options.http_proxy.is_empty() {
-        proxies.push(Proxy::http(&options.http_proxy).map_err(unreadable)?);
+    while let Some(bytes) = chunk(&mut sent, silence).await? {
+        let written = out.write_all(&bytes);
+        written.map_err(|error| RegistryError::new(ErrorKind::Io, error.to_string()))?;
     }
-    if !options.https_proxy.is_empty() {
-        proxies.push(Proxy::https(&options.https_proxy).map_err(unreadable)?);
-    }
-    let proxies = proxies.into_iter().map(|proxy| proxy.no_proxy(without.clone()));
-    Ok(proxies.collect())
+    Ok(())
 }
 
-/// Sends a request and waits at most `silence` for the response headers.
+/// Sends a request and waits at most `silence` for the response headers. The response has the method as an extension.
 pub(super) async fn send(request: RequestBuilder, url: &Url, silence: Duration) -> Result<Response> {
-    match tokio::time::timeout(silence, request.send()).await {
-        Ok(sent) => sent.map_err(|error| failure(&error, url)),
-        Err(_) => Err(silent(url, silence)),
+    let (client, request) = request.build_split();
+    let request = request.map_err(|error| failure(&error, url))?;
+    let method = request.method().clone();
+    let sent = tokio::time::timeout(silence, client.execute(request)).await;
+    let mut response = sent
+        .map_err(|_| silent(url, silence))?
+        .map_err(|error| failure(&error, url))?;
+    response.extensions_mut().insert(method);
+    Ok(response)
+}
+
+/// Where a response redirects to, if it does.
+pub(super) fn redirect(response: &Response) -> Result<Option<Url>> {
+    let redirects = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
+    let target = response.headers().get(LOCATION).filter(|_| redirects);
+    target.map(|target| location(response.url(), target)).transpose()
+}
+
+pub(super) fn too_many_redirects(url: &Url) -> RegistryError {
+    let text = format!("Get \"{}\": too many redirects", shown(url));
+    RegistryError::new(ErrorKind::Unavailable, text)
+}
+
+/// The URL of a `Location` header. A registry behind a TLS proxy may return `http` URLs: these are changed to
+/// HTTPS.
+pub(super) fn location(from: &Url, location: &HeaderValue) -> Result<Url> {
+    let text = location.to_str().ok();
+    let mut url = text
+        .and_then(|text| from.join(text).ok())
+        .filter(|url| matches!(url.scheme(), "http" | "https") && url.has_host())
+        .ok_or_else(|| RegistryError::damaged("the registry redirects to an invalid address"))?;
+    let same_host = url.host_str() == from.host_str() && url.port() == from.port();
+    if same_host && from.scheme() == "https" && url.scheme() == "http" && url.set_scheme("https").is_err() {
+        return Err(RegistryError::damaged(
+            "the registry redirects to an address without TLS, which is not allowed",
+        ));
     }
+    Ok(url)
 }
 
 /// The next bytes of a response; waits at most `silence`.
@@ -131,8 +154,17 @@ pub(super) fn silent(url: &Url, silence: Duration) -> RegistryError {
     RegistryError::new(ErrorKind::Unavailable, text).with_retry(Retry::Later(None))
 }
 
-/// A URL without its query, which may contain a signature that grants access.
+/// `HOST[:PORT]` of a URL.
+pub(super) fn authority(url: &Url) -> String {
+    let host = url.host_str().unwrap_or_default();
+    url.port()
+        .map_or(host.to_owned(), |port| format!("{host}:{port}"))
+}
+
+/// A URL without its password and its query, which may contain a signature that grants access.
 pub(super) fn shown(url: &Url) -> String {
+    let mut url = url.clone();
+    let _ = url.set_password(None);
     url.as_str().split('?').next().unwrap_or_default().to_owned()
 }
 
@@ -140,9 +172,7 @@ pub(super) fn shown(url: &Url) -> String {
 pub(super) fn failure(error: &reqwest::Error, url: &Url) -> RegistryError {
     let host = url.host_str().unwrap_or_default();
     let port = url.port_or_known_default().unwrap_or_default();
-    let authority = url
-        .port()
-        .map_or(host.to_owned(), |port| format!("{host}:{port}"));
+    let authority = authority(url);
     let cause = innermost(error);
     let system = find::<io::Error>(error).map(io::Error::kind);
     let (what, advice) = if let Some(tls) = find::<rustls::Error>(error) {
@@ -188,6 +218,12 @@ fn of_tls(error: &rustls::Error, authority: &str) -> (String, String) {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => (
             "tls: failed to verify certificate: x509: certificate signed by unknown authority".to_owned(),
             own_ca,
+        ),
+        Error::InvalidCertificate(cause) if verifier::is_authority(cause) => (
+            "tls: failed to verify certificate: x509: certificate signed by unknown authority".to_owned(),
+            format!(
+                "the server shows a CA certificate: put that one at /etc/creel/certs.d/{authority}/ca.crt"
+            ),
         ),
         Error::InvalidCertificate(cause) => (
             format!("tls: failed to verify certificate: x509: {cause}"),

@@ -10,8 +10,13 @@ use super::options::RegistryOptions;
 /// names only for `localhost`, since a DNS response must not disable verification. A name is resolved for the
 /// configured CIDR blocks, as dockerd does.
 pub(super) async fn is_insecure(options: &RegistryOptions, host: &str) -> bool {
+    is_loopback(without_port(host)) || is_listed(options, host).await
+}
+
+/// Whether `host` is among the configured insecure registries.
+pub(super) async fn is_listed(options: &RegistryOptions, host: &str) -> bool {
     let name = without_port(host);
-    if is_loopback(name) || options.insecure.iter().any(|entry| without_scheme(entry) == host) {
+    if options.insecure.iter().any(|entry| without_scheme(entry) == host) {
         return true;
     }
     let blocks: Vec<IpNet> = options

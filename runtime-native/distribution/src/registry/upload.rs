@@ -143,7 +143,7 @@ impl Repository {
             let response = endpoint.send(call).await?;
             match response.status().as_u16() {
                 201 => Ok(None),
-                _ => next_session(&endpoint, &response).map(Some),
+                _ => next_session(&response).map(Some),
             }
         })
         .await
@@ -159,14 +159,14 @@ impl Upload {
         let last: u64 = range.rsplit('-').next()?.parse().ok()?;
         // "0-0" means either no bytes or one byte.
         let offset = if last == 0 { 0 } else { last + 1 };
-        let session = next_session(&self.endpoint, &response).ok()?;
+        let session = next_session(&response).ok()?;
         (offset <= self.blob.size).then_some((session, offset))
     }
 
     /// Sends the blob from `offset` on, and completes the upload.
     async fn send(&self, session: &Url, offset: u64) -> Result<()> {
         let response = self.patch(session, offset).await?;
-        let mut url = next_session(&self.endpoint, &response)?;
+        let mut url = next_session(&response)?;
         url.query_pairs_mut()
             .append_pair("digest", self.blob.digest.as_str());
         let headers = self.headers(&url).await?;
@@ -239,9 +239,6 @@ impl Upload {
                 let error = response::error_of(response, "", self.endpoint.options.silence_timeout).await;
                 Err(error.with_retry(Retry::Later(Some(Duration::ZERO))))
             }
-            300..=399 => Err(RegistryError::damaged(
-                "the registry redirects an upload, which is not supported",
-            )),
             _ => Err(response::error_of(
                 response,
                 "BLOB_UPLOAD_UNKNOWN",
@@ -296,9 +293,9 @@ fn read(
 }
 
 /// The address for continuing an upload, from the last response.
-fn next_session(endpoint: &Endpoint, response: &Response) -> Result<Url> {
+fn next_session(response: &Response) -> Result<Url> {
     let location = response.headers().get(LOCATION);
     let location = location
         .ok_or_else(|| RegistryError::damaged("the registry did not return an address for the upload"))?;
-    endpoint.location(response.url(), location)
+    transport::location(response.url(), location)
 }

@@ -53,7 +53,12 @@ async fn a_password_opens_the_registry() {
         .manifest("1")
         .await
         .unwrap_err();
-    assert_eq!(error.to_string(), "unauthorized: authentication required");
+    assert_eq!(
+        error.to_string(),
+        format!(
+            "unauthorized: authentication required (GET http://{host}/v2/app/manifests/1: 401 Unauthorized)"
+        )
+    );
 
     let client = Registry::new(quick());
     let login = client.login(&at(host, ann("secret"))).await.unwrap();
@@ -66,10 +71,10 @@ async fn a_password_opens_the_registry() {
         (error.kind(), error.http_status()),
         (ErrorKind::Unauthorized, 401)
     );
-    assert_eq!(
-        error.to_string(),
-        format!("login attempt to http://{host}/v2/ failed with status: 401 Unauthorized")
+    let words = format!(
+        "login attempt to http://{host}/v2/ failed with status: 401 Unauthorized: unauthorized: authentication"
     );
+    assert!(error.to_string().starts_with(&words), "{error}");
     assert!(!format!("{:?}", ann("secret")).contains("secret"));
 }
 
@@ -104,7 +109,7 @@ async fn tokens_are_fetched_for_what_is_done_and_used_again() {
         .unwrap_err();
     let words = format!(
         "pull access denied for {host}/private/app, repository does not exist or may require 'docker login': \
-         denied: requested access to the resource is denied"
+         denied: requested access to the resource is denied (GET http://{host}/v2/private/app/manifests/1: 401 Unauthorized)"
     );
     assert_eq!((error.to_string(), error.http_status()), (words, 404));
     let error = upload(&registry.repository("public/app"), &[], &content(32, 10))
@@ -112,7 +117,9 @@ async fn tokens_are_fetched_for_what_is_done_and_used_again() {
         .unwrap_err();
     assert_eq!(
         error.to_string(),
-        "denied: requested access to the resource is denied"
+        format!(
+            "denied: requested access to the resource is denied (POST http://{host}/v2/public/app/blobs/uploads/: 401 Unauthorized)"
+        )
     );
 
     // An expired token is replaced.
@@ -137,7 +144,10 @@ async fn a_login_gives_a_token_to_keep() {
     assert_eq!(error.kind(), ErrorKind::Unauthorized);
     assert_eq!(
         error.to_string(),
-        format!("Get \"http://{host}/v2/\": unauthorized: incorrect username or password")
+        format!(
+            "Get \"http://{host}/v2/\": unauthorized: incorrect username or password (GET http://{}/token: 401 Unauthorized)",
+            tokens.http.host
+        )
     );
 
     let kept = RegistryAuth {

@@ -48,10 +48,8 @@ async fn mirrors_are_asked_before_docker_hub() {
     assert_eq!(download(&alpine, &blob).await.unwrap(), layer);
     alpine.manifest("2").await.unwrap();
     let error = alpine.manifest("none").await.unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "manifest for alpine:none not found: manifest unknown: manifest unknown"
-    );
+    let words = "manifest for alpine:none not found: manifest unknown: manifest unknown (GET ";
+    assert!(error.to_string().starts_with(words), "{error}");
     assert!(
         mirror
             .seen()

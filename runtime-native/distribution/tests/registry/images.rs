@@ -87,7 +87,9 @@ async fn errors_have_the_words_that_dockers_users_know() {
     let error = registry.repository("none").manifest("1").await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        format!("manifest for {host}/none:1 not found: manifest unknown: manifest unknown")
+        format!(
+            "manifest for {host}/none:1 not found: manifest unknown: manifest unknown (GET http://{host}/v2/none/manifests/1: 404 Not Found)"
+        )
     );
     assert_eq!((error.kind(), error.http_status()), (ErrorKind::NotFound, 404));
     assert_eq!(

@@ -8,6 +8,7 @@ mod http;
 mod hub;
 mod images;
 mod proxy;
+mod refusals;
 mod server;
 mod speed;
 mod tls;

@@ -19,7 +19,7 @@ async fn a_proxy_is_used_for_all_but_loopback_addresses() {
         let (head, body) = forward(&host, &request, stream);
         let _ = std::io::Write::write_all(stream.get_mut(), &[head.as_bytes(), &body].concat());
     });
-    let address = format!("http://{}", proxy.host);
+    let address = format!("ann:secret@{}", proxy.host);
     let options = RegistryOptions {
         http_proxy: address.clone(),
         https_proxy: address,
@@ -38,6 +38,12 @@ async fn a_proxy_is_used_for_all_but_loopback_addresses() {
         "http://registry.test/v2/app/manifests/1",
     ];
     assert_eq!(targets, expected);
+    for request in proxy.seen() {
+        assert_eq!(
+            request.header("proxy-authorization"),
+            Some("Basic YW5uOnNlY3JldA==")
+        );
+    }
     repository(&registry.host, "app", options, &none)
         .manifest("1")
         .await

@@ -78,7 +78,10 @@ async fn both_sides_show_certificates() {
         ("client.cert", "client.cert"),
         ("client.key", "client.key"),
     );
-    let options = with(dir, &closed.host, &[ca, cert, key]);
+    // Of several client certificates, the server gets the one from its CA.
+    certificate(dir, "other", "stranger");
+    let (first, its_key) = (("stranger.cert", "a.cert"), ("stranger.key", "a.key"));
+    let options = with(dir, &closed.host, &[ca, first, its_key, cert, key]);
     push(
         &repository(&closed.host, "app", options, &none),
         "1",
@@ -121,4 +124,66 @@ async fn both_sides_show_certificates() {
             .contains("server gave HTTP response to HTTPS client"),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn a_certificate_that_is_its_own_authority_is_trusted_for_its_names_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    // What the registry's manual has its readers create.
+    let own =
+        "-addext basicConstraints=critical,CA:TRUE -addext subjectAltName=IP:127.0.0.1 -subj /CN=registry";
+    for name in ["domain", "twin"] {
+        openssl(
+            dir,
+            &format!("req -x509 {KEY} {own} -keyout {name}.key -out {name}.crt"),
+        );
+    }
+    let path = dir.display();
+    let registry = DockerRegistry::with(
+        &format!("  tls:\n    certificate: {path}/domain.crt\n    key: {path}/domain.key\n"),
+        "",
+    );
+    let (host, none) = (&registry.host, RegistryAuth::default());
+    let trusting = |host: &str, file| with(dir, host, &[(file, "ca.crt")]);
+    push(
+        &repository(host, "app", trusting(host, "domain.crt"), &none),
+        "1",
+        &content(42, 10),
+    )
+    .await;
+
+    let read = async |host: &str, options| repository(host, "app", options, &none).manifest("1").await;
+    let error = read(host, trusting(host, "twin.crt")).await.unwrap_err();
+    assert!(
+        error.to_string().contains("signed by unknown authority"),
+        "{error}"
+    );
+    let alias = host.replace("127.0.0.1", "localhost");
+    let error = read(&alias, trusting(&alias, "domain.crt")).await.unwrap_err();
+    assert!(error.to_string().contains("not valid for name"), "{error}");
+    let insecure = RegistryOptions {
+        insecure: vec![host.clone()],
+        ..trusting(host, "twin.crt")
+    };
+    read(host, insecure).await.unwrap();
+
+    let expired = Command::new("faketime")
+        .args(["-f", "-10d", "openssl"])
+        .args(format!("req -x509 {KEY} {own} -keyout old.key -out old.crt").split(' '))
+        .env("OPENSSL_CONF", "openssl.cnf")
+        .current_dir(dir)
+        .output();
+    assert!(
+        expired
+            .expect("faketime is needed: apt-get install faketime")
+            .status
+            .success()
+    );
+    let old = DockerRegistry::with(
+        &format!("  tls:\n    certificate: {path}/old.crt\n    key: {path}/old.key\n"),
+        "",
+    );
+    let error = read(&old.host, trusting(&old.host, "old.crt")).await.unwrap_err();
+    assert!(error.to_string().contains("expired"), "{error}");
 }

@@ -317,3 +317,18 @@ async fn a_full_disk_gets_everything_back() {
         .0
         .unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_layer_that_is_unpacked_already_is_complete_only_after_its_download() {
+    let (registry, node) = (DockerRegistry::start(), Node::new());
+    let image = two_layers();
+    image.upload(&registry.repository("app"), "1").await;
+    let name = format!("{}/app:1", registry.host);
+    node.pull(&name).await.0.unwrap();
+    let blob = creel_storage::Digest::of(&image.layers[0].1);
+    node.store.content().remove(&blob).unwrap();
+    let (pulled, lines) = node.pull(&name).await;
+    pulled.unwrap();
+    let states = states(&lines, blob.short());
+    assert_eq!(states[states.len() - 2..], ["Download complete", "Pull complete"]);
+}

@@ -25,6 +25,14 @@ impl images_server::Images for GrpcService {
         )))
     }
 
+    type DownloadStream = Answers<proto::Progress>;
+
+    async fn download(&self, request: Request<proto::DownloadRequest>) -> Reply<Self::DownloadStream> {
+        Ok(Response::new(ReceiverStream::new(
+            self.0.download(request.into_inner())?,
+        )))
+    }
+
     type SaveStream = Answers<proto::Progress>;
 
     async fn save(&self, request: Request<proto::SaveRequest>) -> Reply<Self::SaveStream> {

@@ -2,6 +2,7 @@
 //! tags.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use creel_distribution::Error;
 use creel_distribution::registry::{
@@ -13,6 +14,7 @@ use super::image_error;
 use crate::clock::parse_rfc3339;
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
+use crate::progress::ProgressStream;
 use crate::proto;
 
 /// Converts an error of a registry.
@@ -147,6 +149,17 @@ impl Engine {
         })
     }
 
+    /// Writes the content of a URL to the socket named in the first message.
+    pub fn download(self: &Arc<Self>, request: proto::DownloadRequest) -> Result<ProgressStream> {
+        let options = registry_options(request.registry.unwrap_or_default());
+        self.over_socket(move |_, mut stream, _| {
+            let download = registry::download(&request.url, &options, &mut stream);
+            let done = tokio::runtime::Handle::current().block_on(download);
+            done.map_err(|error| EngineError::internal(format!("cannot download the archive: {error}")))?;
+            Ok((Vec::new(), proto::ProgressDone::default()))
+        })
+    }
+
     /// Verifies credentials with a registry.
     pub async fn registry_login(&self, request: proto::LoginRequest) -> Result<proto::LoginReply> {
         let login = client(request.registry)
@@ -192,7 +205,7 @@ async fn config_of_entry(repository: &Repository, entry: &IndexEntry) -> Result<
 }
 
 fn parse_config(config: &[u8]) -> Result<ImageConfig> {
-    serde_json::from_slice(config).map_err(|e| {
+    ImageConfig::parse(config).map_err(|e| {
         EngineError::new(
             ErrorCode::RegistryBadContent,
             format!("the image's configuration is invalid: {e}"),

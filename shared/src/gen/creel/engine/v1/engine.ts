@@ -190,6 +190,11 @@ export interface ImportRequest {
   platform: string;
 }
 
+export interface DownloadRequest {
+  url: string;
+  registry: RegistryOptions | undefined;
+}
+
 export interface SaveRequest {
   refs: string[];
 }
@@ -343,6 +348,7 @@ export interface RemoveImageRequest {
 export interface RemoveImageReply {
   untagged: string[];
   deleted: string[];
+  /** of Prune and Collect */
   freedBytes: number;
 }
 
@@ -2145,6 +2151,93 @@ export const ImportRequest: MessageFns<ImportRequest> = {
     message.message = object.message ?? "";
     message.changes = object.changes?.map((e) => e) || [];
     message.platform = object.platform ?? "";
+    return message;
+  },
+};
+
+function createBaseDownloadRequest(): DownloadRequest {
+  return { url: "", registry: undefined };
+}
+
+export const DownloadRequest: MessageFns<DownloadRequest> = {
+  encode(message: DownloadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.registry !== undefined) {
+      RegistryOptions.encode(message.registry, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DownloadRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDownloadRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.registry = RegistryOptions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DownloadRequest {
+    return {
+      url: isSet(object.url) ? globalThis.String(object.url) : "",
+      registry: isSet(object.registry) ? RegistryOptions.fromJSON(object.registry) : undefined,
+    };
+  },
+
+  toJSON(message: DownloadRequest): unknown {
+    const obj: any = {};
+    if (message.url !== "") {
+      obj.url = message.url;
+    }
+    if (message.registry !== undefined) {
+      obj.registry = RegistryOptions.toJSON(message.registry);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DownloadRequest>): DownloadRequest {
+    return DownloadRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DownloadRequest>): DownloadRequest {
+    const message = createBaseDownloadRequest();
+    message.url = object.url ?? "";
+    message.registry = (object.registry !== undefined && object.registry !== null)
+      ? RegistryOptions.fromPartial(object.registry)
+      : undefined;
     return message;
   },
 };
@@ -7950,6 +8043,16 @@ export const ImagesService = {
     responseSerialize: (value: Progress): Buffer => Buffer.from(Progress.encode(value).finish()),
     responseDeserialize: (value: Buffer): Progress => Progress.decode(value),
   },
+  /** Writes what a URL has to the socket, with the proxies and CA certificates of registries. */
+  download: {
+    path: "/creel.engine.v1.Images/Download" as const,
+    requestStream: false as const,
+    responseStream: true as const,
+    requestSerialize: (value: DownloadRequest): Buffer => Buffer.from(DownloadRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DownloadRequest => DownloadRequest.decode(value),
+    responseSerialize: (value: Progress): Buffer => Buffer.from(Progress.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Progress => Progress.decode(value),
+  },
   list: {
     path: "/creel.engine.v1.Images/List" as const,
     requestStream: false as const,
@@ -8101,6 +8204,8 @@ export interface ImagesServer extends UntypedServiceImplementation {
   import: handleServerStreamingCall<ImportRequest, Progress>;
   /** First a Progress with `socket` that the caller reads a `docker save` archive from. */
   save: handleServerStreamingCall<SaveRequest, Progress>;
+  /** Writes what a URL has to the socket, with the proxies and CA certificates of registries. */
+  download: handleServerStreamingCall<DownloadRequest, Progress>;
   list: handleUnaryCall<ListImagesRequest, ListImagesReply>;
   inspect: handleUnaryCall<ImageRef, Image>;
   tag: handleUnaryCall<TagRequest, TagReply>;
@@ -8135,6 +8240,13 @@ export interface ImagesClient extends Client {
   /** First a Progress with `socket` that the caller reads a `docker save` archive from. */
   save(request: SaveRequest, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
   save(request: SaveRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
+  /** Writes what a URL has to the socket, with the proxies and CA certificates of registries. */
+  download(request: DownloadRequest, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
+  download(
+    request: DownloadRequest,
+    metadata?: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<Progress>;
   list(
     request: ListImagesRequest,
     callback: (error: ServiceError | null, response: ListImagesReply) => void,
