@@ -101,12 +101,13 @@ pub(crate) fn close_others(mut keep: Vec<RawFd>) {
 /// machine.
 fn prefault_memory() {
     const SIZE: usize = 96 << 10;
-    const PAGE: usize = 4096;
+    // SAFETY: a plain call.
+    let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
     let here = 0u8;
     // SAFETY: a plain call.
     let heap = unsafe { libc::sbrk(0) };
     for end in [(&raw const here).addr(), heap.addr()] {
-        let start = (end - SIZE) & !(PAGE - 1);
+        let start = (end - SIZE) & !(page - 1);
         // SAFETY: what is mapped there keeps its content; where nothing is, or by an old kernel, the call is refused.
         unsafe { libc::madvise(start as *mut libc::c_void, SIZE, libc::MADV_POPULATE_WRITE) };
     }

@@ -5,13 +5,15 @@ use oci_spec::runtime::Arch;
 
 const TABLE: &str = include_str!("syscalls.txt");
 const X32_BIT: u32 = 0x4000_0000;
+const ARM_PRIVATE: u32 = 0xf_0000;
 
 /// The architectures that a policy can name, by their names in the specification.
-pub const ARCHITECTURES: [&str; 4] = [
+pub const ARCHITECTURES: [&str; 5] = [
     "SCMP_ARCH_X86_64",
     "SCMP_ARCH_X86",
     "SCMP_ARCH_X32",
     "SCMP_ARCH_AARCH64",
+    "SCMP_ARCH_ARM",
 ];
 
 /// A system call ABI that a filter distinguishes.
@@ -21,6 +23,7 @@ pub(super) enum Abi {
     X86,
     X32,
     Aarch64,
+    Arm,
 }
 
 impl Abi {
@@ -41,6 +44,7 @@ impl Abi {
             Arch::ScmpArchX86 => Some(Self::X86),
             Arch::ScmpArchX32 => Some(Self::X32),
             Arch::ScmpArchAarch64 => Some(Self::Aarch64),
+            Arch::ScmpArchArm => Some(Self::Arm),
             _ => None,
         }
     }
@@ -51,6 +55,7 @@ impl Abi {
             Self::X86_64 | Self::X32 => 0xc000_003e,
             Self::X86 => 0x4000_0003,
             Self::Aarch64 => 0xc000_00b7,
+            Self::Arm => 0x4000_0028,
         }
     }
 
@@ -61,6 +66,7 @@ impl Abi {
             Self::X86 => 1,
             Self::X32 => 2,
             Self::Aarch64 => 3,
+            Self::Arm => 4,
         };
         let number = table().get(name)?[column]?;
         Some(if self == Self::X32 {
@@ -68,6 +74,11 @@ impl Abi {
         } else {
             number
         })
+    }
+
+    /// Whether a number is outside of the sequence to which new system calls are added.
+    pub(super) fn is_private(self, number: u32) -> bool {
+        self == Self::Arm && number >= ARM_PRIVATE
     }
 
     /// The lowest number of this ABI among those with the same audit value.
@@ -81,8 +92,8 @@ pub(super) fn known(name: &str) -> bool {
     table().contains_key(name)
 }
 
-fn table() -> &'static HashMap<&'static str, [Option<u32>; 4]> {
-    static PARSED: OnceLock<HashMap<&'static str, [Option<u32>; 4]>> = OnceLock::new();
+fn table() -> &'static HashMap<&'static str, [Option<u32>; 5]> {
+    static PARSED: OnceLock<HashMap<&'static str, [Option<u32>; 5]>> = OnceLock::new();
     PARSED.get_or_init(|| {
         TABLE
             .lines()
@@ -90,7 +101,7 @@ fn table() -> &'static HashMap<&'static str, [Option<u32>; 4]> {
             .filter_map(|line| {
                 let mut fields = line.split(' ');
                 let name = fields.next()?;
-                let mut numbers = [None; 4];
+                let mut numbers = [None; 5];
                 for number in &mut numbers {
                     *number = fields.next()?.parse().ok();
                 }

@@ -70,7 +70,9 @@ fn ranges(policy: &LinuxSeccomp, abi: Abi, default: u32) -> Result<Vec<(u32, Dec
         let action = action(rule.action(), rule.errno_ret())?;
         for name in rule.names() {
             let Some(number) = abi.number(name) else { continue };
-            newest = newest.max(number);
+            if !abi.is_private(number) {
+                newest = newest.max(number);
+            }
             if action == default {
                 continue;
             }
@@ -111,8 +113,11 @@ fn ranges(policy: &LinuxSeccomp, abi: Abi, default: u32) -> Result<Vec<(u32, Dec
     };
     let mut next = abi.base();
     for (number, decision) in decisions {
-        if number > next {
+        if next < number && next <= newest {
             push(next, plain(default));
+        }
+        if next.max(newest + 1) < number {
+            push(next.max(newest + 1), plain(unknown));
         }
         push(number, decision);
         next = number + 1;

@@ -132,6 +132,27 @@ fn every_comparison_means_what_it_says() {
 }
 
 #[test]
+fn the_default_policy_of_arm64_lets_arm_programs_run() {
+    // On x86-64, the profile's rules for arm64 take the place of this machine's.
+    let json = DEFAULT_PROFILE
+        .replace("SCMP_ARCH_X86_64", "OTHER")
+        .replace(
+            r#""SCMP_ARCH_AARCH64""#,
+            &format!(r#""SCMP_ARCH_{}""#, std::env::consts::ARCH.to_uppercase()),
+        )
+        .replace(r#""arm64""#, r#""arm64", "amd64""#);
+    let filter = filter(&json, &[]);
+    let call = |number, first: u64| run(&filter, 0x4000_0028, number, [first, 0, 0, 0, 0, 0]);
+    let (read, mmap2, send, set_tls, cacheflush, mount, clone) = (3, 192, 289, 0xf_0005, 0xf_0002, 21, 120);
+    for number in [read, mmap2, send, set_tls, cacheflush, clone] {
+        assert_eq!(call(number, 0), ALLOW, "{number}");
+    }
+    assert_eq!(call(mount, 0), ERRNO | 1);
+    assert_eq!(call(clone, 0x1000_0000), ERRNO | 1);
+    assert_eq!(call(999, 0), ERRNO | 38);
+}
+
+#[test]
 fn a_compiled_filter_is_kept_and_read_again() {
     let directory = tempfile::tempdir().unwrap();
     let policy = Profile::parse(DEFAULT_PROFILE)

@@ -17,10 +17,11 @@ pub const SHM_SIZE: i64 = 64 << 20;
 pub fn write(dir: &Path, files: &[File], contents: &[Vec<u8>]) -> Result<()> {
     let failed = |e: std::io::Error| EngineError::io(format_args!("put files into {}", dir.display()), e);
     fs::create_dir_all(dir).map_err(failed)?;
-    let bytes: usize = contents.iter().map(|c| c.len().next_multiple_of(4096)).sum();
+    // SAFETY: a plain call.
+    let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
     let options = format!(
         "mode=0700,size={},nr_inodes={}",
-        bytes + (64 << 10),
+        size_for(contents, page),
         files.len() + 16
     );
     let options = std::ffi::CString::new(options).expect("no zero byte");
@@ -49,6 +50,13 @@ pub fn write(dir: &Path, files: &[File], contents: &[Vec<u8>]) -> Result<()> {
         fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(mode)).map_err(failed)?;
     }
     Ok(())
+}
+
+/// The size of a tmpfs for these files. Each takes whole pages, which have up to 64 KiB on arm64.
+fn size_for(contents: &[Vec<u8>], page: usize) -> usize {
+    let files: usize = contents.iter().map(|c| c.len().next_multiple_of(page)).sum();
+    // A size of 0 would mean no limit.
+    files + (64 << 10)
 }
 
 /// Mounts the /dev/shm of containers that share an IPC namespace; `size` in bytes, 0 for the default.
@@ -95,4 +103,14 @@ pub fn unmount(dir: &Path) {
 pub fn unmount_and_remove(dir: &Path) {
     unmount(dir);
     let _ = fs::remove_dir(dir);
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_file_gets_whole_pages_of_any_size() {
+        for page in [4 << 10, 16 << 10, 64 << 10] {
+            assert!(super::size_for(&vec![vec![0; 10]; 40], page) >= 40 * page);
+        }
+    }
 }
