@@ -140,14 +140,16 @@ impl Volumes {
 
     /// Deletes a volume that no container uses. `users` returns the ids of containers in the registry that use it.
     pub fn remove_unused(&self, name: &str, users: impl FnOnce() -> Vec<String>) -> Result<()> {
-        // locked until the end: a container that is created meanwhile creates the volume again
+        // locked until the name is free: a container that is created meanwhile creates the volume again
         let claimed = self.claimed();
         let users = users();
         if !users.is_empty() || claimed.iter().any(|other| other == name) {
             let text = format!("remove {name}: volume is in use - [{}]", users.join(", "));
             return Err(EngineError::new(ErrorCode::VolumeInUse, text));
         }
-        self.remove(name)
+        let removed = self.store.discard(name).map_err(volume_error)?;
+        drop(claimed);
+        removed.delete().map_err(volume_error)
     }
 
     /// Deletes a volume and its content.

@@ -5,7 +5,7 @@ mod device;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
@@ -40,8 +40,38 @@ pub struct Volume {
 /// The named volumes of a node.
 pub struct VolumeStore {
     root: PathBuf,
-    /// The users of mounted volumes, by volume name. Locked while a volume is created, mounted or removed.
-    users: Mutex<HashMap<String, HashSet<String>>>,
+    /// Never locked while a file system is asked: that may take long, and must not delay other volumes.
+    state: Mutex<State>,
+    unlocked: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    /// The users of mounted volumes, by volume name.
+    users: HashMap<String, HashSet<String>>,
+    /// The volumes that are being created, mounted, unmounted or removed.
+    locked: HashSet<String>,
+}
+
+/// The right to change one volume.
+struct VolumeLock<'a>(&'a VolumeStore, &'a str);
+
+impl Drop for VolumeLock<'_> {
+    fn drop(&mut self) {
+        self.0.state().locked.remove(self.1);
+        self.0.unlocked.notify_all();
+    }
+}
+
+/// The content of a volume that does not exist any more. What is not deleted now is deleted at the next start.
+#[must_use]
+pub struct RemovedVolume(PathBuf);
+
+impl RemovedVolume {
+    /// Deletes the files, which takes long if they are many.
+    pub fn delete(self) -> Result<()> {
+        tree::remove_tree(&self.0)
+    }
 }
 
 impl VolumeStore {
@@ -59,12 +89,24 @@ impl VolumeStore {
         }
         Ok(Self {
             root,
-            users: Mutex::default(),
+            state: Mutex::default(),
+            unlocked: Condvar::new(),
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, HashSet<String>>> {
-        self.users.lock().unwrap_or_else(|p| p.into_inner())
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(|p| p.into_inner())
+    }
+
+    fn lock<'a>(&'a self, name: &'a str) -> VolumeLock<'a> {
+        let waited = self
+            .unlocked
+            .wait_while(self.state(), |state| state.locked.contains(name));
+        waited
+            .unwrap_or_else(|p| p.into_inner())
+            .locked
+            .insert(name.to_owned());
+        VolumeLock(self, name)
     }
 
     /// Creates a volume, or returns the existing one with this name; like Docker, this does not change its labels and
@@ -77,7 +119,7 @@ impl VolumeStore {
     ) -> Result<Volume> {
         check_name(name)?;
         Device::of(&options)?;
-        let _users = self.lock();
+        let _lock = self.lock(name);
         if let Ok(found) = self.inspect(name) {
             return Ok(found);
         }
@@ -153,21 +195,26 @@ impl VolumeStore {
 
     /// Deletes a volume and its content. The caller must check that no container uses it.
     pub fn remove(&self, name: &str) -> Result<()> {
-        let mut users = self.lock();
+        self.discard(name)?.delete()
+    }
+
+    /// The quick part of [`VolumeStore::remove`]: afterwards the volume does not exist, and its name is free.
+    pub fn discard(&self, name: &str) -> Result<RemovedVolume> {
+        let _lock = self.lock(name);
         let volume = self.inspect(name)?;
-        users.remove(name);
+        self.state().users.remove(name);
         while tree::is_mount_point(&volume.mountpoint) && tree::unmount(&volume.mountpoint)? {}
         let trash = self.root.join(tree::unique(".trash"));
         let path = self.root.join(name);
         fs::rename(&path, &trash).map_err(|e| StorageError::path("remove", &path, e))?;
         tree::fsync_dir(&self.root)?;
-        tree::remove_tree(&trash)
+        Ok(RemovedVolume(trash))
     }
 
     /// Mounts a volume with mount options, unless it is mounted already, until [`VolumeStore::release`] is called for
     /// its last user. Other volumes need no mount.
     pub fn acquire(&self, name: &str, user: &str) -> Result<()> {
-        let mut users = self.lock();
+        let _lock = self.lock(name);
         let volume = self.inspect(name)?;
         let Some(device) = Device::of(&volume.options)? else {
             return Ok(());
@@ -175,19 +222,30 @@ impl VolumeStore {
         if !tree::is_mount_point(&volume.mountpoint) {
             device.mount(&volume)?;
         }
-        users.entry(name.to_owned()).or_default().insert(user.to_owned());
+        self.state()
+            .users
+            .entry(name.to_owned())
+            .or_default()
+            .insert(user.to_owned());
         Ok(())
     }
 
     /// Releases a volume; after its last user, it is unmounted.
     pub fn release(&self, user: &str) -> Result<()> {
-        let mut users = self.lock();
-        let unused = users.extract_if(|_, users| users.remove(user) && users.is_empty());
+        let unused: Vec<_> = (self.state().users)
+            .extract_if(|_, users| users.remove(user) && users.is_empty())
+            .collect();
         let mut result = Ok(());
         for (name, _) in unused {
-            let unmounted = self
-                .inspect(&name)
-                .and_then(|volume| tree::unmount(&volume.mountpoint));
+            let _lock = self.lock(&name);
+            // It may have got another user, or have been removed, meanwhile.
+            if self.state().users.contains_key(&name) {
+                continue;
+            }
+            let unmounted = match self.inspect(&name) {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                found => found.and_then(|volume| tree::unmount(&volume.mountpoint)),
+            };
             result = result.and(unmounted.map(drop));
         }
         result
@@ -195,9 +253,9 @@ impl VolumeStore {
 
     /// Unmounts volumes without users, which an earlier process left mounted.
     pub fn sweep(&self) -> Result<()> {
-        let users = self.lock();
         for volume in self.list()? {
-            let idle = !volume.options.is_empty() && !users.contains_key(&volume.name);
+            let _lock = self.lock(&volume.name);
+            let idle = !volume.options.is_empty() && !self.state().users.contains_key(&volume.name);
             while idle && tree::is_mount_point(&volume.mountpoint) && tree::unmount(&volume.mountpoint)? {}
         }
         Ok(())
