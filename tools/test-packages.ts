@@ -32,6 +32,7 @@ const wanted = [
   { program: "faketime", packages: ["faketime"] },
   { program: "xz", packages: ["xz-utils"] },
   { program: "bzip2", packages: ["bzip2"] },
+  { program: "/sbin/apparmor_parser", packages: ["apparmor"] },
   { program: "umoci", packages: ["umoci"] },
   { program: "rsyslogd", packages: ["rsyslog", "rsyslog-openssl"] },
   { program: "journalctl", packages: ["systemd"] },

@@ -20,6 +20,7 @@ const KINDS: Record<Kind, string> = {
 /** The keys of the configuration file, each with its flag and kind. Keys inside of `proxies` follow a dot. */
 const KEYS: Record<string, { option: string; kind: Kind }> = {
   "allow-insecure-builds": { option: "allowInsecureBuilds", kind: "boolean" },
+  "build-cache-size": { option: "buildCacheSize", kind: "string" },
   "data-root": { option: "dataRoot", kind: "string" },
   "exec-root": { option: "execRoot", kind: "string" },
   hosts: { option: "host", kind: "strings" },

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { type BusOptions, busOptions } from "@creel/bus/options";
 import { CreelError, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
+import { sizeInBytes } from "@creel/shared/text";
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
 import { readConfigFile } from "./config-file.ts";
 import { type ContainerDefaults, containerDefaults } from "./container-defaults.ts";
@@ -34,6 +35,8 @@ export interface DaemonConfig {
   logDriver: string;
   /** Options of that driver, each NAME=VALUE. */
   logOpts: string[];
+  /** The bytes that the build cache keeps, 0 for all; undefined: the default of the data root. */
+  buildCacheSize: number | undefined;
   usernsRemap: string;
   tls: boolean;
   tlsverify: boolean;
@@ -75,6 +78,10 @@ function command(version: string): Command {
       "--add-runtime <name=path>",
       "additional OCI runtime; runc and crun are found on the PATH (can be repeated)",
       collect,
+    )
+    .option(
+      "--build-cache-size <bytes>",
+      "what the build cache keeps, such as 20g; 0 for no limit (default: a tenth of the disk)",
     )
     .option(
       "--bus <urls>",
@@ -228,6 +235,15 @@ function metricsAddress(address: string): string {
   return address;
 }
 
+function cacheSize(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const bytes = sizeInBytes(text);
+  if (bytes !== undefined && Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
+  throw new CreelError("invalid_parameter", {
+    message: `invalid build-cache-size ${text}: use a number and a unit, such as 20g, or 0 for no limit`,
+  });
+}
+
 function busOf(urls: string, options: string[]): BusOptions | undefined {
   if (urls !== "") return busOptions(urls, options);
   if (options.length === 0) return undefined;
@@ -269,6 +285,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     init: Boolean(given.init),
     logDriver: text("logDriver", ""),
     logOpts: (given.logOpt as string[] | undefined) ?? [],
+    buildCacheSize: cacheSize(given.buildCacheSize as string | undefined),
     usernsRemap: text("usernsRemap", ""),
     tls: Boolean(given.tls) || Boolean(given.tlsverify),
     tlsverify: Boolean(given.tlsverify),

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 /** Keys of dockerd's file that make no difference to creeld, with the reason. */
 const WITHOUT_EFFECT: Record<string, string> = {
   "api-cors-header": "the API never sends CORS headers",
-  builder: "builds have their own limits for the cache, and allow-insecure-builds for entitlements",
+  builder: "build-cache-size limits the cache, and allow-insecure-builds grants entitlements",
   containerd: "Creel does not use containerd",
   "containerd-namespace": "Creel does not use containerd",
   "containerd-plugin-namespace": "Creel does not use containerd",

@@ -44,6 +44,8 @@ export interface EngineOptions {
   logDriver: string;
   /** Options of that driver, each NAME=VALUE. */
   logOpts: string[];
+  /** The bytes that the build cache keeps, 0 for all; undefined: the engine's default. */
+  buildCacheSize: number | undefined;
   /** The user whose subordinate ids containers use, "USER[:GROUP]" or "default"; empty: no remapping. */
   usernsRemap: string;
   logLevel: string;
@@ -160,7 +162,7 @@ export class EngineSupervisor {
 
   #arguments(): string[] {
     const { socket, dataRoot, execRoot, cgroupParent, storageDriver } = this.#options;
-    const { runtimes, defaultRuntime, init, usernsRemap, logDriver, logOpts } = this.#options;
+    const { runtimes, defaultRuntime, init, usernsRemap, logDriver, logOpts, buildCacheSize } = this.#options;
     return [
       ["--data-root", dataRoot],
       ["--exec-root", execRoot],
@@ -174,6 +176,7 @@ export class EngineSupervisor {
       init ? ["--init"] : [],
       logDriver === "" ? [] : ["--log-driver", logDriver],
       ...logOpts.map((option) => ["--log-opt", option]),
+      buildCacheSize === undefined ? [] : ["--build-cache-size", String(buildCacheSize)],
       usernsRemap === "" ? [] : ["--userns-remap", usernsRemap],
     ].flat();
   }

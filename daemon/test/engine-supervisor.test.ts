@@ -24,6 +24,7 @@ describe("the engine supervisor", () => {
       init: false,
       logDriver: "",
       logOpts: [],
+      buildCacheSize: undefined,
       usernsRemap: "nobody-has-this-name",
       logLevel: "info",
     };

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { root } from "../../tools/src/root.ts";
-import { docker } from "../src/cli.ts";
+import { creel, docker } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { until } from "../src/wait.ts";
 
@@ -70,6 +70,12 @@ describe("data of format 1, written by commit 9cc26e4", function () {
     assert.equal(await read(`${container}:/settings`), "color=red");
     await run("service", "scale", "web=3");
     assert.equal(await replicas(), "3/3");
+  });
+
+  it("gets no limits for logs and the build cache, and doctor says so", async () => {
+    const { stdout } = await creel(fixture.lab).run(["doctor"]);
+    assert.match(stdout, /logs can fill the disk: set "log-opts"/);
+    assert.match(stdout, /build cache can fill the disk: set "build-cache-size"/);
   });
 
   it("contains the stopped container with its log, volume and address, and starts it", async () => {

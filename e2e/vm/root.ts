@@ -51,11 +51,12 @@ const ENABLED = {
   "creel-check.target": ["/etc/systemd/system/creel-check.service"],
 };
 
-/** The root disk of the virtual machine: Debian 12 with Linux 6.1. */
+/** The root disk of the virtual machine: Debian 12 with Linux 6.1. In the long run its containers have AppArmor profiles. */
 export function debianRoot(): DebianDisk {
   const masks = Object.fromEntries(NFS_UNITS.map((unit) => [`etc/systemd/system/${unit}`, ""]));
-  return debianDisk("vm", {
-    packages: [KERNEL, ...PACKAGES, "nfs-kernel-server"],
+  const long = Boolean(process.env.CREEL_TEST_LONG);
+  return debianDisk(long ? "vm-long" : "vm", {
+    packages: [KERNEL, ...PACKAGES, "nfs-kernel-server", ...(long ? ["apparmor"] : [])],
     files: { ...FILES, ...masks },
     enabled: ENABLED,
     disk: DISK,

@@ -27,7 +27,7 @@ export function toInspect(container: Container): Json {
     Platform: "linux",
     MountLabel: "",
     ProcessLabel: "",
-    AppArmorProfile: "",
+    AppArmorProfile: container.spec?.security?.apparmor ?? "",
     ExecIDs: container.execIds.length > 0 ? container.execIds : null,
     HostConfig: toHostConfig(container),
     GraphDriver: toGraphDriver(container.storageDriver, container.graphDriverData),

@@ -55,6 +55,7 @@ export function toContainerSpec(body: CreateContainer, inherited: Mount[]): Cont
       capDrop: checkCapabilities(host.CapDrop ?? []),
       noNewPrivileges: security.noNewPrivileges,
       seccomp: host.Privileged ? "unconfined" : security.seccomp,
+      apparmor: security.apparmor,
       maskedPaths: host.MaskedPaths ?? [],
       readonlyPaths: host.ReadonlyPaths ?? [],
       noMaskedPaths: host.MaskedPaths?.length === 0 || security.openPaths,
@@ -161,14 +162,15 @@ function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): 
 }
 
 function securityOptions(options: string[]) {
-  const parsed = { noNewPrivileges: false, seccomp: "", openPaths: false };
+  const parsed = { noNewPrivileges: false, seccomp: "", apparmor: "", openPaths: false };
   for (const option of options) {
     const [, name, value] = /^([^=:]+)(?:[=:]([\s\S]*))?$/.exec(option) ?? [];
     const flag = booleanOf(value ?? "true");
     if (name === "no-new-privileges" && flag !== undefined) parsed.noNewPrivileges = flag;
     else if (name === "seccomp") parsed.seccomp = value === "builtin" ? "" : (value ?? "");
     else if (name === "systempaths" && value === "unconfined") parsed.openPaths = true;
-    else if (name === "label" || (name === "apparmor" && (value === "unconfined" || value === ""))) continue;
+    else if (name === "apparmor" && value !== undefined) parsed.apparmor = value;
+    else if (name === "label") continue;
     else {
       throw new CreelError("invalid_parameter", { message: `invalid --security-opt: "${option}"` });
     }

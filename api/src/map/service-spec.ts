@@ -227,6 +227,7 @@ function fromContainer(container: ServiceContainer): ContainerSpec {
     isolation: container.Isolation && container.Isolation !== "default" ? container.Isolation : "",
     noNewPrivileges: container.Privileges?.NoNewPrivileges ?? false,
     seccomp: seccompOf(container),
+    apparmorDisabled: container.Privileges?.AppArmor?.Mode === "disabled",
     oomScoreAdj: container.OomScoreAdj ?? 0,
     secrets: (container.Secrets ?? []).map(fromSecretReference),
     configs: (container.Configs ?? []).map(fromConfigReference),

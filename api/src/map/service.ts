@@ -254,7 +254,11 @@ export function toTemplate(
 
 function toContainer(container: ContainerSpec, defaults: boolean, empty: string[]): Json {
   const { dns } = container;
-  const privileged = container.noNewPrivileges || container.seccomp !== "" || empty.includes("Privileges");
+  const privileged =
+    container.noNewPrivileges ||
+    container.seccomp !== "" ||
+    container.apparmorDisabled ||
+    empty.includes("Privileges");
   return {
     Image: container.image,
     Labels: nonEmptyMap(container.labels),
@@ -266,7 +270,11 @@ function toContainer(container: ContainerSpec, defaults: boolean, empty: string[
     User: container.user || undefined,
     Groups: nonEmpty(container.groups),
     Privileges: privileged
-      ? { NoNewPrivileges: container.noNewPrivileges, Seccomp: toSeccomp(container.seccomp) }
+      ? {
+          NoNewPrivileges: container.noNewPrivileges,
+          Seccomp: toSeccomp(container.seccomp),
+          AppArmor: container.apparmorDisabled ? { Mode: "disabled" } : undefined,
+        }
       : undefined,
     TTY: container.tty || undefined,
     OpenStdin: container.openStdin || undefined,

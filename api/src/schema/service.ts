@@ -66,7 +66,7 @@ const ServiceContainerSchema = Type.Object({
       ),
       NoNewPrivileges: Flag,
       Seccomp: maybe(Type.Object({ Mode: Text, Profile: Text })),
-      // containers have no labels of SELinux and no profile of AppArmor that could be disabled
+      // containers have no labels of SELinux that could be disabled
       SELinuxContext: maybe(
         Type.Object({ Disable: Flag, User: NoLabels, Role: NoLabels, Type: NoLabels, Level: NoLabels }),
       ),

@@ -4,7 +4,11 @@ import { readTextFile } from "./text-files.ts";
 
 /** The fields of a service's container spec that stand for docker's `--security-opt`. */
 export interface SecurityFields {
-  Privileges?: { NoNewPrivileges?: boolean; Seccomp?: { Mode: string; Profile?: string } };
+  Privileges?: {
+    NoNewPrivileges?: boolean;
+    Seccomp?: { Mode: string; Profile?: string };
+    AppArmor?: { Mode: string };
+  };
   UnmaskPaths?: boolean;
 }
 
@@ -24,10 +28,11 @@ export function securityFields(options: string[]): SecurityFields {
         Profile: Buffer.from(readSeccompProfile(value)).toString("base64"),
       };
     else if (name === "systempaths" && value === "unconfined") fields.UnmaskPaths = true;
-    // Creel uses neither SELinux nor AppArmor
-    else if (name !== "label" && !(name === "apparmor" && value === "unconfined"))
+    else if (name === "apparmor" && value === "unconfined") privileges.AppArmor = { Mode: "disabled" };
+    // containers have no SELinux labels
+    else if (name !== "label")
       throw invalid(
-        `invalid security option "${option}": use no-new-privileges, seccomp=FILE, seccomp=unconfined or systempaths=unconfined`,
+        `invalid security option "${option}": use no-new-privileges, seccomp=FILE, seccomp=unconfined, apparmor=unconfined or systempaths=unconfined`,
       );
   }
   if (Object.keys(privileges).length > 0) fields.Privileges = privileges;

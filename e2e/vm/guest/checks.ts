@@ -1,3 +1,4 @@
+import { apparmorChecks } from "./apparmor.ts";
 import { bfqChecks, defaultSchedulerChecks, withBfq } from "./block-io.ts";
 import { containerChecks } from "./containers.ts";
 import { dataRootChecks } from "./data-root.ts";
@@ -27,6 +28,7 @@ const all: Item[] = [
     items: [
       installedCheck,
       containerChecks,
+      apparmorChecks,
       defaultSchedulerChecks,
       withBfq([bfqChecks, ociChecks]),
       ...validationChecks,

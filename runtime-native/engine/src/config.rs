@@ -33,6 +33,8 @@ pub struct Config {
     pub init: bool,
     /// The default log driver and options.
     pub log: Defaults,
+    /// The most bytes of the build cache, 0 for no limit; none: the default.
+    pub build_cache_size: Option<u64>,
     /// The id map of containers' user namespaces; none: containers use the host's.
     pub userns_remap: Option<IdMap>,
 }
@@ -57,6 +59,7 @@ Usage: creel-engine [OPTIONS]
       --init                  containers that do not say otherwise have Creel's init as their first process
       --log-driver NAME       json-file (default), local, none, journald, syslog, fluentd or gelf
       --log-opt NAME=VALUE    an option of that driver (may be given several times)
+      --build-cache-size N    the bytes that the build cache keeps, 0 for all (default: a tenth of the file system)
       --shim PATH             the program creel-shim (default: the one beside creel-engine)
       --userns-remap USER     containers have users of their own: the subordinate ids of USER[:GROUP], or of default
       --version               print the version
@@ -89,6 +92,7 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
             driver: "json-file".into(),
             options: BTreeMap::new(),
         },
+        build_cache_size: None,
         userns_remap: None,
     };
     let (mut added, mut default_runtime) = (Vec::new(), String::new());
@@ -123,6 +127,7 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
                     let user: String = arguments.value()?.parse()?;
                     config.userns_remap = Some(user_namespaces::parse(&user).map_err(lexopt::Error::from)?);
                 }
+                Long("build-cache-size") => config.build_cache_size = Some(arguments.value()?.parse()?),
                 Long("init") => config.init = true,
                 Long("add-runtime") => added.push(arguments.value()?.parse::<String>()?),
                 Long("default-runtime") => default_runtime = arguments.value()?.parse()?,

@@ -9,6 +9,11 @@ use crate::error::{EngineError, Result};
 /// The version that this engine writes. Change it only together with a conversion.
 const FORMAT: u64 = 1;
 
+/// Whether no engine has used this data root yet.
+pub fn is_new(data_root: &Path) -> bool {
+    !data_root.join("format").exists()
+}
+
 /// Rejects a data root written by a newer Creel, and marks a new one.
 pub fn check(data_root: &Path) -> Result<()> {
     let path = data_root.join("format");

@@ -13,6 +13,7 @@ use creel_storage::StorageDriver;
 use rustix::fs::{FlockOperation, flock};
 use tokio::sync::watch;
 
+use crate::apparmor::AppArmor;
 use crate::blocking::blocking;
 use crate::build::Builds;
 use crate::config::Config;
@@ -20,6 +21,7 @@ use crate::container::mounts::etc_files::HOST_RESOLV_CONF;
 use crate::container::process::exec_store::Execs;
 use crate::container::registry::Registry;
 use crate::container::rootfs::base_layer;
+use crate::disk_limits::DiskLimits;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::events::Events;
 use crate::ids;
@@ -47,6 +49,8 @@ pub struct Engine {
     pub starts: Arc<StartLimiter>,
     pub zygote: Zygote,
     pub filters: SeccompFilters,
+    pub apparmor: AppArmor,
+    pub disk_limits: DiskLimits,
     /// The id map of containers' user namespaces, if they have their own.
     pub remap: Option<Remap>,
     stopping: watch::Sender<bool>,
@@ -59,6 +63,7 @@ impl Engine {
     /// Opens the data root, restores the containers that an earlier engine left running, and cleans up after it.
     pub async fn open(config: Config) -> Result<Arc<Self>> {
         let lock = prepare_roots(&config)?;
+        let disk_limits = DiskLimits::open(&config)?;
         crate::data_format::check(&config.data_root)?;
         let storage: Arc<dyn StorageDriver> =
             creel_storage::open(config.storage_driver.as_deref(), &config.data_root)
@@ -97,6 +102,7 @@ impl Engine {
             .clone()
             .map(|ids| Remap::open(ids, &config.data_root))
             .transpose()?;
+        let apparmor = AppArmor::open().await;
         let shim = shim_program(&config)?;
         let zygote = Zygote::spawn(&shim)
             .map_err(|e| EngineError::internal(format!("start {}: {e}", shim.display())))?;
@@ -114,6 +120,8 @@ impl Engine {
             starts,
             zygote,
             filters: SeccompFilters::new(config.exec_root.join("seccomp")),
+            apparmor,
+            disk_limits,
             remap,
             stopping: watch::Sender::new(false),
             ending_containers: AtomicBool::new(false),
@@ -128,6 +136,7 @@ impl Engine {
             }
         });
         engine.restore().await?;
+        engine.limit_build_cache();
         Ok(engine)
     }
 

@@ -15,6 +15,9 @@ pub fn info(engine: &Engine) -> InfoReply {
     let text = |c: &std::ffi::CStr| c.to_string_lossy().into_owned();
     let unified = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
     let mut security_options = vec!["name=seccomp,profile=builtin".to_owned()];
+    if engine.apparmor.has_default() {
+        security_options.insert(0, "name=apparmor".to_owned());
+    }
     if unified {
         security_options.push("name=cgroupns".to_owned());
     }
@@ -22,6 +25,8 @@ pub fn info(engine: &Engine) -> InfoReply {
         security_options.push("name=userns".to_owned());
     }
     let mut warnings = warnings(&KernelFeatures::detect());
+    warnings.extend(engine.apparmor.warning());
+    warnings.extend(engine.disk_limits.warnings(&engine.config));
     warnings.extend(engine.networks.blocked_containers().iter().map(|id| {
         format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
              net.netfilter.nf_conntrack_max")

@@ -2,11 +2,13 @@
 //!
 //! [`server::run`] is the entry point of the program; [`proto`] is for clients.
 
+mod apparmor;
 mod blocking;
 mod build;
 pub mod config;
 mod container;
 mod data_format;
+mod disk_limits;
 mod engine;
 mod error;
 mod events;

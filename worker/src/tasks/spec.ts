@@ -82,6 +82,7 @@ export function containerSpec(
       capDrop: container.capDrop,
       noNewPrivileges: container.noNewPrivileges,
       seccomp: container.privileged ? "unconfined" : container.seccomp,
+      apparmor: container.apparmorDisabled ? "unconfined" : "",
       noMaskedPaths: container.unmaskPaths,
       noReadonlyPaths: container.unmaskPaths,
     },

@@ -196,7 +196,7 @@ function confinement(command: Command): void {
     .option("--privileged", "give the container all capabilities and devices")
     .option("--cap-add <capability>", "add a capability", collect)
     .option("--cap-drop <capability>", "drop a capability", collect)
-    .option("--security-opt <option>", "seccomp=…, no-new-privileges", collect)
+    .option("--security-opt <option>", "seccomp=…, apparmor=…, no-new-privileges", collect)
     .option("--sysctl <name=value>", "kernel parameter", collect)
     .option("--ulimit <name=soft[:hard]>", "ulimit", collect)
     .option("--device <host[:container][:rwm]>", "add a device of the host", collect)

@@ -8,6 +8,7 @@ mod export;
 mod fetch;
 mod handle;
 mod kept;
+mod limit;
 mod list;
 mod mount_points;
 mod mounts;

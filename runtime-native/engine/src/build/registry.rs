@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use creel_files::ContentCache;
 use creel_storage::StorageDriver;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tonic::Status;
 
 use super::handle::Build;
@@ -39,6 +39,8 @@ pub struct Builds {
     pub(super) contents: ContentCache,
     /// The number of containers that execute steps.
     pub(super) steps: watch::Sender<usize>,
+    /// Notified when a build has ended.
+    pub(super) ended: Notify,
 }
 
 impl Builds {
@@ -61,6 +63,7 @@ impl Builds {
             sessions: Sessions::default(),
             contents: ContentCache::default(),
             steps: watch::Sender::new(0),
+            ended: Notify::new(),
         })
     }
 
@@ -105,6 +108,7 @@ impl Builds {
             .lock()
             .expect("no panic while locked")
             .remove(&build.id);
+        self.ended.notify_one();
     }
 }
 

@@ -31,8 +31,7 @@ const KINDS: [(&str, i32); 7] = [
 
 /// Whether the process can be created here. Otherwise libcontainer does it.
 pub(super) fn known(process: &Process) -> bool {
-    process.apparmor_profile().is_none()
-        && process.selinux_label().is_none()
+    process.selinux_label().is_none()
         && process.scheduler().is_none()
         && process.io_priority().is_none()
         && process.exec_cpu_affinity().is_none()
@@ -119,6 +118,7 @@ fn prepare(
         let written = fs::write("/proc/self/oom_score_adj", score.to_string());
         context(written, || format!("set the out-of-memory score to {score}"))?;
     }
+    init::choose_apparmor_profile(process)?;
     let is_users = |kind: &str| kind == "user";
     let (users, others): (Vec<_>, Vec<_>) = namespaces.into_iter().partition(|(kind, ..)| is_users(kind));
     for (kind, flag, file) in others.into_iter().filter(|(kind, ..)| *kind != "pid") {

@@ -140,6 +140,7 @@ fn prepare(
         let written = fs::write("/proc/self/oom_score_adj", score.to_string());
         context(written, || format!("set the out-of-memory score to {score}"))?;
     }
+    choose_apparmor_profile(plan.process)?;
     let Sources {
         start_empty,
         root,
@@ -200,6 +201,27 @@ fn prepare(
     create_working_directory(plan.process);
     prepare_command(plan.spec, executor)?;
     Ok(state)
+}
+
+/// Makes the next program of this process run with its AppArmor profile. /proc must still be the host's: a container could
+/// have put another file there.
+pub(super) fn choose_apparmor_profile(process: &Process) -> Outcome<()> {
+    let Some(name) = process
+        .apparmor_profile()
+        .as_deref()
+        .filter(|name| !name.is_empty())
+    else {
+        return Ok(());
+    };
+    let opened = File::options().write(true).open("/proc/self/attr/apparmor/exec");
+    let mut file =
+        opened.map_err(|_| format!("apply the AppArmor profile {name}: this host does not use AppArmor"))?;
+    match file.write_all(format!("exec {name}").as_bytes()) {
+        Err(err) if err.kind() == std::io::ErrorKind::NotFound => Err(format!(
+            "the AppArmor profile {name} is not loaded: load it with apparmor_parser"
+        )),
+        written => context(written, || format!("apply the AppArmor profile {name}")),
+    }
 }
 
 /// Creates the working directory if it is on a mount that lacks it, but not through links of /proc, which may lead out of the

@@ -74,7 +74,8 @@ impl<'a> Plan<'a> {
             || linux.personality().is_some()
             || linux.memory_policy().is_some()
             || linux.mount_label().is_some()
-            || process.apparmor_profile().is_some()
+            // Hooks would inherit the profile.
+            || process.apparmor_profile().is_some() && spec.hooks().is_some()
             || process.selinux_label().is_some()
             || process.scheduler().is_some()
             || process.io_priority().is_some()

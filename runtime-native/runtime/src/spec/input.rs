@@ -53,6 +53,8 @@ pub struct SpecInput {
     pub no_new_privileges: bool,
     /// The seccomp policy.
     pub seccomp: SeccompInput,
+    /// The AppArmor profile, which must be loaded.
+    pub apparmor_profile: Option<String>,
     /// Preference for being killed when the machine is out of memory, from -1000 to 1000.
     pub oom_score_adj: Option<i32>,
     /// OCI annotations.
@@ -84,6 +86,7 @@ impl Default for SpecInput {
             sysctls: BTreeMap::new(),
             no_new_privileges: false,
             seccomp: SeccompInput::Default,
+            apparmor_profile: None,
             oom_score_adj: None,
             annotations: BTreeMap::new(),
         }

@@ -266,7 +266,7 @@ impl ProcessInput {
             .inheritable(Capabilities::new())
             .ambient(Capabilities::new());
         process.set_capabilities(Some(invalid(sets.build())?));
-        process.set_apparmor_profile(None);
+        process.set_apparmor_profile(container.apparmor_profile.clone());
         Ok(process)
     }
 

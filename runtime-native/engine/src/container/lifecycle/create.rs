@@ -35,6 +35,7 @@ impl Engine {
         if spec.network_mode == "host" && !spec.ports.is_empty() {
             warnings.push("Published ports are discarded when using host network mode".into());
         }
+        warnings.extend(self.apparmor.ignored(&spec));
         self.resolve_namespaces(&mut spec)?;
         self.resolve_hostname(&mut spec)?;
         self.config.runtimes.program(&spec.runtime)?;
@@ -133,6 +134,7 @@ impl Engine {
         image_id: String,
         defaults: &ImageConfig,
     ) -> Result<(Definition, Vec<Vec<u8>>)> {
+        self.apparmor.choose(&mut spec);
         let merged = merge::merge(&id, &spec, defaults)?;
         let mut resolved = mounts::resolve(&spec, defaults)?;
         self.resolve_mounted_images(&mut resolved.mounts)?;

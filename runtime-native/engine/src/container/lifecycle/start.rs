@@ -225,6 +225,7 @@ impl Engine {
         begin: bool,
     ) -> Result<(Shim, i32)> {
         let definition = container.definition();
+        let apparmor_profile = self.apparmor.for_start(&definition.spec).await?;
         container.update(|state| {
             state.run = ids::random_hex(4);
             state.ids = users.map(|users| users.ids.clone());
@@ -258,7 +259,8 @@ impl Engine {
             init: self.init_of(&definition),
             link_env: &self.link_env(container),
         };
-        let input = runtime_spec::build(&definition, &run, &self.volumes)?;
+        let mut input = runtime_spec::build(&definition, &run, &self.volumes)?;
+        input.apparmor_profile = apparmor_profile;
         let runtime = self.config.runtimes.program(&definition.spec.runtime)?;
         let bundle = self.write_bundle(container, &paths, &input, runtime.is_none())?;
         let request = CreateRequest {
@@ -267,7 +269,9 @@ impl Engine {
             terminal: definition.spec.tty,
             open_stdin: definition.spec.open_stdin,
             stdin_once: definition.spec.stdin_once,
-            log: options::read(&definition)?,
+            log: self
+                .disk_limits
+                .limit_log(definition.spec.log.as_ref(), options::read(&definition)?),
             start: begin,
             runtime: runtime.map(Into::into),
         };

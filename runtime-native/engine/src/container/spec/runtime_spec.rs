@@ -152,6 +152,7 @@ pub fn build(definition: &Definition, run: &RunEnvironment<'_>, volumes: &Volume
             .filter(|(name, _)| !name.starts_with("creel."))
             .chain((run.init.iter()).map(|_| (BLOCKED_SIGNALS_ANNOTATION.to_owned(), String::new())))
             .collect(),
+        apparmor_profile: None,
         oom_score_adj: (resources.oom_score_adj != 0).then_some(resources.oom_score_adj),
     })
 }

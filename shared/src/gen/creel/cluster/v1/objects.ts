@@ -973,6 +973,8 @@ export interface ContainerSpec {
   ipcMode: string;
   /** Docker's systempaths=unconfined */
   unmaskPaths: boolean;
+  /** Docker's apparmor=unconfined */
+  apparmorDisabled: boolean;
 }
 
 export interface ContainerSpec_LabelsEntry {
@@ -8104,6 +8106,7 @@ function createBaseContainerSpec(): ContainerSpec {
     pidMode: "",
     ipcMode: "",
     unmaskPaths: false,
+    apparmorDisabled: false,
   };
 }
 
@@ -8219,6 +8222,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     if (message.unmaskPaths !== false) {
       writer.uint32(368).bool(message.unmaskPaths);
+    }
+    if (message.apparmorDisabled !== false) {
+      writer.uint32(384).bool(message.apparmorDisabled);
     }
     return writer;
   },
@@ -8538,6 +8544,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.unmaskPaths = reader.bool();
             continue;
           }
+          case 48: {
+            if (tag !== 384) {
+              break;
+            }
+
+            message.apparmorDisabled = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8679,6 +8693,11 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
         : isSet(object.unmask_paths)
         ? globalThis.Boolean(object.unmask_paths)
         : false,
+      apparmorDisabled: isSet(object.apparmorDisabled)
+        ? globalThis.Boolean(object.apparmorDisabled)
+        : isSet(object.apparmor_disabled)
+        ? globalThis.Boolean(object.apparmor_disabled)
+        : false,
     };
   },
 
@@ -8807,6 +8826,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.unmaskPaths !== false) {
       obj.unmaskPaths = message.unmaskPaths;
     }
+    if (message.apparmorDisabled !== false) {
+      obj.apparmorDisabled = message.apparmorDisabled;
+    }
     return obj;
   },
 
@@ -8872,6 +8894,7 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.pidMode = object.pidMode ?? "";
     message.ipcMode = object.ipcMode ?? "";
     message.unmaskPaths = object.unmaskPaths ?? false;
+    message.apparmorDisabled = object.apparmorDisabled ?? false;
     return message;
   },
 };

@@ -294,6 +294,8 @@ export interface Security {
   /** an empty list above means none; else Docker's */
   noMaskedPaths: boolean;
   noReadonlyPaths: boolean;
+  /** a profile or "unconfined"; if empty, the engine fills in the host's default at creation */
+  apparmor: string;
 }
 
 export interface NetworkAttachment {
@@ -3980,6 +3982,7 @@ function createBaseSecurity(): Security {
     readonlyPaths: [],
     noMaskedPaths: false,
     noReadonlyPaths: false,
+    apparmor: "",
   };
 }
 
@@ -4011,6 +4014,9 @@ export const Security: MessageFns<Security> = {
     }
     if (message.noReadonlyPaths !== false) {
       writer.uint32(80).bool(message.noReadonlyPaths);
+    }
+    if (message.apparmor !== "") {
+      writer.uint32(90).string(message.apparmor);
     }
     return writer;
   },
@@ -4100,6 +4106,14 @@ export const Security: MessageFns<Security> = {
             message.noReadonlyPaths = reader.bool();
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.apparmor = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4151,6 +4165,7 @@ export const Security: MessageFns<Security> = {
         : isSet(object.no_readonly_paths)
         ? globalThis.Boolean(object.no_readonly_paths)
         : false,
+      apparmor: isSet(object.apparmor) ? globalThis.String(object.apparmor) : "",
     };
   },
 
@@ -4183,6 +4198,9 @@ export const Security: MessageFns<Security> = {
     if (message.noReadonlyPaths !== false) {
       obj.noReadonlyPaths = message.noReadonlyPaths;
     }
+    if (message.apparmor !== "") {
+      obj.apparmor = message.apparmor;
+    }
     return obj;
   },
 
@@ -4200,6 +4218,7 @@ export const Security: MessageFns<Security> = {
     message.readonlyPaths = object.readonlyPaths?.map((e) => e) || [];
     message.noMaskedPaths = object.noMaskedPaths ?? false;
     message.noReadonlyPaths = object.noReadonlyPaths ?? false;
+    message.apparmor = object.apparmor ?? "";
     return message;
   },
 };

@@ -1,0 +1,50 @@
+//! Keeps the build cache within its limit.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::blocking::blocking;
+use crate::engine::Engine;
+use crate::proto::PruneBuildsRequest;
+
+/// The time for a build that has ended to release what it used.
+const RELEASE: Duration = Duration::from_secs(2);
+/// Measuring the cache reads all its directories, so each pass is followed by a rest that is this many times as long.
+const REST: u32 = 20;
+const MAX_REST: Duration = Duration::from_secs(60);
+
+impl Engine {
+    /// Removes the least recently used entries beyond the limit, now and after builds, until the engine stops.
+    pub(crate) fn limit_build_cache(self: &Arc<Self>) {
+        let Some(limit) = self.disk_limits.build_cache else {
+            return;
+        };
+        let engine = self.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = engine.prune_after_builds(i64::try_from(limit).unwrap_or(i64::MAX)) => {}
+                () = engine.stopped() => {}
+            }
+        });
+    }
+
+    async fn prune_after_builds(self: &Arc<Self>, keep_bytes: i64) {
+        loop {
+            tokio::time::sleep(RELEASE).await;
+            let (engine, begun) = (self.clone(), Instant::now());
+            let request = PruneBuildsRequest {
+                keep_bytes,
+                ..PruneBuildsRequest::default()
+            };
+            match blocking(move || engine.build_prune(&request)).await {
+                Ok(gone) if gone.records.is_empty() => {}
+                Ok(gone) => {
+                    tracing::info!(bytes = gone.size, "removed the oldest entries of the build cache")
+                }
+                Err(error) => tracing::warn!(%error, "cannot keep the build cache within its limit"),
+            }
+            tokio::time::sleep((begun.elapsed() * REST).min(MAX_REST)).await;
+            self.builds.ended.notified().await;
+        }
+    }
+}
