@@ -211,6 +211,28 @@ describe("services and the resources of their nodes", function () {
     );
   });
 
+  it("apparmor=unconfined reaches a service's containers, also after docker's update", async () => {
+    await create("free", "--security-opt", "apparmor=unconfined", "busybox", "sleep", "1000");
+    await cli().ok("service", "update", "-d", "--label-add", "a=1", "free");
+    const mode = "{{.Spec.TaskTemplate.ContainerSpec.Privileges.AppArmor.Mode}}";
+    assert.equal(await cli().ok("service", "inspect", "--format", mode, "free"), "disabled");
+    await running("free");
+    const [task] = await runningTasks(fixture.lab, "node1", "free");
+    const node = await cli().ok("node", "inspect", "--format", "{{.Description.Hostname}}", task!.NodeID);
+    const id = await cli(node).ok("ps", "-q", "--filter", `label=com.docker.swarm.task.id=${task!.ID}`);
+    assert.equal(await cli(node).ok("inspect", "--format", "{{.AppArmorProfile}}", id), "unconfined");
+    // a profile that no host has is refused, or ignored with a warning where there is no AppArmor
+    const { stderr } = await cli(node).run([
+      "run",
+      "--rm",
+      "--security-opt",
+      "apparmor=none",
+      "busybox",
+      "true",
+    ]);
+    assert.match(stderr, /profile none is (ignored|not loaded)/);
+  });
+
   it("options that give access to the nodes work once the cluster allows them", async () => {
     const options = [
       "--privileged",
