@@ -38,7 +38,7 @@ function invalid(message: string): CreelError {
 }
 
 function seconds(name: string, text: string): number {
-  const parts = [...text.matchAll(/(\d+)([hms])/g)];
+  const parts = [...text.matchAll(/(?<!\d)(\d+)([hms])/g)];
   const total = parts.reduce((sum, [, number, unit]) => sum + Number(number) * (UNITS[unit ?? ""] ?? 0), 0);
   if (total <= 0 || total > 1e9 || parts.map(([part]) => part).join("") !== text)
     throw invalid(`${name}=${text}: use a duration, as 720h or 1h30m`);

@@ -49,7 +49,7 @@ function checkMirror(mirror: string): string {
     throw invalid(`invalid registry mirror "${shown}": a user name or password cannot be part of the URL`);
   if (url.search !== "" || url.hash !== "")
     throw invalid(`invalid registry mirror "${shown}": the URL cannot have a query or a fragment`);
-  return mirror.replace(/\/*$/, "/");
+  return mirror.replace(/(?<!\/)\/*$/, "/");
 }
 
 /** `HOST[:PORT]` or a CIDR. A scheme before the host is removed. */

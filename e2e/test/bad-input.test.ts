@@ -95,6 +95,14 @@ describe("invalid requests", function () {
     assert.equal(upgraded.status, 413);
   });
 
+  it("a container with 50,000 variables is created in time", async () => {
+    const Env = Array.from({ length: 50_000 }, (_, i) => `v${i}=1`);
+    const began = Date.now();
+    assert.equal((await post("/containers/create?name=many", { Image: "whoami", Env })).status, 201);
+    assert.ok(Date.now() - began < 20_000);
+    assert.equal((await call("DELETE", "/containers/many")).status, 204);
+  });
+
   it("malformed, deeply nested or mistyped JSON is refused", async () => {
     for (const body of ['{"Image":', "[1,2", "nonsense", "\u0000", Buffer.from([0xff, 0xfe, 0x00])]) {
       const { status, message } = await call("POST", "/services/create", body);
@@ -123,6 +131,8 @@ describe("invalid requests", function () {
         "/services/create",
         { Name: "l", TaskTemplate: { ContainerSpec: { Image: "whoami", Labels: { a: long } } } },
       ],
+      ["/services/create?resolveImage=never", { Name: `${"n".repeat(5_000)}.`, TaskTemplate: template }],
+      ["/networks/create", { Name: `${"n".repeat(5_000)}.`, Driver: "overlay" }],
       ["/networks/create", { Name: long, Driver: "overlay" }],
       ["/networks/create", { Name: "l", Driver: "bridge", Labels: { a: long } }],
       ["/volumes/create", { Name: long }],

@@ -1,6 +1,7 @@
 export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";
+export { limitWork } from "./limit-work.ts";
 export { append, maxOf, minOf } from "./lists.ts";
 export { createLogger, LOG_LEVELS, type Logger, redactSecrets, setLogLevel } from "./log.ts";
 export { loopFailureText } from "./loop-failure.ts";

@@ -1,5 +1,6 @@
-import { CreelError } from "./errors/mod.ts";
+import { CreelError, isCreelError } from "./errors/mod.ts";
 import type { NodeDescription, Task } from "./gen/creel/cluster/v1/objects.ts";
+import { limitWork } from "./limit-work.ts";
 import { TemplateError, type TemplateOptions, template } from "./template/mod.ts";
 
 const MAX_STEPS = 100_000;
@@ -28,9 +29,12 @@ export function expandTemplate(
 ): string {
   if (!text.includes("{{")) return text;
   try {
-    return template(text, { functions, maxSteps: MAX_STEPS })(templateData(context));
+    return limitWork("the template", () =>
+      template(text, { functions, maxSteps: MAX_STEPS })(templateData(context)),
+    );
   } catch (error) {
-    const reason = !hidden && error instanceof TemplateError ? error.message : "the template is invalid";
+    const isShown = isCreelError(error, "too_complex") || (!hidden && error instanceof TemplateError);
+    const reason = isShown ? (error as Error).message : "the template is invalid";
     throw new CreelError("invalid_parameter", { message: `expanding ${field} failed: ${reason}` });
   }
 }

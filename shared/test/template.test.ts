@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { NodeDescription, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { expandTemplate } from "@creel/shared/task-template";
 import { template } from "../src/template/mod.ts";
 
 const data = {
@@ -84,4 +86,16 @@ describe("templates", () => {
       );
     });
   }
+});
+
+describe("a costly template", function () {
+  this.timeout(60_000);
+  const context = { task: Task.fromPartial({}), nodeId: "n", node: NodeDescription.fromPartial({}) };
+  const refused: [string, string, RegExp][] = [
+    ["deep nesting", `{{${"(".repeat(100_000)}}}`, /nested too deeply/],
+    ["a variable that doubles", `{{$a := "a"}}{{range 40}}{{$a = print $a $a}}{{end}}`, /too long/],
+    ["empty loops", "{{range 9999}}{{range 999999}}{{end}}{{end}}", /too complex/],
+  ];
+  for (const [name, text, error] of refused)
+    it(`is refused: ${name}`, () => assert.throws(() => expandTemplate(text, context, "env"), error));
 });

@@ -6,12 +6,16 @@ import type { CheckOptions, Dockerfile, DockerfileWarning, LineRange } from "../
 import { formatPlatform, type Platform } from "../values/platform.ts";
 import type { PlannedStage } from "./types.ts";
 
+/** Each compares a name with all variables. */
+const MAX_SUGGESTIONS = 100;
+
 type Location = { lines: LineRange; checks?: CheckOptions };
 
 /** Collects the build checks that need the plan: the base images, or the files of the context. */
 export class PlanChecks {
   readonly warnings: DockerfileWarning[] = [];
   readonly #options: CheckOptions;
+  #suggestions = 0;
 
   constructor(options: CheckOptions) {
     this.#options = options;
@@ -19,7 +23,10 @@ export class PlanChecks {
 
   /** Variables that neither the Dockerfile nor the base image define. */
   undefinedVariables(missing: Iterable<string>, known: Iterable<string>, location: Location): void {
-    for (const name of missing) this.#report("UndefinedVar", [name, nearest(name, known) ?? ""], location);
+    for (const name of missing) {
+      const similar = this.#suggestions++ < MAX_SUGGESTIONS ? nearest(name, known) : undefined;
+      this.#report("UndefinedVar", [name, similar ?? ""], location);
+    }
   }
 
   basePlatform(image: string, actual: Platform, expected: Platform, location: Location): void {

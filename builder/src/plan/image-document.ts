@@ -130,6 +130,11 @@ export function formatTime(nanos: bigint): string {
   const second = 1_000_000_000n;
   const fraction = nanos % second;
   const date = new Date(Number(nanos / second) * 1000).toISOString().slice(0, 19);
-  const digits = fraction === 0n ? "" : `.${String(fraction).padStart(9, "0").replace(/0+$/, "")}`;
+  const digits =
+    fraction === 0n
+      ? ""
+      : `.${String(fraction)
+          .padStart(9, "0")
+          .replace(/(?<!0)0+$/, "")}`;
   return `${date}${digits}Z`;
 }

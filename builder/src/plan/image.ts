@@ -33,7 +33,7 @@ export interface HistoryEntry {
   step: object | undefined;
 }
 
-/** An image without its layers. Values are never changed in place, so that each step can keep the image as it was. */
+/** An image without its layers. */
 export interface Image {
   platform: Platform;
   osVersion: string;

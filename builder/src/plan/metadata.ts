@@ -2,7 +2,7 @@ import { constants } from "node:os";
 import type { Command, Instruction } from "../parse/types.ts";
 import { duration, plainList, quoteList } from "../values/go-format.ts";
 import { exposedPorts } from "./ports.ts";
-import { type StageState, splitVariable } from "./stage-state.ts";
+import type { StageState } from "./stage-state.ts";
 
 type MetadataInstruction = Exclude<Instruction, { name: "RUN" | "COPY" | "ADD" | "WORKDIR" }>;
 
@@ -24,10 +24,16 @@ function configure(state: StageState, instruction: MetadataInstruction): string 
         value: state.expand(value, instruction),
       }));
       if (instruction.name === "LABEL") {
-        const labels = Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
-        state.configure({ Labels: { ...config.Labels, ...labels } });
+        // defined, not assigned: a label may be named __proto__
+        for (const { key, value } of pairs)
+          Object.defineProperty(config.Labels, key, {
+            value,
+            enumerable: true,
+            configurable: true,
+            writable: true,
+          });
       } else {
-        for (const { key, value } of pairs) setVariable(state, key, value);
+        for (const { key, value } of pairs) state.setEnv(key, value);
       }
       const text = pairs.map(({ key, value }) => ` ${key}=${value}`).join("");
       return `${instruction.name}${text}`;
@@ -108,14 +114,6 @@ export function withShell(state: StageState, command: Pick<Command, "arguments" 
   if (!command.shell) return command.arguments;
   const { Shell } = state.image.config;
   return [...(Shell.length > 0 ? Shell : ["/bin/sh", "-c"]), command.arguments.join(" ")];
-}
-
-function setVariable(state: StageState, key: string, value: string): void {
-  const { Env } = state.image.config;
-  const index = Env.findIndex((entry) => splitVariable(entry)[0] === key);
-  const entry = `${key}=${value}`;
-  state.configure({ Env: index < 0 ? [...Env, entry] : Env.with(index, entry) });
-  state.variables.set(key, value);
 }
 
 /** Declares one argument of `ARG`. Returns its text for the history. */

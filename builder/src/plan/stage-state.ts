@@ -1,3 +1,4 @@
+import { invalid } from "../parse/error.ts";
 import type { Instruction } from "../parse/types.ts";
 import { recordUse } from "../parse/variables.ts";
 import type { Image, ImageConfig } from "./image.ts";
@@ -7,12 +8,15 @@ import type { PlannedStage, SelectedStage, Step } from "./types.ts";
 
 /** The comment of history entries, by which tools recognize BuildKit's images. */
 const COMMENT = "buildkit.dockerfile.v0";
+/** The engine stores no larger configuration of an image. */
+const MAX_HISTORY = 16 << 20;
 
 /** A stage while its instructions are planned one after the other. */
 export class StageState {
   readonly scope: Scope;
   readonly selection: Selection;
   readonly selected: SelectedStage;
+  /** Changed in place: a copy for each instruction would take time and memory by the square of their number. */
   image: Image;
   /** What instructions see: the image's environment and the arguments so far. */
   readonly variables: Map<string, string>;
@@ -24,6 +28,9 @@ export class StageState {
   hasOwnCmd = false;
   readonly #steps: number;
   #step = 0;
+  /** The position of each variable in the image's environment. */
+  readonly #envIndex = new Map<string, number>();
+  #recorded = 0;
 
   constructor(
     scope: Scope,
@@ -36,12 +43,16 @@ export class StageState {
     this.scope = scope;
     this.selection = selection;
     this.selected = selected;
-    this.image = image;
+    this.image = copyOf(image);
     this.variables = new Map(inherited?.variables);
     this.args = new Map(inherited?.args);
     this.knowsVariables = inherited?.knowsVariables ?? isKnown;
     // a variable of the image wins over an argument of the stage below
-    for (const entry of image.config.Env) this.variables.set(...splitVariable(entry));
+    for (const [index, entry] of image.config.Env.entries()) {
+      const [name, value] = splitVariable(entry);
+      this.variables.set(name, value);
+      if (!this.#envIndex.has(name)) this.#envIndex.set(name, index);
+    }
     const { stage, triggers, base } = selected;
     const makesLayer = ({ name }: Instruction) => ["ADD", "COPY", "RUN", "WORKDIR"].includes(name);
     const begins = base.kind === "external" && base.source.kind === "image";
@@ -68,22 +79,46 @@ export class StageState {
 
   readonly lookup = (name: string): string | undefined => this.variables.get(name);
 
+  /** The image so far. Later instructions do not change it. */
+  snapshot(): Image {
+    return copyOf(this.image);
+  }
+
   configure(change: Partial<ImageConfig>): void {
-    this.image = { ...this.image, config: { ...this.image.config, ...change } };
+    Object.assign(this.image.config, change);
+  }
+
+  /** Sets a variable of the image's environment. */
+  setEnv(name: string, value: string): void {
+    const { Env } = this.image.config;
+    const index = this.#envIndex.get(name) ?? Env.length;
+    this.#envIndex.set(name, index);
+    Env[index] = `${name}=${value}`;
+    this.variables.set(name, value);
   }
 
   /** Adds an entry to the image's history. `step` makes its layer. */
   record(createdBy: string, step?: Step): void {
-    const entry = {
+    this.#recorded += createdBy.length;
+    if (this.#recorded > MAX_HISTORY)
+      throw invalid(
+        `with their variables replaced, the instructions of a stage have more than ${MAX_HISTORY} characters`,
+      );
+    this.image.history.push({
       created: undefined,
       createdBy,
       author: "",
       comment: COMMENT,
       emptyLayer: step === undefined,
       step,
-    };
-    this.image = { ...this.image, history: [...this.image.history, entry] };
+    });
   }
+}
+
+function copyOf(image: Image): Image {
+  const { config, history } = image;
+  const copied = { Env: [...config.Env], Labels: { ...config.Labels } };
+  return { ...image, config: { ...config, ...copied }, history: [...history] };
 }
 
 /** `NAME=value` as a pair; the value is empty without `=`. */

@@ -16,6 +16,9 @@ import type {
   Step,
 } from "./types.ts";
 
+/** Each image takes time and memory by the length of its history, and only serves to show an id in the classic output. */
+const MAX_IMAGES = 250;
+
 /**
  * Plans a stage: its steps, and the image after each of them. `planned` has the stages before it, `images` the
  * configurations of images from outside.
@@ -39,7 +42,10 @@ export function planStage(
     scope.checks.basePlatform(base.source.original, external.platform, platform, selected.stage.from);
   const plan = (instruction: Instruction, trigger: boolean): PlannedInstruction => {
     const step = planInstruction(state, instruction, trigger);
-    return { text: instruction.original, lines: instruction.lines, trigger, step, image: state.image };
+    const hasImage =
+      step || state.image.history.length <= MAX_IMAGES || instruction === selected.stage.instructions.at(-1);
+    const image = hasImage ? state.snapshot() : undefined;
+    return { text: instruction.original, lines: instruction.lines, trigger, step, image };
   };
   const instructions = selected.replaced
     ? []

@@ -161,8 +161,8 @@ export interface PlannedInstruction {
   trigger: boolean;
   /** Undefined where only the configuration changes. */
   step: Step | undefined;
-  /** The image after this instruction. */
-  image: Image;
+  /** The image after this instruction; undefined for a change of the configuration that comes after very many others. */
+  image: Image | undefined;
 }
 
 /** A stage with all of its steps. */

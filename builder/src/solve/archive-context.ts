@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import { limitWork } from "@creel/shared";
 import { IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
 import { readFile } from "./definition.ts";
 import { type EngineFiles, imageSource, literal, NO_FILES } from "./engine-files.ts";
@@ -12,9 +13,11 @@ export async function withoutBuildFiles(context: SolveContext, files: EngineFile
   const { build, engine, request, signal } = context;
   const text = await readFile(context, files, ".dockerignore");
   if (text === undefined) return files;
-  const ignored = new IgnorePatterns(parseIgnoreFile(text));
   const names = [".dockerignore", posix.resolve("/", request.filename || "Dockerfile").slice(1)];
-  const exclude = names.filter((name) => ignored.excludes(name)).map(literal);
+  const exclude = limitWork(".dockerignore", () => {
+    const ignored = new IgnorePatterns(parseIgnoreFile(text));
+    return names.filter((name) => ignored.excludes(name)).map(literal);
+  });
   if (exclude.length === 0) return files;
   const selection = { source: files.source, paths: [literal(files.root)], exclude, parents: false };
   const flags = { target: "/", owner: "", mode: "", unpack: false, unpackOnly: false };

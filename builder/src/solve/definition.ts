@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError } from "@creel/shared";
+import { CreelError, limitWork } from "@creel/shared";
 import { parseIgnoreFile } from "@creel/shared/text";
 import type { ContextSource } from "../types.ts";
 import { type ContextFiles, isDirectory } from "./context-files.ts";
@@ -38,7 +38,12 @@ export async function loadDefinition(context: SolveContext, files: ContextFiles)
       const text = await readFile(context, received, name);
       if (text === undefined) continue;
       const ignore = await readFile(context, received, ignoreFile);
-      return { name, text, ignore: ignore && parseIgnoreFile(ignore, ignoreFile), step: report.digest };
+      return {
+        name,
+        text,
+        ignore: ignore && limitWork(ignoreFile, () => parseIgnoreFile(ignore, ignoreFile)),
+        step: report.digest,
+      };
     }
     throw new CreelError("dockerfile_invalid", {
       message: `failed to read dockerfile: open ${wanted}: no such file or directory`,
@@ -58,7 +63,7 @@ export async function loadIgnoreFile(
   return await report.during(async () => {
     const filter = { exclude: [], follow: [".dockerignore"], keepAs: "" };
     const text = await readFile(context, await files.load(source, filter, report), ".dockerignore");
-    return text === undefined ? [] : parseIgnoreFile(text);
+    return text === undefined ? [] : limitWork(".dockerignore", () => parseIgnoreFile(text));
   });
 }
 

@@ -1,3 +1,4 @@
+import { limitWork } from "@creel/shared";
 import type { Dockerfile, DockerfileWarning } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
 import { type Plan, planBuild } from "../plan/plan.ts";
@@ -16,7 +17,8 @@ export function createScope(
 ): Scope {
   const { target, allStages, buildArgs, labels, platform, noCache } = request;
   const contexts = [...request.namedContexts.keys()];
-  return new Scope(dockerfile, { target, allStages, buildArgs, labels, platform, node, noCache, contexts });
+  const options = { target, allStages, buildArgs, labels, platform, node, noCache, contexts };
+  return limitWork("the Dockerfile", () => new Scope(dockerfile, options));
 }
 
 /**
@@ -29,12 +31,21 @@ export async function plan(
 ): Promise<Plan> {
   const images = new Map<string, Image | undefined>();
   for (;;) {
-    const selection: Selection = selectStages(scope, images);
+    const selection: Selection = limitIn(scope, () => selectStages(scope, images));
     const missing = [...selection.externals.values()].filter(({ key }) => !images.has(key));
-    if (missing.length === 0) return planBuild(scope, selection, images);
+    if (missing.length === 0) return limitIn(scope, () => planBuild(scope, selection, images));
     const found = await Promise.all(missing.map(configuration));
     for (const [index, { key }] of missing.entries()) images.set(key, found[index]);
   }
+}
+
+/** Runs a part of the planning, which is begun again without the warnings of an attempt that was ended. */
+function limitIn<T>({ checks: { warnings } }: Scope, work: () => T): T {
+  const known = warnings.length;
+  return limitWork("the Dockerfile", () => {
+    warnings.length = known;
+    return work();
+  });
 }
 
 const ARCHITECTURES: Record<string, string> = {
@@ -51,14 +62,18 @@ export function nodePlatform(): Platform {
 
 /** The warnings of the Dockerfile's text and of the plan that concern the stages that are built. */
 export async function warningsOf(
-  { dockerfile, checks }: Scope,
+  scope: Scope,
   { stages }: Plan,
   origins: Pick<Origins, "ignorePatterns">,
 ): Promise<DockerfileWarning[]> {
+  const { dockerfile, checks } = scope;
   const reads = stages.some(({ instructions }) =>
     instructions.some(({ step }) => step && copiesFromContext(step)),
   );
-  if (reads) checks.ignoredFiles(dockerfile, stages, await origins.ignorePatterns());
+  if (reads) {
+    const patterns = await origins.ignorePatterns();
+    limitIn(scope, () => checks.ignoredFiles(dockerfile, stages, patterns));
+  }
   const built = new Set(stages.map(({ selected }) => selected.index));
   return [...dockerfile.warnings, ...checks.warnings].filter(
     ({ stage }) => stage === undefined || built.has(stage),

@@ -1,5 +1,5 @@
 import type { Semaphore } from "@creel/shared";
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, limitWork, messageOf } from "@creel/shared";
 import { warningsError } from "../parse/checks/warning.ts";
 import { parseDockerfile } from "../parse/dockerfile.ts";
 import { DockerfileError } from "../parse/error.ts";
@@ -106,7 +106,9 @@ async function prepare(context: SolveContext, allStages = false): Promise<Prepar
 /** Parses the Dockerfile. If it has an error, the warnings for the lines before it are reported too. */
 function readDockerfile(definition: Definition, { request, progress }: SolveContext): Dockerfile {
   try {
-    return parseDockerfile(definition.text, definition.name, request.buildArgs);
+    return limitWork("the Dockerfile", () =>
+      parseDockerfile(definition.text, definition.name, request.buildArgs),
+    );
   } catch (error) {
     if (error instanceof DockerfileError) {
       for (const warning of error.warnings) progress.warn(definition.step, warning, error.dockerfile);

@@ -46,7 +46,7 @@ export function duration(nanos: number): string {
         ? ""
         : String(rest % unit)
             .padStart(digits, "0")
-            .replace(/0+$/, "");
+            .replace(/(?<!0)0+$/, "");
     return `${rest / unit}${fraction === "" ? "" : `.${fraction}`}${name}`;
   };
   if (rest < 1_000n) return `${sign}${inUnit(1n, "ns")}`;

@@ -5,7 +5,12 @@ const BYTES = 32;
 
 /** A new unlock key in Docker's format; managers encrypt the keys on their disks with it. */
 export function newUnlockKey(random: Random): string {
-  return PREFIX + Buffer.from(random.bytes(BYTES)).toString("base64").replace(/=+$/, "");
+  return (
+    PREFIX +
+    Buffer.from(random.bytes(BYTES))
+      .toString("base64")
+      .replace(/={1,2}$/, "")
+  );
 }
 
 /** The 32 bytes of an unlock key; throws `invalid_parameter` if the text is not one. */

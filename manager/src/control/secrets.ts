@@ -14,7 +14,7 @@ import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkTemplate } from "./templates.ts";
 import { invalid } from "./validation.ts";
 
-const NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
+const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 64;
 
 /** Creates a secret or config. */

@@ -1,7 +1,7 @@
 import { CreelError } from "@creel/shared";
 
 /** swarmkit's rule: a DNS label in which underscores are allowed. */
-const NAME = /^[a-zA-Z0-9]+(?:[a-zA-Z0-9-_]*?[a-zA-Z0-9]+)?$/;
+const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 63;
 
 /** An error for an invalid request. */

@@ -14,6 +14,9 @@ export interface Candidate {
   tasks: number;
 }
 
+/** Each preference is a level of the tree, and of the calls that walk it. Later ones are ignored. */
+const MAX_SPREAD = 256;
+
 /** Nodes with the same values of all spread labels, grouped into levels by their number of tasks. */
 export class Leaf {
   readonly parent: Fork | undefined;
@@ -97,7 +100,7 @@ export class Pool {
 
   constructor(requirements: Requirements, infos: Iterable<NodeInfo>) {
     this.requirements = requirements;
-    this.spread = requirements.spec.placement?.spread ?? [];
+    this.spread = requirements.spec.placement?.spread.slice(0, MAX_SPREAD) ?? [];
     this.root = this.spread.length > 0 ? new Fork(undefined) : new Leaf(undefined);
     for (const info of infos) this.update(info);
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Sim } from "../support/sim.ts";
-import { aServiceSpec } from "../support/specs.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 describe("a service with 150,000 replicas", function () {
   this.timeout(180_000);
@@ -19,5 +19,18 @@ describe("a service with 150,000 replicas", function () {
     sim.service("web", aServiceSpec("web", 2));
     sim.run(5_000);
     assert.equal(sim.live("web").length, 2);
+  });
+});
+
+describe("a service with 30,000 placement preferences", function () {
+  this.timeout(30_000);
+
+  it("is scheduled", () => {
+    const sim = new Sim();
+    sim.nodes("a", "b");
+    const spread = Array.from({ length: 30_000 }, (_, i) => `node.labels.l${i}`);
+    sim.service("web", aServiceSpec("web", 2, { task: aTaskSpec({ placement: { spread } }) }));
+    sim.run(5_000);
+    assert.deepEqual(sim.perNode("web"), { a: 1, b: 1 });
   });
 });

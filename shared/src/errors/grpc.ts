@@ -26,6 +26,14 @@ export function fromGrpc(error: unknown, target: string): CreelError {
   // tonic escapes these two characters, but grpc-js does not unescape them
   const text = (grpc.details || messageOf(error)).replaceAll("%3F", "?").replaceAll("%23", "#");
   if (code !== undefined && code in registry) return CreelError.withText(code as ErrorCode, text, error);
+  // numbers from clients are checked against the size of their field when they are encoded
+  const [, number] = /Request message serialization failure: invalid u?int\d\d: (\S+)/.exec(text) ?? [];
+  if (number !== undefined)
+    return new CreelError(
+      "invalid_parameter",
+      { message: `the number ${number} is out of range` },
+      { cause: error },
+    );
   if (grpc.code === status.DEADLINE_EXCEEDED)
     return CreelError.withText("timeout", `${target}: ${text}`, error);
   if (grpc.code === status.UNIMPLEMENTED)

@@ -48,6 +48,17 @@ export const registry = {
     text: "client version {version} is too new. Maximum supported API version is {max}",
   },
   body_too_large: { status: 413, grpc: EXHAUSTED, text: "the request body is larger than {max} bytes" },
+  too_many_values: { status: 413, grpc: EXHAUSTED, text: "the request has more than {max} JSON values" },
+  bodies_too_large: {
+    status: 503,
+    grpc: EXHAUSTED,
+    text: "too many large requests are in progress; try again in a moment",
+  },
+  too_complex: {
+    status: 400,
+    grpc: INVALID,
+    text: "{what} is too complex: it takes more than a second to process, or is nested too deeply",
+  },
   headers_too_large: {
     status: 431,
     grpc: EXHAUSTED,

@@ -28,6 +28,8 @@ function withErrorPrefix<T>(prefix: string, work: () => T): T {
   } catch (error) {
     if (error instanceof TemplateError)
       throw new TemplateError(prefix + error.message, prefix + error.withoutQuotes);
+    if (error instanceof RangeError)
+      throw new TemplateError(`${prefix}it is nested too deeply, or a value is out of range`);
     throw error;
   }
 }

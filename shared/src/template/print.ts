@@ -29,7 +29,7 @@ export function json(value: unknown): string {
 export function format(pattern: string, args: unknown[]): string {
   let used = 0;
   const text = pattern.replace(
-    /%([-+ 0#]*)(\d+)?(?:\.(\d+))?([a-zA-Z%])/g,
+    /%([-+ 0#]*)([1-9]\d*)?(?:\.(\d+))?([a-zA-Z%])/g,
     (_, flags, width, precision, verb) => {
       if (verb === "%") return "%";
       if (used >= args.length) return `%!${verb}(MISSING)`;

@@ -37,6 +37,8 @@ interface State {
 }
 
 const MAX_RANGE = 1_000_000;
+/** Of a variable, which may be doubled again and again. */
+const MAX_LENGTH = 32 << 20;
 
 /** Executes a template. A field of `data` that is a function is called with the arguments that follow it. */
 export function run(
@@ -125,6 +127,8 @@ function evaluate(pipe: Pipe, dot: unknown, scope: Scope): unknown {
     value = call(command, dot, scope, i > 0 ? [value] : []);
   });
   for (const name of pipe.variables) {
+    if (typeof value === "string" && value.length > MAX_LENGTH)
+      throw new TemplateError("a variable is too long");
     if (pipe.declares) scope.declare(name, value);
     else scope.assign(name, value);
   }

@@ -1,6 +1,6 @@
 //! Merges a container's spec with its image's configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use crate::container::record::{Definition, MergedConfig};
 use crate::container::spec::signals;
@@ -99,17 +99,27 @@ pub fn process_env(definition: &Definition, tty: bool, links: &[String]) -> Vec<
 }
 
 /// Applies `by` to `env`: `NAME=value` sets a variable, `NAME` alone removes it.
-pub fn merge_env(mut env: Vec<String>, by: &[String]) -> Vec<String> {
+pub fn merge_env(env: Vec<String>, by: &[String]) -> Vec<String> {
+    // of several entries with one name, the first is changed
+    let mut places: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
+    for (place, entry) in env.iter().enumerate() {
+        places.entry(name(entry)).or_default().push_back(place);
+    }
+    let mut merged: Vec<Option<&String>> = env.iter().map(Some).collect();
     for entry in by {
-        let place = env.iter().position(|e| name(e) == name(entry));
-        match (place, entry.contains('=')) {
-            (Some(place), true) => env[place].clone_from(entry),
-            (Some(place), false) => drop(env.remove(place)),
-            (None, true) => env.push(entry.clone()),
-            (None, false) => {}
+        let places = places.entry(name(entry)).or_default();
+        if !entry.contains('=') {
+            if let Some(place) = places.pop_front() {
+                merged[place] = None;
+            }
+        } else if let Some(&place) = places.front() {
+            merged[place] = Some(entry);
+        } else {
+            places.push_back(merged.len());
+            merged.push(Some(entry));
         }
     }
-    env
+    merged.into_iter().flatten().cloned().collect()
 }
 
 fn name(entry: &str) -> &str {
