@@ -4,6 +4,8 @@ import { anyOf, type Filters } from "@creel/shared/filters";
 
 // The flag "l" makes regular expressions from clients match in linear time, as Go's do.
 setFlagsFromString("--enable-experimental-regexp-engine");
+/** The names in a filter are matched with every object of a list. */
+const MAX_PATTERNS = 64 << 10;
 
 /**
  * Parses the `filters` parameter, in both forms that clients send: `{"key":["value"]}` and
@@ -25,6 +27,8 @@ export function parseFilters(raw: string, known: readonly string[]): Filters {
     if (!known.includes(key)) throw new CreelError("invalid_filter", { filter: key });
     const list = valuesOf(values);
     if (list === undefined) throw new CreelError("invalid_filter", { filter: raw });
+    if (key === "name" && list.join("").length > MAX_PATTERNS)
+      throw new CreelError("invalid_filter", { filter: `name: more than ${MAX_PATTERNS} characters` });
     if (list.length > 0) filters.set(key, list);
   }
   return filters;

@@ -1,72 +1,128 @@
+import type { EventEmitter } from "node:events";
 import type { IncomingMessage } from "node:http";
-import { CreelError } from "@creel/shared";
+import type { Readable } from "node:stream";
+import { setTimeout as delay, setImmediate } from "node:timers/promises";
+import { CreelError, Semaphore } from "@creel/shared";
 import type { FastifyInstance } from "fastify";
+import { JsonShape } from "./json-shape.ts";
 
 /** The largest JSON body that is accepted, in bytes. */
-export const MAX_BODY = 10 << 20;
-/** How much of a body that is too large is read and discarded before the connection is closed. */
+const MAX_BODY = 10 << 20;
+/** How much of a body that is refused is read and discarded before the connection is closed. */
 const MAX_DISCARDED = 256 << 20;
 const BODY_TIMEOUT_MS = 30_000;
 /** How long a connection stays open for the response to an incomplete body. */
 const LINGER_MS = 1_000;
 
-/**
- * Parses bodies of any content type as JSON, within {@link MAX_BODY} and the time limit. The rest of a body that is too
- * large is read and discarded, up to a limit, because a client that is still writing does not read the response.
- */
+/** Memory for the bodies of all requests in progress, which the largest one fits into. */
+const MAX_MEMORY = 128 << 20;
+/** A body is in memory as bytes, as text and as values. */
+const memoryOf = (bytes: number, values: number) => 3 * bytes + 100 * values;
+/** So much of each body is not counted, so that ordinary requests are served while large ones have all the memory. */
+const FREE_MEMORY = 128 << 10;
+let usedMemory = 0;
+/** Bodies beyond that are parsed one at a time, each followed by as much time for other work. */
+const largeBodies = new Semaphore(1);
+const MAX_PAUSE_MS = 100;
+
+const tooLarge = () => new CreelError("body_too_large", { max: MAX_BODY });
+
+/** Parses bodies of any content type as JSON. */
 export function parseJsonBodies(app: FastifyInstance): void {
+  const responses = new WeakMap<object, EventEmitter>();
+  app.addHook("onRequest", (request, reply, done) => {
+    responses.set(request, reply.raw);
+    done();
+  });
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("*", (request, payload, done) => {
+    readJson(payload, request.raw, responses.get(request)!).then((value) => done(null, value), done);
+  });
+}
+
+/**
+ * Reads a JSON body within the limits of size, shape, time and memory; it counts as in memory until `response` closes. The
+ * rest of a body that is refused is read and discarded, up to a limit, because a client that is still writing does not read
+ * the response.
+ */
+export function readJson(body: Readable, request: IncomingMessage, response: EventEmitter): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const shape = new JsonShape();
     let parts: Buffer[] = [];
     let size = 0;
-    let timedOut = false;
-    const finish = (error: Error | null, value?: unknown) => {
-      clearTimeout(timer);
-      payload.removeAllListeners("data");
-      payload.removeAllListeners("end");
-      if (error) payload.resume();
-      done(error, value);
+    let held = 0;
+    let refusal: unknown;
+    const hold = (memory: number) => {
+      usedMemory += memory - held;
+      held = memory;
     };
-    const reject = () =>
-      finish(
-        size > MAX_BODY
-          ? new CreelError("body_too_large", { max: MAX_BODY })
-          : new CreelError("request_too_slow"),
-      );
-    const timer = setTimeout(() => {
-      timedOut = true;
-      closeSoon(request.raw);
-      reject();
-    }, BODY_TIMEOUT_MS);
-    payload.on("data", (part: Buffer) => {
-      size += part.length;
-      if (size <= MAX_BODY) parts.push(part);
-      else parts = [];
-      if (size <= MAX_DISCARDED) return;
-      closeSoon(request.raw);
-      reject();
-    });
-    payload.once("error", (error) => {
-      if (!timedOut) finish(error);
-    });
-    payload.once("end", () => {
-      if (size > MAX_BODY) return reject();
+    const refuse = (error: unknown) => {
+      refusal ??= error;
+      parts = [];
+      hold(0);
+    };
+    const keep = (part: Buffer) => {
+      if (size > MAX_BODY) throw tooLarge();
+      shape.add(part);
+      hold(Math.max(0, memoryOf(size, shape.values) - FREE_MEMORY));
+      if (held > 0 && usedMemory > MAX_MEMORY) throw new CreelError("bodies_too_large");
+      parts.push(part);
+    };
+    const finish = () => {
+      clearTimeout(timer);
+      body.off("data", onData).off("end", finish);
+      if (held === 0) return settle();
+      void largeBodies.run(async () => {
+        const began = performance.now();
+        settle();
+        // a response may be a stream without an end
+        setTimeout(() => hold(0), BODY_TIMEOUT_MS).unref();
+        // the route reads the values before this
+        await setImmediate();
+        await delay(Math.min(performance.now() - began, MAX_PAUSE_MS));
+      });
+    };
+    const settle = () => {
       try {
-        finish(null, parseJson(Buffer.concat(parts).toString()));
+        if (refusal) throw refusal;
+        resolve(parse(Buffer.concat(parts.splice(0)).toString()));
       } catch (error) {
-        finish(error as Error);
+        body.resume();
+        reject(error);
       }
+    };
+    const abandon = (error: unknown) => {
+      refuse(error);
+      setTimeout(() => request.socket.destroy(), LINGER_MS).unref();
+      finish();
+    };
+    const onData = (part: Buffer) => {
+      size += part.length;
+      try {
+        if (!refusal) keep(part);
+      } catch (error) {
+        refuse(error);
+      }
+      if (size > MAX_DISCARDED) abandon(refusal);
+    };
+    const timer = setTimeout(() => abandon(new CreelError("request_too_slow")), BODY_TIMEOUT_MS);
+    if (Number(request.headers["content-length"]) > MAX_BODY) refuse(tooLarge());
+    response.once("close", () => refuse(new CreelError("stopped", { what: "the request" })));
+    body.on("data", onData).once("end", finish);
+    body.once("error", (error) => {
+      refuse(error);
+      finish();
     });
   });
 }
 
-/** Closes the connection after the client had a moment to read the response. */
-function closeSoon(request: IncomingMessage): void {
-  setTimeout(() => request.socket.destroy(), LINGER_MS).unref();
+/** Parses JSON from a header or a parameter; undefined if it is empty. */
+export function parseJson(source: string): unknown {
+  new JsonShape().add(Buffer.from(source));
+  return parse(source);
 }
 
-/** Parses a JSON body; undefined for an empty one. */
-export function parseJson(source: string): unknown {
+function parse(source: string): unknown {
   if (source.trim() === "") return undefined;
   try {
     return JSON.parse(source);

@@ -1,5 +1,7 @@
 import { CreelError } from "@creel/shared";
 
+const MAX_FILE_NAME = 255;
+
 /** A request's query as Fastify parses it. */
 export type Query = Record<string, string | string[] | undefined>;
 
@@ -18,6 +20,14 @@ export function firstText(query: Query, name: string): string {
 export function texts(query: Query, name: string): string[] {
   const value = query[name];
   return value === undefined ? [] : Array.isArray(value) ? value : [value];
+}
+
+/** A path; one that no file can have is refused. */
+export function checkPath(name: string, path: string): string {
+  if (path.split("/").every((part) => Buffer.byteLength(part) <= MAX_FILE_NAME)) return path;
+  throw new CreelError("invalid_parameter", {
+    message: `invalid value for ${name}: file name too long: the limit is ${MAX_FILE_NAME} bytes`,
+  });
 }
 
 /** A boolean as Docker parses it: everything except `""`, 0, no, false and none is true. */

@@ -10,7 +10,10 @@ export function fromNanos(nanos: string, zero: string = ZERO_TIME): string {
   if (nanos === "" || nanos === "0") return zero;
   const value = BigInt(nanos);
   const seconds = value / 1_000_000_000n;
-  const rest = (value % 1_000_000_000n).toString().padStart(9, "0").replace(/0+$/, "");
+  const rest = (value % 1_000_000_000n)
+    .toString()
+    .padStart(9, "0")
+    .replace(/(?<!0)0+$/, "");
   const whole = new Date(Number(seconds) * 1000).toISOString().slice(0, 19);
   return rest === "" ? `${whole}Z` : `${whole}.${rest}Z`;
 }

@@ -5,7 +5,7 @@ import { createWebSocketStream, WebSocketServer } from "ws";
 import type { ApiContext } from "../context.ts";
 import { headerRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";
-import { MAX_BODY, parseJson } from "./json-body.ts";
+import { readJson } from "./json-body.ts";
 import type { Query } from "./query.ts";
 import { errorText, newRequestId, recordRequest, serverHeaders, toCreelError } from "./response.ts";
 import { MULTIPLEXED_STREAM, RAW_STREAM } from "./stream.ts";
@@ -125,7 +125,7 @@ async function upgrade(
         id: decode(pattern.exec(url.pathname)![1] ?? ""),
         query: Object.fromEntries(url.searchParams),
         headers: request.headers,
-        readBody: () => readJson(request),
+        readBody: () => readJson(request, request, socket),
       },
       versionOf(request),
     );
@@ -171,15 +171,4 @@ function decode(part: string): string {
   } catch (error) {
     throw new CreelError("invalid_parameter", { message: `invalid URL escape in ${part}` }, { cause: error });
   }
-}
-
-async function readJson(request: IncomingMessage): Promise<unknown> {
-  const parts: Buffer[] = [];
-  let size = 0;
-  for await (const part of request) {
-    size += (part as Buffer).length;
-    if (size > MAX_BODY) throw new CreelError("body_too_large", { max: MAX_BODY });
-    parts.push(part as Buffer);
-  }
-  return parseJson(Buffer.concat(parts).toString());
 }

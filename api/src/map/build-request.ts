@@ -1,7 +1,7 @@
 import type { BuildRequest } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import { newImageName } from "@creel/shared/image-reference";
-import { firstText, flag, integer, type Query, texts } from "../http/query.ts";
+import { checkPath, firstText, flag, integer, type Query, texts } from "../http/query.ts";
 import { BuildParameters } from "../schema/build.ts";
 import { type Static, Wrong } from "../schema/type.ts";
 import { toResources } from "./resources.ts";
@@ -33,7 +33,7 @@ export function toBuildOptions(query: Query): BuildOptions {
   rejectUnsupported(query);
   const version = value("version") || "1";
   if (version !== "1" && version !== "2") throw invalid(`invalid version "${version}": use 1 or 2`);
-  const filename = value("dockerfile");
+  const filename = checkPath("dockerfile", value("dockerfile"));
   const buildArgs = Object.entries(json(query, "buildargs") ?? {});
   const cacheFrom = json(query, "cachefrom") ?? [];
   return {

@@ -10,7 +10,7 @@ const UNITS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 
 function parseUntil(value: string, now: number): bigint {
   if (!/^(\d+(?:\.\d+)?(?:ms|s|m|h))+$/.test(value)) return BigInt(parseTimestamp("until", value));
   let millis = 0;
-  for (const [, count, unit] of value.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g))
+  for (const [, count, unit] of value.matchAll(/(?<!\d)(\d+(?:\.\d+)?)(ms|s|m|h)/g))
     millis += Number(count) * UNITS[unit!]!;
   return BigInt(Math.round(now - millis)) * 1_000_000n;
 }

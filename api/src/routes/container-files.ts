@@ -2,7 +2,7 @@ import { CreelError } from "@creel/shared";
 import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive, withArchiveBodies } from "../http/archive.ts";
-import { flag, type Query, text, texts } from "../http/query.ts";
+import { checkPath, flag, type Query, text, texts } from "../http/query.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { toDockerfileInstructions } from "../map/dockerfile-instructions.ts";
 import { toPathStat } from "../map/path-stat.ts";
@@ -39,12 +39,12 @@ export function containerFileRoutes(app: FastifyInstance, context: ApiContext): 
   };
 
   app.head<WithId>("/containers/:id/archive", async ({ params, query }, reply) => {
-    await stat({ id: params.id, path: text(query, "path") }, reply);
+    await stat({ id: params.id, path: checkPath("path", text(query, "path")) }, reply);
     return reply.code(200).send();
   });
 
   app.get<WithId>("/containers/:id/archive", async ({ params, query }, reply) => {
-    const path = { id: params.id, path: text(query, "path") };
+    const path = { id: params.id, path: checkPath("path", text(query, "path")) };
     await stat(path, reply);
     await sendArchive(reply, (options) => containers.readArchive(path, options));
   });
@@ -54,7 +54,7 @@ export function containerFileRoutes(app: FastifyInstance, context: ApiContext): 
       const progress = containers.writeArchive(
         {
           id: params.id,
-          path: text(query, "path"),
+          path: checkPath("path", text(query, "path")),
           keepKind: flag(query, "noOverwriteDirNonDir"),
           containerOwner: flag(query, "copyUIDGID"),
         },

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, isCreelError } from "@creel/shared";
 import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { integer, type Query, text } from "../http/query.ts";
@@ -55,11 +55,17 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
   app.post<WithId>("/containers/:id/update", async (request) => {
     const { changes, warnings: ignored } = splitUpdate(readUpdate(request.body));
     const { RestartPolicy: policy, ...resources } = changes;
-    const update = await containers.update({
-      id: request.params.id,
-      resources: toResources(resources),
-      restart: policy?.Name ? toRestartPolicy(policy) : undefined,
-    });
+    const update = await containers
+      .update({
+        id: request.params.id,
+        resources: toResources(resources),
+        restart: policy?.Name ? toRestartPolicy(policy) : undefined,
+      })
+      .catch((error: unknown) => {
+        // the kernel has upper bounds for limits, which depend on its version
+        const isRefused = isCreelError(error) && error.message.endsWith(": invalid argument");
+        throw isRefused ? CreelError.withText("invalid_parameter", error.message, error) : error;
+      });
     const warnings = [...ignored, ...limitWarnings(resources), ...update.warnings];
     return { Warnings: warnings.length > 0 ? warnings : null };
   });

@@ -97,11 +97,11 @@ function argumentsOf(
   buildArgs: Record<string, string>,
 ): Argument[] {
   const words = stages.map(({ from }) => `${from.image} ${from.platform}`).join(" ");
-  const usedByFrom = (name: string) => new RegExp(`\\$\\{?${name}\\b`).test(words);
+  const used = new Set(words.matchAll(/\$\{?(\w+)/g).map(([, name]) => name));
   const defaults = new Map(globalArgs.flatMap(({ args }) => args).map(({ key, value }) => [key, value]));
   const declared = [
     ...globalArgs.flatMap(({ args, lines }) =>
-      args.filter(({ key }) => usedByFrom(key)).map((arg) => ({ ...arg, lines })),
+      args.filter(({ key }) => used.has(key)).map((arg) => ({ ...arg, lines })),
     ),
     ...stages
       .flatMap(({ instructions }) => instructions)
