@@ -23,7 +23,7 @@ import { suiteOf } from "./guest/checks.ts";
 import { storageSuiteCheck } from "./guest/devicemapper.ts";
 import { powerChecks } from "./guest/power.ts";
 import { contains, type Selection } from "./guest/suite.ts";
-import { TESTS } from "./guest/validation.ts";
+import { TESTS, validationChecks } from "./guest/validation.ts";
 import { must } from "./must.ts";
 
 const BUNDLE = join(root, "build/creeld");
@@ -71,7 +71,8 @@ export async function checkoutDisk(disk: string, selection: Selection): Promise<
       writeFileSync(join(tree, "guest/programs.tar"), await programsImage());
       cpSync(join(root, "e2e/stacks/ledger"), join(tree, "guest/ledger"), { recursive: true });
     }
-    copySuite(join(tree, "guest/oci"));
+    if (validationChecks.some(({ name }) => contains(suiteOf("v2", selection), name)))
+      copySuite(join(tree, "guest/oci"));
     if (contains(suiteOf("v2", selection), storageSuiteCheck.name))
       copyProgram(storageSuite(), join(tree, "guest/storage-suite"));
     must("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal", "-L", "creel-checkout", "-d", tree, disk, "2G");

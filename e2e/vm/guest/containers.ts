@@ -50,6 +50,7 @@ export const containerChecks: Group = {
   items: [
     {
       name: "docker run returns a container's output and exit code",
+      brief: true,
       v1: true,
       async check() {
         const { code, stdout } = await sh("echo hello; exit 7");
@@ -66,6 +67,7 @@ export const containerChecks: Group = {
     },
     {
       name: "limits are in the container's cgroup, as the host sees it",
+      brief: true,
       v1: true,
       async check() {
         await runLimited();
@@ -114,6 +116,7 @@ export const containerChecks: Group = {
     },
     {
       name: "a container that exceeds its memory limit is reported as OOM-killed",
+      brief: true,
       v1: true,
       async check() {
         const flags = ["--name", "oom", "--memory", "24m", "--memory-swap", "24m"];

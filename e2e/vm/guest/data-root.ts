@@ -66,7 +66,6 @@ const nfs: Group = {
   items: [
     {
       name: "creeld refuses to start, the installation and creel doctor give advice, and the advice works",
-      long: true,
       async check() {
         const advice =
           /overlay2 cannot be used on .*\(nfs\).*put the data root on ext4, xfs or btrfs, or use --storage-driver vfs/;
@@ -94,7 +93,6 @@ const tmpfs: Group = {
   items: [
     {
       name: "containers run, docker info warns, and purging the package empties the mount point",
-      long: true,
       async check() {
         await install();
         await assertContainerRuns();

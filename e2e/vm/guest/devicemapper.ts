@@ -7,7 +7,6 @@ import { CONFIG, docker, ok, restartEngine, until } from "./tools.ts";
 /** Runs the Rust tests of the storage drivers, which the host compiles for it. */
 export const storageSuiteCheck: Check = {
   name: "devicemapper passes the tests of all storage drivers",
-  long: true,
   async check() {
     const env = { ...process.env, CREEL_TEST_LONG: "1", CREEL_TEST_DRIVERS: "devicemapper" };
     const { status, stdout, stderr } = spawnSync("/opt/creel/guest/storage-suite", ["drivers::"], {

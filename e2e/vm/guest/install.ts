@@ -10,6 +10,7 @@ const FILLER = "/var/tmp/filler";
 /** The machine is the one that the other checks are meant for. */
 export const machineCheck: Check = {
   name: "the machine has Linux 6.1 and only one cgroup version",
+  brief: true,
   v1: true,
   async check() {
     const mounts = readFileSync("/proc/self/mounts", "utf8").split("\n");
@@ -55,6 +56,7 @@ export const failedInstallChecks: Check[] = [
 /** The result of a successful installation. */
 export const installedCheck: Check = {
   name: "the Debian package makes creeld a service, which docker finds without configuration",
+  brief: true,
   v1: true,
   async check() {
     assert.match(readFileSync(INSTALL_LOG, "utf8"), /docker uses this node: \/var\/run\/docker\.sock/);

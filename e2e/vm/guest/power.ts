@@ -42,7 +42,6 @@ export const powerChecks: Group = {
   items: [
     {
       name: "the version that was built and deployed a moment before answers, with every committed row",
-      long: true,
       async check() {
         const answer = async () => {
           const text = await get(URL);

@@ -68,6 +68,7 @@ export const withService = (items: Item[]): Group => ({
 export const serviceChecks: Check[] = [
   {
     name: "the node is ready, and both replicas answer on the published port",
+    brief: true,
     async check() {
       await until("ready", async () => (await docker("node", "ls", "--format", "{{.Status}}")) === "Ready");
       await replicas();

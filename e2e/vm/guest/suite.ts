@@ -9,8 +9,8 @@ export interface Check {
   name: string;
   /** Whether it also runs with cgroup v1. */
   v1?: boolean;
-  /** Whether it runs only with CREEL_TEST_LONG. */
-  long?: boolean;
+  /** Whether it also runs without CREEL_TEST_LONG. */
+  brief?: boolean;
   check: Step;
 }
 
@@ -47,7 +47,7 @@ export function select(items: Item[], machine: Machine, selection: Selection, pr
       const members = select(item.items, machine, selection, `${title}: `);
       return members.length > 0 ? [{ ...item, items: members }] : [];
     }
-    const applies = (machine !== "v1" || item.v1) && (selection.long || !item.long);
+    const applies = (machine !== "v1" || item.v1) && (selection.long || item.brief);
     return applies && new RegExp(selection.grep).test(title) ? [item] : [];
   });
   return selection.reverse ? selected.reverse() : selected;

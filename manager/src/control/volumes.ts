@@ -108,9 +108,9 @@ function sharingWarnings(spec: ServiceSpec): string[] {
 function ambiguity(name: string, view: StoreView): string | undefined {
   if (Locations.of(view).copiesOf(name).length > 0) return undefined;
   const having = view.nodes().filter((node) => createdOn(node, name) !== undefined);
-  const choose = `if one of them has its data, scale the service to 0 and run creel volume adopt ${name} NODE`;
+  const choose = `if its data is on another node, scale the service to 0 and run creel volume adopt ${name} NODE`;
   if (having.length > 1)
-    return `volume ${name} exists on ${hostnames(having)}, and the task takes any of them: ${choose}`;
+    return `volume ${name} exists on ${hostnames(having)}, and the task takes the oldest: ${choose}`;
   const crowded = having.length === 0 ? view.nodes().filter(hasUnreportedVolumes) : [];
   return crowded.length === 0
     ? undefined

@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { type Millis, minOf } from "@creel/shared";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { acceptsTasks, isDown, isPerNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import {
@@ -94,7 +94,7 @@ export class VolumePlacement {
     const isUnrecorded = (node: Node) =>
       createdOn(node, name) !== undefined && !all.some(({ nodeId }) => nodeId === node.id);
     const named = ofServices.length === 0 || isFurtherReplica ? view.nodes().filter(isUnrecorded) : [];
-    const candidates = [...copies, ...named.map(newCopy)];
+    const candidates = [...copies, ...(isFurtherReplica ? named : oldest(named, name, task)).map(newCopy)];
     return candidates.length === 0 ? undefined : describe(view, name, candidates);
   }
 
@@ -136,6 +136,16 @@ export class VolumePlacement {
     this.#companions.set(service.id, [...found]);
     return [...found];
   }
+}
+
+/**
+ * Of the nodes with a volume of this name that suit the task, those where it was created first: a later one is usually an empty
+ * one that a command on the wrong node has made.
+ */
+function oldest(nodes: Node[], name: string, task: TaskRecord): Node[] {
+  const suitable = nodes.filter((node) => fitsSpec(task.spec, node));
+  const first = minOf(suitable.map((node) => createdOn(node, name)!));
+  return suitable.length === 0 ? nodes : suitable.filter((node) => createdOn(node, name) === first);
 }
 
 function isOnlyOfGlobals({ users }: VolumeCopy): boolean {

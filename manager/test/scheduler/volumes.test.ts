@@ -72,6 +72,22 @@ describe("the record of a volume", () => {
     assert.deepEqual(nodeOf(sim, "again"), [home]);
   });
 
+  it("begins with the oldest volume of that name", () => {
+    for (const order of [
+      ["n1", "n2"],
+      ["n2", "n1"],
+    ]) {
+      const sim = threeNodes();
+      for (const id of order) {
+        sim.setVolumes(id, ["data"]);
+        sim.run(2_000);
+      }
+      sim.service("db", withVolume(1));
+      sim.run(10_000);
+      assert.deepEqual(nodeOf(sim), [order[0]]);
+    }
+  });
+
   it("holds if the node has too many volumes to report this one", () => {
     const { sim, home } = withDatabase();
     sim.service("db", withVolume(0));
