@@ -184,7 +184,12 @@ async function differencesOn(lab: Lab, node: string, cluster: ClusterState): Pro
   found.push(...compare("published port", balancerOf(lab, node), publishedPorts(cluster)));
   for (const task of running.slice(0, MAX_RULE_CHECKS)) {
     const pid = task.Status.ContainerStatus?.PID ?? 0;
-    const rules = virtualAddressesOf(lab, node, pid);
+    const rules = virtualAddressesOf(
+      lab,
+      node,
+      pid,
+      task.NetworksAttachments.map(({ Network }) => Network.ID),
+    );
     found.push(...compare(`task ${task.ID}: address`, rules, virtualAddresses(cluster, task)));
   }
   return [...found.map((what) => `${node}: ${what}`), ...(await findLeaks(lab, node))];

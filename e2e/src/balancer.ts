@@ -7,9 +7,16 @@ const PROTOCOLS: Record<number, string> = { 6: "tcp", 17: "udp", 132: "sctp" };
  * The elements of a map in Creel's nftables table, as bytes. Undefined without the nft command; empty if the table does
  * not exist.
  */
-function elements(lab: Lab, node: string, prefix: string[], map: string, sizes: [number, number]) {
+function elements(
+  lab: Lab,
+  node: string,
+  prefix: string[],
+  table: string,
+  map: string,
+  sizes: [number, number],
+) {
   if (!existsSync("/usr/sbin/nft")) return undefined;
-  const { code, stdout } = lab.exec(node, [...prefix, "nft", "-j", "list", "map", "ip", "creel", map]);
+  const { code, stdout } = lab.exec(node, [...prefix, "nft", "-j", "list", "map", "ip", table, map]);
   if (code !== 0) return [];
   const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: [unknown, unknown][] } }[] };
   const elem = nftables.find((each) => each.map !== undefined)?.map?.elem ?? [];
@@ -33,7 +40,7 @@ function gather(pairs: [string, string][]): Map<string, string[]> {
 /** The backends of published ports in a node's rules: `port/protocol` → `address:port`. */
 export function balancerOf(lab: Lab, node: string): Map<string, string[]> | undefined {
   // (slot, protocol, port) → (address, port), each in four bytes
-  const found = elements(lab, node, [], "slots", [12, 8]);
+  const found = elements(lab, node, [], "creel", "slots", [12, 8]);
   return (
     found &&
     gather(
@@ -45,9 +52,23 @@ export function balancerOf(lab: Lab, node: string): Map<string, string[]> | unde
   );
 }
 
-/** The backends of virtual addresses in a container's rules. */
-export function virtualAddressesOf(lab: Lab, node: string, pid: number): Map<string, string[]> | undefined {
-  // (slot, address) → address
-  const found = elements(lab, node, ["nsenter", "-t", String(pid), "-n"], "slots", [8, 4]);
-  return found && gather(found.map(([key, value]) => [address(key.subarray(4)), address(value)]));
+/** The backends of virtual addresses that a container uses: those of its networks' tables, unless it has its own. */
+export function virtualAddressesOf(
+  lab: Lab,
+  node: string,
+  pid: number,
+  networks: string[],
+): Map<string, string[]> | undefined {
+  const tables = networks.map((id) => [`${lab.execRoot(node)}/net/overlays/${id}`, "creel_balancer"]);
+  const all = new Map<string, string[]>();
+  for (const [namespace, table] of [...tables, [`/proc/${pid}/ns/net`, "creel"]]) {
+    // (slot, address) → address
+    const found = elements(lab, node, ["nsenter", `--net=${namespace}`], table!, "slots", [8, 4]);
+    if (found === undefined) return undefined;
+    for (const [vip, backends] of gather(
+      found.map(([key, value]) => [address(key.subarray(4)), address(value)]),
+    ))
+      all.set(vip, backends);
+  }
+  return all;
 }

@@ -9,6 +9,8 @@ use lexopt::prelude::*;
 use crate::log_level;
 use crate::logs::driver::Defaults;
 use crate::logs::options;
+use crate::network::{BridgeSettings, SubnetPool};
+
 use creel_runtime::user_namespace::IdMap;
 
 use crate::runtimes::Runtimes;
@@ -25,6 +27,7 @@ pub struct Config {
     pub storage_driver: Option<String>,
     pub data_path_addr: Option<Ipv4Addr>,
     pub data_path_port: u16,
+    pub bridges: BridgeSettings,
     pub pidfile: Option<PathBuf>,
     /// Path of creel-shim; by default beside the engine.
     pub shim: Option<PathBuf>,
@@ -53,6 +56,10 @@ Usage: creel-engine [OPTIONS]
       --storage-driver NAME   overlay2, btrfs, vfs or devicemapper (default: the data root's, else btrfs on btrfs, else overlay2)
       --data-path-addr IP     this node's address for overlay networks (default: as set by Networks.SetDataPath)
       --data-path-port PORT   UDP port of overlay networks (default 4789)
+      --bip IP/LENGTH         the address of the default bridge
+      --default-address-pool base=SUBNET,size=LENGTH
+                              where bridge networks get their subnets (may be given several times)
+      --mtu BYTES             the MTU of bridge networks (default: the uplink's, at most 1500)
       --pidfile PATH          where to write the process id
       --add-runtime NAME=PATH a further OCI runtime (may be given several times; runc and crun are found on the PATH)
       --default-runtime NAME  the one that makes containers which ask for none (default creel)
@@ -84,6 +91,7 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
         storage_driver: None,
         data_path_addr: None,
         data_path_port: 4789,
+        bridges: BridgeSettings::default(),
         pidfile: None,
         shim: None,
         runtimes: Runtimes::new(&[], "")?,
@@ -121,6 +129,14 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
                     };
                 }
                 Long("data-path-port") => config.data_path_port = arguments.value()?.parse()?,
+                Long("bip") => {
+                    config.bridges.bip = Some(BridgeSettings::parse_bip(&arguments.value()?.string()?)?)
+                }
+                Long("default-address-pool") => config
+                    .bridges
+                    .pools
+                    .extend(SubnetPool::parse(&arguments.value()?.string()?)?),
+                Long("mtu") => config.bridges.mtu = Some(arguments.value()?.parse()?),
                 Long("pidfile") => config.pidfile = Some(arguments.value()?.into()),
                 Long("shim") => config.shim = Some(arguments.value()?.into()),
                 Long("userns-remap") => {

@@ -93,7 +93,13 @@ impl Engine {
             || Host::open(host_config).map_err(|e| EngineError::internal(format!("open the network: {e}")));
         let host = blocking(opened).await?;
         let starts = Arc::new(StartLimiter::default());
-        let networks = Networks::open(config.data_root.join("networks"), host, starts.clone()).await?;
+        let networks = Networks::open(
+            config.data_root.join("networks"),
+            host,
+            config.bridges.clone(),
+            starts.clone(),
+        )
+        .await?;
         init::install(&config.data_root)?;
         prepare_parent(&config.cgroup_parent)
             .map_err(|e| EngineError::io(format_args!("prepare the cgroup {}", config.cgroup_parent), e))?;

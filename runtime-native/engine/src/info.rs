@@ -31,10 +31,11 @@ pub fn info(engine: &Engine) -> InfoReply {
         format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
              net.netfilter.nf_conntrack_max")
     }));
+    warnings.extend(engine.networks.misplaced_bridges());
     let routes = engine.networks.host_routes().unwrap_or_default();
     warnings.extend(engine.networks.ingress_overlap(&routes).map(|(subnet, route)| {
-        format!("WARNING: the ingress network ({subnet}) overlaps this node's route to {route}, so published ports or hosts \
-             in that subnet may be unreachable: remove the network, and create it with --ingress and another --subnet")
+        format!("WARNING: the ingress network ({subnet}) overlaps this node's route to {route}, so tasks with published ports \
+             cannot connect to hosts in that subnet: remove the network, and create it with --ingress and another --subnet")
     }));
     InfoReply {
         engine_version: env!("CARGO_PKG_VERSION").into(),

@@ -13,13 +13,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const GET: u16 = (1 << 8) | 1;
-const DELETE: u16 = (1 << 8) | 2;
+pub(crate) const GET: u16 = (1 << 8) | 1;
+pub(crate) const DELETE: u16 = (1 << 8) | 2;
 const GET_STATISTICS: u16 = (1 << 8) | 5;
 const ENTRIES: u16 = 1;
-const TUPLE_ORIGINAL: u16 = 1;
-const TUPLE_REPLY: u16 = 2;
-const STATUS: u16 = 3;
+pub(crate) const TUPLE_ORIGINAL: u16 = 1;
+pub(crate) const TUPLE_REPLY: u16 = 2;
+pub(crate) const STATUS: u16 = 3;
 const SEEN_REPLY: u32 = 1 << 1;
 const PROTOCOL_INFO: u16 = 4;
 const PROTOCOL_INFO_TCP: u16 = 1;
@@ -31,8 +31,8 @@ const TUPLE_PROTOCOL: u16 = 2;
 const PROTOCOL_NUMBER: u16 = 1;
 const PROTOCOL_SOURCE_PORT: u16 = 2;
 const PROTOCOL_DESTINATION_PORT: u16 = 3;
-const IP_SOURCE: u16 = 1;
-const IP_DESTINATION: u16 = 2;
+pub(crate) const IP_SOURCE: u16 = 1;
+pub(crate) const IP_DESTINATION: u16 = 2;
 const ALL_FAMILIES: [u8; 4] = [0; 4];
 const QUEUE: usize = 256;
 /// Changes come in bursts, and each flush reads the kernel's whole table, which all namespaces share.
@@ -166,24 +166,43 @@ fn run(commands: &Receiver<Command>) {
             continue;
         }
         let mut seen = BTreeSet::new();
-        for netns in namespaces.iter().filter(|n| seen.insert(n.identity())) {
-            if let Err(error) = flush(netns, &obsolete) {
-                tracing::debug!(%error, "cannot flush obsolete connections; they end by timeout");
-            }
+        namespaces.retain(|netns| seen.insert(netns.identity()));
+        let log = |error| tracing::debug!(%error, "cannot flush obsolete connections; they end by timeout");
+        // An overlay's namespace translates the connections whose sockets are in sandboxes.
+        let mut translated = HashSet::new();
+        namespaces.retain(|netns| {
+            flush(netns, &obsolete, &mut translated)
+                .map_err(log)
+                .unwrap_or(true)
+        });
+        if obsolete.removed.is_empty() {
+            continue;
+        }
+        // Connections that the other side has closed go on: there may be data to read.
+        let is_dead = |own, peer: SocketAddr| {
+            obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer))
+        };
+        for netns in &namespaces {
+            abort_connections(netns, is_dead).unwrap_or_else(log);
         }
     }
 }
 
-/// Deletes the obsolete conntrack entries of a namespace.
-fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
+/// Deletes the obsolete conntrack entries of a namespace, and adds the ends of the established ones to `translated`. Returns
+/// whether the namespace has connections at all.
+fn flush(
+    netns: &Netns,
+    obsolete: &Obsolete,
+    translated: &mut HashSet<(SocketAddr, SocketAddr)>,
+) -> Result<bool> {
     let what = || "read the tracked connections".into();
     let mut socket = netns
         .run(|| Socket::open(libc::NETLINK_NETFILTER))?
         .context(what)?;
     if entry_count(&mut socket).context(what)? == Some(0) {
-        return Ok(());
+        return Ok(false);
     }
-    let (mut entries, mut translated) = (Vec::new(), HashSet::new());
+    let mut entries = Vec::new();
     let dump = Message::new(GET, 0, &ALL_FAMILIES);
     socket
         .query_each(dump, true, |_, payload| {
@@ -217,13 +236,7 @@ fn flush(netns: &Netns, obsolete: &Obsolete) -> Result<()> {
             translated.extend(entry.established);
         }
     }
-    if obsolete.removed.is_empty() {
-        return Ok(());
-    }
-    // Connections that the other side has closed go on: there may be data to read.
-    abort_connections(netns, |own, peer| {
-        obsolete.removed.contains(&peer.ip()) || translated.contains(&(own, peer))
-    })
+    Ok(true)
 }
 
 /// The number of conntrack entries in the socket's namespace; none if the kernel does not report it.
@@ -311,7 +324,13 @@ fn udp_port(tuple: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes(port.try_into().ok()?))
 }
 
-fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
+/// The transport protocol of a tuple.
+pub(crate) fn protocol(tuple: &[u8]) -> Option<u8> {
+    let protocol = Attributes::parse(Attributes::parse(tuple).get(TUPLE_PROTOCOL)?);
+    protocol.get(PROTOCOL_NUMBER)?.first().copied()
+}
+
+pub(crate) fn address(tuple: &[u8], which: u16) -> Option<IpAddr> {
     let ip = Attributes::parse(Attributes::parse(tuple).get(TUPLE_IP)?);
     match ip.get(which) {
         Some(bytes) => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),

@@ -5,6 +5,7 @@ use crate::dns::Dns;
 use crate::error::{Error, Kind, Result};
 use crate::firewall::HostFirewall;
 use crate::host_table::HostTable;
+use crate::ingress_routes;
 use crate::link::{Links, Peer as LinkPeer};
 use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
 use crate::netns::{self, Netns};
@@ -34,6 +35,10 @@ pub(crate) struct Controller {
     pub(crate) conntrack: ConntrackFlusher,
     underlay: Option<Ipv4Addr>,
     pub(crate) vxlan_port: u16,
+    /// The MTU of bridges without their own; none: that of the uplink.
+    pub(crate) default_mtu: Option<u32>,
+    /// The node's IPv4 addresses, when they were last read.
+    pub(crate) node_addresses: BTreeSet<Ipv4Addr>,
     pub(crate) tunnel: Tunnel,
     pub(crate) networks: BTreeMap<String, Network>,
     pub(crate) sandboxes: BTreeMap<String, Sandbox>,
@@ -52,8 +57,10 @@ impl Controller {
             table: HostTable::new(netns.run(Nft::open_here)??),
             spoof_guard: SpoofGuard::default(),
             firewall: HostFirewall::default(),
+            ports: PortAllocator::new(&netns)?,
             netns,
-            ports: PortAllocator::default(),
+            default_mtu: None,
+            node_addresses: BTreeSet::new(),
             records,
             dns,
             conntrack: ConntrackFlusher::start()?,
@@ -71,6 +78,13 @@ impl Controller {
         };
         controller.restore()?;
         controller.rebuild_host_table()?;
+        for interface in controller.host_ingress() {
+            if let Err(error) =
+                ingress_routes::remove_address(&controller.netns, &mut controller.links, &interface)
+            {
+                tracing::warn!(%error, "the ingress network's subnet stays in the node's routes");
+            }
+        }
         Ok(controller)
     }
 
@@ -123,14 +137,14 @@ impl Controller {
         Ok(index)
     }
 
-    pub(crate) fn program_peers(&mut self, network: &mut Network) -> Result<()> {
-        if let Devices::Overlay(overlay) = &mut network.devices {
-            let here = self.data_path()?;
-            for peer in network.record.peers.values() {
-                overlay.set_peer(peer, here)?;
-            }
+    /// Writes what the kernel needs to know of an overlay's record.
+    pub(crate) fn program(&mut self, id: &str) -> Result<()> {
+        if !self.networks[id].is_overlay() {
+            return Ok(());
         }
-        Ok(())
+        let here = self.data_path()?;
+        let network = self.networks.get_mut(id).expect("was just read");
+        network.program(here, &self.silent_nodes)
     }
 
     /// This node's data-path address: the configured one, or else the source address of the default route.
@@ -220,6 +234,7 @@ impl Controller {
         };
         self.networks.insert(id.clone(), Network::new(record, devices));
         let finish = |controller: &mut Self| {
+            controller.program(&id)?;
             controller.rebuild_host_table()?;
             controller.save_network(&id)
         };
@@ -356,11 +371,18 @@ impl Controller {
         self.conntrack.flush(namespaces, endpoint.addresses().collect());
     }
 
-    /// The node's own namespace, and those of the sandboxes on a network.
+    /// The namespaces that track connections on an overlay: the node's, the overlay's, and those of its sandboxes.
     pub(crate) fn namespaces_on(&self, network: &str) -> Vec<Netns> {
         let inside = self.sandboxes.values().filter(|s| s.endpoint(network).is_some());
         let inside = inside.map(|s| s.netns.clone());
-        std::iter::once(self.netns.clone()).chain(inside).collect()
+        let overlay = self.networks.get(network).and_then(|n| match &n.devices {
+            Devices::Overlay(overlay) => Some(overlay.netns.clone()),
+            _ => None,
+        });
+        std::iter::once(self.netns.clone())
+            .chain(overlay)
+            .chain(inside)
+            .collect()
     }
 
     pub(crate) fn sandbox_ids(&self) -> Vec<String> {

@@ -40,10 +40,8 @@ impl Controller {
                 },
             )?;
             spec.encrypted = true;
-            for peer in network.record.peers.values() {
-                overlay.set_peer(peer, address)?;
-            }
         }
+        network.program(address, &self.silent_nodes)?;
         self.update_tunnel()?;
         self.rebuild_host_table()?;
         self.save_network(id)

@@ -3,6 +3,7 @@
 use crate::address::{Family, Mac};
 use crate::controller::{Controller, veth_name};
 use crate::error::{Error, Kind, Result};
+use crate::host_routes::ETHERNET_MTU;
 use crate::link::Peer as LinkPeer;
 use crate::model::{Endpoint, Protocol};
 use crate::network::Spec;
@@ -100,7 +101,8 @@ impl Controller {
         self.add_endpoint(endpoint)?;
         let network = self.networks.get_mut(&endpoint.network_id).expect("checked");
         let sandbox = self.sandboxes.get_mut(&endpoint.sandbox).expect("checked");
-        let mtu = network.mtu();
+        let uplink = || self.links.uplink_mtu().min(ETHERNET_MTU);
+        let mtu = network.mtu(|| self.default_mtu.unwrap_or_else(uplink));
         let isolated = matches!(&network.record.spec, Spec::Bridge(b) if !b.icc);
         let (on_overlay, macvlan) = (network.is_overlay(), network.record.spec.macvlan());
         let (bridge, links) = network.devices.bridge(&mut self.links);
@@ -293,12 +295,13 @@ impl Controller {
             true => &Family::ALL,
             false => &[Family::V4],
         };
-        let vips = networks
-            .iter()
-            .flat_map(|n| n.record.spec.vips_of_families(&n.vips(&self.silent_nodes)));
-        sandbox
-            .table
-            .rebuild(families, &vips.collect::<Vec<_>>(), &ingress)?;
+        let mut vips = Vec::new();
+        for network in &networks {
+            let spec = &network.record.spec;
+            let own = sandbox.endpoint(spec.id()).expect("it is connected").address;
+            vips.extend(spec.vips_of_families(&network.vips_of(own, &self.silent_nodes)));
+        }
+        sandbox.table.rebuild(families, &vips, &ingress)?;
         if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
             sandbox.answer_by_mark(network)?;
             sandbox.update_return_routes(network)?;

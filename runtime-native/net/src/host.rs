@@ -1,6 +1,5 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
-use crate::address::Subnet;
 use crate::background::BackgroundThread;
 use crate::conntrack_limit;
 use crate::controller::Controller;
@@ -8,12 +7,14 @@ use crate::dns::Dns;
 use crate::error::Result;
 use crate::firewall::watch;
 use crate::host_listeners::{HostListener, host_listeners};
+use crate::host_routes::Route;
+use crate::ingress_routes;
 use crate::link::Links;
 use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec, Update};
 use crate::netns::{self, Netns};
 use crate::netns_pool::NetnsPool;
 use crate::network::Spec;
-use crate::node_probe;
+use crate::node_probe::{self, NodePath};
 use crate::peer_keys::PublicKey;
 use crate::sandbox::PreparedNetns;
 use std::net::Ipv4Addr;
@@ -59,7 +60,7 @@ impl Host {
         let (probing, updating) = (controller.clone(), controller.clone());
         let probe = node_probe::start(
             &netns,
-            move || lock(&probing).other_nodes(),
+            move || lock(&probing).paths_to_try().0.into_keys().collect(),
             move |silent| lock(&updating).set_silent_nodes(silent),
         )?;
         let blocked = Arc::new(Mutex::new(Vec::new()));
@@ -192,10 +193,12 @@ impl Host {
     }
 
     /// The programs of the host that listen on ports. Published ports that they no longer have are given to the cluster's
-    /// services. Agents call this every few seconds, so the process that encrypts networks is checked, too.
+    /// services. Agents call this every few seconds, so the process that encrypts networks and the routes
+    /// to the ingress network are checked, too.
     pub fn listeners(&self) -> Result<Vec<HostListener>> {
         let netns = {
             let mut controller = self.controller();
+            controller.route_ingress();
             controller.revive_tunnel()?;
             if controller.table.ingress_filter().has_listeners() {
                 controller.update_ingress()?;
@@ -205,9 +208,20 @@ impl Host {
         host_listeners(&netns)
     }
 
-    /// The subnets that this node has routes for, which a new network must avoid.
-    pub fn routed_subnets(&self) -> Result<Vec<Subnet>> {
-        Links::open(&self.netns)?.routed_subnets()
+    /// The routes of this node, which a new network should avoid.
+    pub fn routes(&self) -> Result<Vec<Route>> {
+        Links::open(&self.netns)?.routes()
+    }
+
+    /// Sets the MTU for new endpoints of bridges without their own; none: that of the uplink, but at most 1500.
+    pub fn set_default_mtu(&self, mtu: Option<u32>) {
+        self.controller().default_mtu = mtu;
+    }
+
+    /// Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds.
+    pub fn try_paths(&self) -> Result<Vec<NodePath>> {
+        let (nodes, mtu) = self.controller().paths_to_try();
+        node_probe::try_paths(&self.netns, &nodes, mtu)
     }
 
     /// Called when the process ends: removes Creel's rules from the host's firewall and restores its forwarding
@@ -215,6 +229,15 @@ impl Host {
     /// the rules.
     pub fn release_firewall(&self) -> Result<()> {
         self.controller().release_firewall()
+    }
+
+    /// Called when the process ends and that of an earlier release follows, which needs the node's ingress address on its interface.
+    pub fn prepare_downgrade(&self) -> Result<()> {
+        let mut controller = self.controller();
+        let interfaces = controller.host_ingress();
+        interfaces
+            .iter()
+            .try_for_each(|i| ingress_routes::restore_address(&self.netns, &mut controller.links, i))
     }
 
     /// Removes all sandboxes, networks and packet rules: when the node leaves a cluster, or for uninstalling.

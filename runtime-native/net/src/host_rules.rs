@@ -1,6 +1,8 @@
 //! The sets and chains of the node's own namespace, the same for both versions of IP: published ports, isolation and masquerading.
 
 use crate::address::{Family, Prefix, octets};
+use crate::ingress_routes::HostIngress;
+use crate::ingress_rules;
 use crate::model::Protocol;
 use crate::nft::{Batch, Data, Element, Expr, Hook, Map, Verdict, ct, meta, rules};
 use std::net::IpAddr;
@@ -68,7 +70,7 @@ pub(crate) fn sets(batch: &mut Batch, interfaces: &[HostInterface]) {
 }
 
 /// `restrict_forwarding`: drops forwarded packets unless they are from or to Creel's interfaces.
-pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool) {
+pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool, ingress: &[HostIngress]) {
     let family = batch.ip_family();
     let hook = |kind, number, priority| {
         Some(Hook {
@@ -97,7 +99,7 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool) {
     batch.rule("loopback-guard", then(guard, drop()));
 
     batch.chain(PUBLISH, None);
-    // With br_netfilter the kernel would drop a bridge's answers to ::1, so connections there are refused.
+    // With br_netfilter the kernel would drop a bridge's answers to ::1, so connections there are left to the proxy.
     let reachable = match family {
         Family::V4 => Vec::new(),
         Family::V6 => rules::masked(rules::destination(family, 0), &family.loopback(), false).to_vec(),
@@ -112,13 +114,17 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool) {
         );
     }
 
-    for (name, number) in [("prerouting", Hook::PREROUTING), ("output", Hook::OUTPUT)] {
-        batch.chain(name, hook("nat", number, -100));
+    batch.chain("prerouting", hook("nat", Hook::PREROUTING, -100));
+    batch.chain("output", hook("nat", Hook::OUTPUT, -100));
+    batch.chain("forward", hook("filter", Hook::FORWARD, 0));
+    batch.chain("postrouting", hook("nat", Hook::POSTROUTING, 100));
+    ingress_rules::write(batch, ingress);
+
+    for name in ["prerouting", "output"] {
         let local = rules::to_local_address().to_vec();
         batch.rule(name, then(local, Expr::Verdict(Verdict::Jump(PUBLISH.into()))));
     }
 
-    batch.chain("forward", hook("filter", Hook::FORWARD, 0));
     let known = rules::any_of(ct::STATE, ct::ESTABLISHED | ct::RELATED).to_vec();
     batch.rule("forward", then(known, accept()));
     if restrict_forwarding {
@@ -146,7 +152,6 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool) {
         );
     }
 
-    batch.chain("postrouting", hook("nat", Hook::POSTROUTING, 100));
     let from_loopback = rules::masked(rules::source(family, 0), &family.loopback(), true);
     let to_bridges = rules::interface_in(meta::OIFNAME, "bridges", false);
     let own = [rules::source(family, 0), rules::is_in("subnets")];
@@ -172,7 +177,7 @@ pub(crate) fn chains(batch: &mut Batch, restrict_forwarding: bool) {
 /// br_netfilter they pass this chain too, with the same bridge as input and output.
 fn drop_foreign_forwarding(batch: &mut Batch) {
     let name = |key, into| Expr::Meta { key, into };
-    batch.set("same-bridge", 32, Map::Dynamic);
+    batch.set("same-bridge", 32, Map::Dynamic(None));
     batch.chain("foreign-forward", None);
     // nf_tables cannot compare two registers, so the input name is added to a set as a pair, and the real pair is
     // looked up there.

@@ -4,6 +4,8 @@ use crate::address::{Family, octets};
 use crate::error::Result;
 use crate::host_rules::{self, HostInterface, PUBLISH, address_and_port_key, port_key};
 use crate::ingress_filter::IngressFilter;
+use crate::ingress_routes::HostIngress;
+use crate::ingress_rules;
 use crate::model::{Endpoint, IngressPort, PublishedPort};
 use crate::nft::{Batch, Data, Element, Expr, Nft, TABLE, rules};
 use crate::nft_balancer::{BalancerSets, NftBalancer};
@@ -20,8 +22,13 @@ const INGRESS: BalancerSets = BalancerSets {
             modulus: n as u32,
             into: 0,
         }];
+        let mark = match family {
+            Family::V4 => ingress_rules::mark_connection(),
+            Family::V6 => Vec::new(),
+        };
         [
-            &slot[..],
+            &mark[..],
+            &slot,
             &rules::protocol_and_port(1),
             &rules::translate_by(family, "slots"),
         ]
@@ -33,6 +40,8 @@ const INGRESS: BalancerSets = BalancerSets {
 pub(crate) struct FamilyRules {
     pub(crate) family: Family,
     pub(crate) interfaces: Vec<HostInterface>,
+    /// Those of them that are on an ingress network; for IPv4 only.
+    pub(crate) ingress: Vec<HostIngress>,
     /// Whether forwarded packets are dropped unless they are from or to these interfaces.
     pub(crate) restrict_forwarding: bool,
     /// Addresses of containers that may not open connections.
@@ -84,7 +93,7 @@ impl HostTable {
         for wanted in families {
             batch.select(wanted.family).restart();
             host_rules::sets(&mut batch, &wanted.interfaces);
-            host_rules::chains(&mut batch, wanted.restrict_forwarding);
+            host_rules::chains(&mut batch, wanted.restrict_forwarding, &wanted.ingress);
             host_rules::block_new_connections(&mut batch, &wanted.blocked);
             filter.write(&mut batch, PUBLISH);
             let balance = Expr::LookupVerdict {

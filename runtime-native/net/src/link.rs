@@ -335,6 +335,19 @@ impl Links {
         }
     }
 
+    /// A link's MTU.
+    pub(crate) fn mtu(&mut self, index: u32) -> Result<u32> {
+        let m = Message::new(libc::RTM_GETLINK, 0, &ifinfo(index, 0, 0));
+        let found = self
+            .socket
+            .query(m, false)
+            .context(|| format!("look up link {index}"))?;
+        let link = found.iter().find_map(|(_, p)| parse(p));
+        Ok(link
+            .ok_or_else(|| Error::new(Kind::NotFound, format!("no link {index}")))?
+            .mtu)
+    }
+
     /// A link's index by its name.
     pub fn index(&mut self, name: &str) -> Result<u32> {
         self.socket.index(name).map_err(|e| match e.raw_os_error() {

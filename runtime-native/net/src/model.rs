@@ -45,7 +45,7 @@ pub struct BridgeSpec {
     pub subnet: Subnet,
     /// The bridge's address, which is the containers' default gateway.
     pub gateway: Ipv4Addr,
-    /// 0: 1500.
+    /// 0: the default of the node.
     pub mtu: u32,
     /// Whether connections to and from other networks are blocked.
     pub internal: bool,

@@ -4,14 +4,15 @@ use crate::address::{Family, Prefix, Subnet};
 use crate::error::{Error, Kind, Result};
 use crate::host_rules::HostInterface;
 use crate::host_table::IngressBackend;
+use crate::ingress_routes::HostIngress;
 use crate::link::Links;
 use crate::model::{
     Balancer, BridgeSpec, IngressPort, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer,
 };
 use crate::netns::Netns;
-use crate::overlay::Overlay;
-use crate::sandbox_table::Vip;
+use crate::overlay::{IPV6_MIN_MTU, Overlay};
 use crate::sysctl;
+use crate::vip_rules::Vip;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -194,12 +195,26 @@ impl Network {
         }
     }
 
-    pub(crate) fn mtu(&self) -> u32 {
+    /// The same, if this is the ingress network.
+    pub(crate) fn host_ingress(&self) -> Option<HostIngress> {
+        match &self.record.spec {
+            Spec::Overlay(o) if o.ingress => Some(HostIngress {
+                name: crate::overlay::host_interface_name(o),
+                address: o.node_address?,
+                subnet: o.subnet,
+            }),
+            _ => None,
+        }
+    }
+
+    /// The MTU of a new endpoint; `default` gives that of bridges without their own.
+    pub(crate) fn mtu(&self, default: impl FnOnce() -> u32) -> u32 {
         match (&self.record.spec, &self.devices) {
             (Spec::Bridge(b), _) if b.mtu > 0 => b.mtu,
             (Spec::Macvlan(m), _) => m.mtu,
             (_, Devices::Overlay(o)) => o.mtu,
-            _ => 1500,
+            (spec, _) if spec.has(Family::V6) => default().max(IPV6_MIN_MTU),
+            _ => default(),
         }
     }
 
@@ -228,6 +243,33 @@ impl Network {
 
     pub(crate) fn vips(&self, silent: &BTreeSet<Ipv4Addr>) -> Vec<Vip> {
         self.balancers(silent).filter_map(|b| vip_of(&b)).collect()
+    }
+
+    /// Whether one table translates the virtual addresses for all sandboxes. Each of them still translates those that may lead to
+    /// itself, because it would drop packets that arrive with its own address as the source.
+    pub(crate) fn shares_balancer(&self) -> bool {
+        matches!(&self.devices, Devices::Overlay(overlay) if overlay.shares_balancer())
+    }
+
+    /// The virtual addresses that the sandbox with this address translates itself.
+    pub(crate) fn vips_of(&self, own: Ipv4Addr, silent: &BTreeSet<Ipv4Addr>) -> Vec<Vip> {
+        let shared = self.shares_balancer();
+        let all = self.record.balancers.values();
+        all.filter(|balancer| !shared || balancer.backends.iter().any(|b| b.address == own))
+            .filter_map(|balancer| vip_of(&without_nodes(balancer, &self.record.peers, silent)))
+            .collect()
+    }
+
+    /// Writes the locations of addresses and the virtual addresses of an overlay anew; `here` is this node's data-path address.
+    pub(crate) fn program(&mut self, here: Ipv4Addr, silent: &BTreeSet<Ipv4Addr>) -> Result<()> {
+        let vips = self.vips(silent);
+        if let Devices::Overlay(overlay) = &mut self.devices {
+            overlay.write_vips(&vips)?;
+            for peer in self.record.peers.values() {
+                overlay.set_peer(peer, here)?;
+            }
+        }
+        Ok(())
     }
 
     /// The ports that are published on every node.
@@ -312,15 +354,11 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
         }
         return Ok(link.index);
     }
-    let routed = if spec.no_ipv4 {
-        Vec::new()
-    } else {
-        links.routed_subnets()?
-    };
-    if let Some(other) = routed.iter().find(|s| s.overlaps(&spec.subnet)) {
+    let routed = if spec.no_ipv4 { Vec::new() } else { links.routes()? };
+    if let Some(other) = routed.iter().find(|route| route.excludes(spec.subnet)) {
         let text = format!(
-            "the subnet {} overlaps {other}, which this node already has a route for",
-            spec.subnet
+            "the subnet {} overlaps {}, which this node already has a route for",
+            spec.subnet, other.subnet
         );
         return Err(Error::new(Kind::Conflict, text));
     }

@@ -4,13 +4,14 @@
 
 use crate::background::BackgroundThread;
 use crate::error::{Context, Result};
+use crate::ingress_routes::PROBE_ADDRESS;
 use crate::netns::Netns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Between two requests to a node.
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -18,6 +19,13 @@ const INTERVAL: Duration = Duration::from_millis(400);
 const MISSED: u32 = 3;
 /// In clusters of more than 200 nodes, the interval grows with the nodes, so that the load stays the same.
 const INTERVAL_PER_NODE: Duration = Duration::from_millis(2);
+
+/// The sizes of IP packets that [`try_paths`] sends, beside the MTU.
+const SIZES: [u32; 10] = [SMALLEST, 576, 1000, 1200, 1250, 1300, 1350, 1400, 1450, 4000];
+/// An IP header and an ICMP header.
+const SMALLEST: u32 = 28;
+const ATTEMPTS: usize = 3;
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const ECHO_REPLY: u8 = 0;
 const ECHO_REQUEST: u8 = 8;
@@ -62,7 +70,7 @@ fn run(
             return;
         }
         // All answers are read first: this thread may have waited long for the processor.
-        while let Some(address) = next_answer(socket, id) {
+        while let Some((address, _)) = next_answer(socket, id) {
             if let Some(node) = probed.get_mut(&address) {
                 (node.has_answered, node.missed) = (true, 0);
             }
@@ -80,13 +88,91 @@ fn run(
                 }
             }
         }
+        if !wanted.is_empty() {
+            bind(socket);
+        }
         for address in wanted {
             let node = probed.entry(address).or_default();
             node.missed = node.missed.saturating_add(1);
             // A request that cannot be sent is not answered either.
-            let _ = socket.send_to(&request(id, node.missed as u16), (address, 0));
+            let _ = socket.send_to(&request(id, node.missed as u16, SMALLEST), (address, 0));
         }
     }
+}
+
+/// The way to another node and back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodePath {
+    /// That node's data-path address.
+    pub node: Ipv4Addr,
+    /// The size of the largest packets that containers send.
+    pub mtu: u32,
+    /// The largest of the tried sizes that came back; 0: none.
+    pub passed: u32,
+}
+
+/// Tries the paths to `nodes`: their ingress addresses, each with the data-path address.
+pub(crate) fn try_paths(
+    netns: &Netns,
+    nodes: &BTreeMap<Ipv4Addr, Ipv4Addr>,
+    mtu: u32,
+) -> Result<Vec<NodePath>> {
+    let socket = netns
+        .run(open_socket)?
+        .context(|| "try the paths to other nodes".into())?;
+    bind(&socket);
+    let id = !(std::process::id() as u16);
+    let path = |node: &Ipv4Addr| NodePath {
+        node: *node,
+        mtu,
+        passed: 0,
+    };
+    let mut paths: BTreeMap<_, _> = nodes
+        .iter()
+        .map(|(address, node)| (*address, path(node)))
+        .collect();
+    let read = |paths: &mut BTreeMap<Ipv4Addr, NodePath>| {
+        while let Some((address, size)) = next_answer(&socket, id) {
+            paths
+                .entry(address)
+                .and_modify(|path| path.passed = path.passed.max(size.into()));
+        }
+    };
+    for _ in 0..ATTEMPTS {
+        for address in nodes.keys() {
+            let sizes = SIZES.into_iter().filter(|size| *size < mtu).chain([mtu]);
+            for size in sizes.filter(|size| *size > paths[address].passed) {
+                let _ = socket.send_to(&request(id, size as u16, size), (*address, 0));
+            }
+            read(&mut paths);
+        }
+        let end = Instant::now() + ATTEMPT_TIMEOUT;
+        while Instant::now() < end && paths.values().any(|path| path.passed < mtu) {
+            std::thread::sleep(Duration::from_millis(5));
+            read(&mut paths);
+        }
+    }
+    Ok(paths.into_values().collect())
+}
+
+/// Gives the socket the source that is routed to the ingress network. This fails only while the loopback interface is down.
+fn bind(socket: &UdpSocket) {
+    let name = libc::sockaddr_in {
+        sin_family: libc::AF_INET as libc::sa_family_t,
+        sin_port: 0,
+        sin_addr: libc::in_addr {
+            s_addr: u32::from_ne_bytes(PROBE_ADDRESS.octets()),
+        },
+        sin_zero: [0; 8],
+    };
+    // SAFETY: an address and its size.
+    unsafe {
+        libc::bind(
+            socket.as_raw_fd(),
+            (&raw const name).cast(),
+            size_of_val(&name) as libc::socklen_t,
+        )
+    };
 }
 
 /// A socket for ICMP that only receives answers to echo requests. Its packets have no ports, but otherwise it is used like a
@@ -110,19 +196,20 @@ fn open_socket() -> io::Result<UdpSocket> {
     }
 }
 
-/// An echo request: type, code, checksum, identifier, sequence number.
-fn request(id: u16, sequence: u16) -> [u8; 8] {
+/// An echo request: type, code, checksum, identifier, sequence number, and zeros until the IP packet has this size.
+fn request(id: u16, sequence: u16, size: u32) -> Vec<u8> {
     let sum = (u32::from(ECHO_REQUEST) << 8) + u32::from(id) + u32::from(sequence);
     let checksum = !((sum & 0xffff) + (sum >> 16)) as u16;
-    let mut packet = [ECHO_REQUEST, 0, 0, 0, 0, 0, 0, 0];
+    let mut packet = vec![0; 8 + size.saturating_sub(SMALLEST) as usize];
+    packet[0] = ECHO_REQUEST;
     packet[2..4].copy_from_slice(&checksum.to_be_bytes());
     packet[4..6].copy_from_slice(&id.to_be_bytes());
-    packet[6..].copy_from_slice(&sequence.to_be_bytes());
+    packet[6..8].copy_from_slice(&sequence.to_be_bytes());
     packet
 }
 
-/// The sender of the next answer to a request with this identifier; none if there are no more.
-fn next_answer(socket: &UdpSocket, id: u16) -> Option<Ipv4Addr> {
+/// The sender and sequence number of the next answer to a request with this identifier; none if there are no more.
+fn next_answer(socket: &UdpSocket, id: u16) -> Option<(Ipv4Addr, u16)> {
     let mut packet = [0; 128];
     loop {
         let (length, from) = match socket.recv_from(&mut packet) {
@@ -133,11 +220,11 @@ fn next_answer(socket: &UdpSocket, id: u16) -> Option<Ipv4Addr> {
         };
         // The packet begins with its IP header, whose length in words is in the first byte.
         let header = usize::from(packet[0] & 0xf) * 4;
-        let answered = packet[..length].get(header + 4..header + 6);
+        let answered = packet[..length].get(header + 4..header + 8);
         if let (Some(answered), IpAddr::V4(address)) = (answered, from.ip())
-            && answered == id.to_be_bytes()
+            && answered[..2] == id.to_be_bytes()
         {
-            return Some(address);
+            return Some((address, u16::from_be_bytes([answered[2], answered[3]])));
         }
     }
 }

@@ -2,12 +2,17 @@
 
 use crate::address::Mac;
 use crate::error::{Error, Kind, Result};
+use crate::host_routes::ETHERNET_MTU;
 use crate::link::{Links, Peer as LinkPeer};
 use crate::model::{OverlaySpec, Peer};
 use crate::netns::{self, Netns};
+use crate::network::Spec;
 use crate::nft::Nft;
+use crate::shared_balancer::{self, SharedBalancer};
 use crate::spoof_guard::SpoofGuard;
 use crate::sysctl;
+use crate::vip_rules::Vip;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
@@ -16,7 +21,7 @@ const VXLAN: &str = "vxlan0";
 const HOST_SIDE: &str = "host0";
 const OVERHEAD: u32 = 50;
 /// The kernel disables IPv6 on interfaces with a smaller MTU.
-const IPV6_MIN_MTU: u32 = 1280;
+pub(crate) const IPV6_MIN_MTU: u32 = 1280;
 
 /// The kernel devices of an overlay.
 pub(crate) struct Overlay {
@@ -27,6 +32,14 @@ pub(crate) struct Overlay {
     pub(crate) nft: Nft,
     pub(crate) spoof_guard: SpoofGuard,
     vxlan: u32,
+    /// None: the kernel cannot do this, so each sandbox translates all virtual addresses.
+    balancer: Option<SharedBalancer>,
+    /// The virtual addresses for which the VXLAN device answers ARP.
+    vips: BTreeSet<Ipv4Addr>,
+    /// The hardware addresses of this node's containers.
+    attached: BTreeMap<Ipv4Addr, Mac>,
+    /// On the ingress network: a socket of the node's namespace, and the index of its interface.
+    host_side: Option<(Links, u32)>,
     /// For the IPv6 addresses of peers.
     spec: OverlaySpec,
 }
@@ -55,14 +68,16 @@ impl Overlay {
         host_links: &mut Links,
         underlay: Underlay,
     ) -> Result<Self> {
-        if netns::is_bound(path) {
-            if let Ok(overlay) = Self::open(path, spec) {
-                return Ok(overlay);
-            }
+        let opened = netns::is_bound(path).then(|| Self::open(path, spec));
+        if let Some(Ok(overlay)) = opened {
+            return overlay.connect_host(host, host_links);
+        }
+        if opened.is_some() {
             Self::remove(path, spec, host_links)?;
         }
         let _ = std::fs::remove_file(path);
-        let made = Self::create(path, spec, host, host_links, underlay);
+        let made = Self::create(path, spec, host_links, underlay)
+            .and_then(|made| made.connect_host(host, host_links));
         if made.is_err() {
             let _ = Self::remove(path, spec, host_links);
         }
@@ -84,16 +99,14 @@ impl Overlay {
             bridge,
             mtu: vxlan.mtu,
             vxlan: vxlan.index,
+            balancer: None,
+            vips: BTreeSet::new(),
+            attached: BTreeMap::new(),
+            host_side: None,
         })
     }
 
-    fn create(
-        path: &Path,
-        spec: &OverlaySpec,
-        host: &Netns,
-        host_links: &mut Links,
-        underlay: Underlay,
-    ) -> Result<Self> {
+    fn create(path: &Path, spec: &OverlaySpec, host_links: &mut Links, underlay: Underlay) -> Result<Self> {
         let Underlay {
             tunnel,
             address,
@@ -113,22 +126,9 @@ impl Overlay {
         })?;
         netns.bind(path)?;
         let bridge = links.add_bridge(BRIDGE, None, mtu)?;
-        let vxlan = add_vxlan(&netns, &mut links, bridge, sender, spec, (address, port), mtu)?;
+        add_vxlan(&netns, &mut links, bridge, sender, spec, (address, port), mtu)?;
         links.set_up(bridge)?;
-        let mut overlay = Self {
-            nft: netns.run(Nft::open_here)??,
-            spoof_guard: SpoofGuard::of_overlay(spec),
-            spec: spec.clone(),
-            netns,
-            links,
-            bridge,
-            mtu,
-            vxlan,
-        };
-        if spec.ingress {
-            overlay.add_host_interface(spec, host, host_links)?;
-        }
-        Ok(overlay)
+        Self::open(path, spec)
     }
 
     /// Sends the packets through another underlay. The locations of addresses must be set again. Containers keep their MTU;
@@ -154,38 +154,62 @@ impl Overlay {
         Ok(())
     }
 
-    /// Adds an interface on the overlay to the node's own namespace.
-    fn add_host_interface(&mut self, spec: &OverlaySpec, host: &Netns, host_links: &mut Links) -> Result<()> {
-        let address = spec.node_address.ok_or_else(|| {
+    /// Gives the node an interface on the ingress network. It has no IPv4 address and takes no part in ARP, because the node's
+    /// own addresses may be those of tasks.
+    fn connect_host(mut self, host: &Netns, host_links: &mut Links) -> Result<Self> {
+        if !self.spec.ingress {
+            return Ok(self);
+        }
+        let address = self.spec.node_address.ok_or_else(|| {
             Error::new(
                 Kind::Invalid,
                 "the ingress network needs an address for this node",
             )
         })?;
-        let interface = host_interface_name(spec);
-        host_links.delete(&interface)?;
+        let interface = host_interface_name(&self.spec);
+        if self.links.get(HOST_SIDE)?.is_none() {
+            self.add_host_interface(&interface, address, host, host_links)?;
+        }
+        self.links
+            .set_neighbour(self.vxlan, address.into(), Mac::derived(address))?;
+        let settings = [
+            ("route_localnet", "1"),
+            ("arp_ignore", "8"),
+            ("src_valid_mark", "1"),
+        ];
+        sysctl::write(
+            host,
+            &settings.map(|(name, value)| (sysctl::interface_setting(&interface, name), value)),
+        )?;
+        self.host_side = Some((Links::open(host)?, host_links.index(&interface)?));
+        Ok(self)
+    }
+
+    fn add_host_interface(
+        &mut self,
+        interface: &str,
+        address: Ipv4Addr,
+        host: &Netns,
+        host_links: &mut Links,
+    ) -> Result<()> {
+        host_links.delete(interface)?;
         // Created with its hardware address: udev replaces a random one, even after another has been set.
         let peer = LinkPeer {
             netns: host,
-            name: &interface,
+            name: interface,
             mac: Some(Mac::derived(address)),
         };
         let inside = self.links.add_veth(HOST_SIDE, self.mtu, &peer)?;
-        let index = host_links.index(&interface)?;
-        sysctl::disable_ipv6(host, &interface)?;
-        let setting = |name| sysctl::interface_setting(&interface, name);
-        sysctl::write(
-            host,
-            &[(setting("route_localnet"), "1"), (setting("arp_announce"), "2")],
-        )?;
+        let index = host_links.index(interface)?;
+        sysctl::disable_ipv6(host, interface)?;
         self.links.attach(inside, self.bridge)?;
         host_links.set_up(index)?;
-        if let Some((address6, ipv6)) = spec.address6(address).zip(spec.ipv6) {
-            sysctl::enable_ipv6(host, &interface)?;
+        if let Some((address6, ipv6)) = self.spec.address6(address).zip(self.spec.ipv6) {
+            sysctl::enable_ipv6(host, interface)?;
             host_links.add_address(index, address6.into(), ipv6.prefix)?;
             host_links.accept_ipv6_loopback(index)?;
         }
-        host_links.add_address(index, IpAddr::V4(address), spec.subnet.prefix)
+        Ok(())
     }
 
     /// Removes an overlay; the kernel deletes its devices with the namespace.
@@ -203,26 +227,127 @@ impl Overlay {
     /// Sets the location of an address; `here` is this node's own data-path address, whose containers need no
     /// entries.
     pub(crate) fn set_peer(&mut self, peer: &Peer, here: Ipv4Addr) -> Result<()> {
+        if let Some((links, index)) = &mut self.host_side {
+            links.set_neighbour(*index, peer.address.into(), peer.mac)?;
+        }
+        if !self.attached.contains_key(&peer.address) {
+            self.set_neighbours(self.bridge, peer.address, Some(peer.mac))?;
+        }
         if peer.vtep == here {
-            return self.delete_peer(peer);
+            return self.delete_remote(peer);
         }
         self.links.set_vxlan_fdb_entry(self.vxlan, peer.mac, peer.vtep)?;
         self.links.set_bridge_fdb_entry(self.vxlan, peer.mac)?;
-        if let Some(address) = self.spec.address6(peer.address) {
-            self.links.set_neighbour(self.vxlan, address.into(), peer.mac)?;
-        }
-        self.links
-            .set_neighbour(self.vxlan, peer.address.into(), peer.mac)
+        self.set_neighbours(self.vxlan, peer.address, Some(peer.mac))
     }
 
     /// Deletes the location of an address.
     pub(crate) fn delete_peer(&mut self, peer: &Peer) -> Result<()> {
-        if let Some(address) = self.spec.address6(peer.address) {
-            self.links.delete_neighbour(self.vxlan, address.into())?;
+        if let Some((links, index)) = &mut self.host_side {
+            links.delete_neighbour(*index, peer.address.into())?;
         }
-        self.links.delete_neighbour(self.vxlan, peer.address.into())?;
+        if !self.attached.contains_key(&peer.address) {
+            self.set_neighbours(self.bridge, peer.address, None)?;
+        }
+        self.delete_remote(peer)
+    }
+
+    fn delete_remote(&mut self, peer: &Peer) -> Result<()> {
+        if Some(peer.address) != self.spec.node_address && !self.vips.contains(&peer.address) {
+            self.set_neighbours(self.vxlan, peer.address, None)?;
+        }
         self.links.delete_bridge_fdb_entry(self.vxlan, peer.mac)?;
         self.links.delete_vxlan_fdb_entry(self.vxlan, peer.mac)
+    }
+
+    /// Sets or deletes a link's neighbour entries for an address, and for its IPv6 address.
+    fn set_neighbours(&mut self, link: u32, address: Ipv4Addr, mac: Option<Mac>) -> Result<()> {
+        if link == self.bridge && !self.shares_balancer() {
+            return Ok(());
+        }
+        let address6 = self.spec.address6(address).map(IpAddr::V6);
+        address6
+            .into_iter()
+            .chain([address.into()])
+            .try_for_each(|address| match mac {
+                Some(mac) => self.links.set_neighbour(link, address, mac),
+                None => self.links.delete_neighbour(link, address),
+            })
+    }
+
+    /// Sets the hardware addresses of this node's containers, to which translated packets are routed.
+    pub(crate) fn set_attached(
+        &mut self,
+        attached: BTreeMap<Ipv4Addr, Mac>,
+        peers: &BTreeMap<Ipv4Addr, Peer>,
+    ) -> Result<()> {
+        let gone = self
+            .attached
+            .keys()
+            .filter(|address| !attached.contains_key(address));
+        let gone = gone.map(|address| (*address, peers.get(address).map(|peer| peer.mac)));
+        let new = attached
+            .iter()
+            .filter(|(address, mac)| self.attached.get(address) != Some(mac));
+        for (address, mac) in gone
+            .chain(new.map(|(a, mac)| (*a, Some(*mac))))
+            .collect::<Vec<_>>()
+        {
+            self.set_neighbours(self.bridge, address, mac)?;
+        }
+        self.attached = attached;
+        Ok(())
+    }
+
+    pub(crate) fn shares_balancer(&self) -> bool {
+        self.balancer.is_some()
+    }
+
+    /// Replaces all virtual addresses.
+    pub(crate) fn write_vips(&mut self, vips: &[Vip]) -> Result<()> {
+        let all = Spec::Overlay(self.spec.clone()).vips_of_families(vips);
+        let written = SharedBalancer::write(&mut self.nft, &self.spec, &all).and_then(|balancer| {
+            shared_balancer::start_routing(&self.netns, &mut self.links, BRIDGE, &self.spec)?;
+            Ok(balancer)
+        });
+        match written {
+            Ok(balancer) => self.balancer = Some(balancer),
+            Err(error) if self.balancer.is_some() => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, "the kernel cannot balance for a whole network (CONFIG_NF_TABLES_BRIDGE): each container gets all virtual addresses");
+                return Ok(());
+            }
+        }
+        self.vips.clear();
+        self.answer_for(vips, &BTreeMap::new())
+    }
+
+    /// Changes some virtual addresses. After an error, all must be replaced.
+    pub(crate) fn change_vips(&mut self, vips: &[Vip], peers: &BTreeMap<Ipv4Addr, Peer>) -> Result<()> {
+        let Some(balancer) = &mut self.balancer else {
+            return Ok(());
+        };
+        balancer.change(
+            &mut self.nft,
+            &Spec::Overlay(self.spec.clone()).vips_of_families(vips),
+        )?;
+        self.answer_for(vips, peers)
+    }
+
+    /// A virtual address has the hardware address that a task would have, so that what containers have cached stays true.
+    fn answer_for(&mut self, vips: &[Vip], peers: &BTreeMap<Ipv4Addr, Peer>) -> Result<()> {
+        for (vip, backends) in vips {
+            match backends {
+                Some(_) if self.vips.insert(*vip) => {
+                    self.set_neighbours(self.vxlan, *vip, Some(Mac::derived(*vip)))?
+                }
+                None if self.vips.remove(vip) && !peers.contains_key(vip) => {
+                    self.set_neighbours(self.vxlan, *vip, None)?
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 }
 
@@ -239,7 +364,9 @@ fn add_vxlan(
     let vni = spec.vni;
     let temporary_name = format!("cx{vni:06x}");
     sender.delete(&temporary_name)?;
-    let index = sender.add_vxlan(&temporary_name, vni, address, port, mtu)?;
+    // Behind NAT no interface has the address, and the route chooses the source.
+    let source = link_with(sender, address)?.map_or(Ipv4Addr::UNSPECIFIED, |_| address);
+    let index = sender.add_vxlan(&temporary_name, vni, source, port, mtu)?;
     sender.move_to(index, netns, Some(VXLAN)).inspect_err(|_| {
         let _ = sender.delete(&temporary_name);
     })?;
@@ -256,18 +383,20 @@ fn add_vxlan(
     Ok(vxlan)
 }
 
-/// The MTU of the interface with this node's data-path address.
-pub(crate) fn underlay_mtu(links: &mut Links, address: Ipv4Addr) -> Result<u32> {
-    let found = links.addresses()?.into_iter().find(|(_, a, _)| *a == address);
-    let Some((index, _, _)) = found else {
-        let text = format!("no interface of this node has the data-path address {address}");
-        return Err(Error::new(Kind::NotFound, text));
-    };
-    let mtu = links
-        .list()?
+fn link_with(links: &mut Links, address: Ipv4Addr) -> Result<Option<u32>> {
+    Ok(links
+        .addresses()?
         .into_iter()
-        .find(|l| l.index == index)
-        .map_or(1500, |l| l.mtu);
+        .find_map(|(index, a, _)| (a == address).then_some(index)))
+}
+
+/// The MTU of the interface with this node's data-path address. Behind NAT it is that of the uplink, but no more than the
+/// internet has.
+pub(crate) fn underlay_mtu(links: &mut Links, address: Ipv4Addr) -> Result<u32> {
+    let mtu = match link_with(links, address)? {
+        Some(index) => links.mtu(index)?,
+        None => links.uplink_mtu().min(ETHERNET_MTU),
+    };
     // A VXLAN device does not support the 65536 of the loopback device.
     Ok(mtu.clamp(OVERHEAD + 576, 65_000))
 }

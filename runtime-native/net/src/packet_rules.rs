@@ -5,6 +5,7 @@ use crate::controller::{Controller, veth_name};
 use crate::error::Result;
 use crate::firewall::forwarding;
 use crate::host_table::FamilyRules;
+use crate::ingress_routes::{self, HostIngress};
 use crate::model::Endpoint;
 use crate::network::{Devices, Network, Spec};
 use crate::nft::{BRIDGE, TABLE};
@@ -27,6 +28,7 @@ impl Controller {
         let endpoints = self.sandboxes.values().flat_map(|s| &s.record.endpoints);
         self.table
             .rebuild(&families, endpoints, &backends, filter, vxlan)?;
+        self.route_ingress();
         self.guard_bridges()?;
         (self.firewall.restricted, self.firewall.released) = (restricted(&families), false);
         self.firewall
@@ -34,6 +36,29 @@ impl Controller {
         families
             .iter()
             .try_for_each(|rules| forwarding::enable(&self.netns, rules.family))
+    }
+
+    pub(crate) fn host_ingress(&self) -> Vec<HostIngress> {
+        self.networks.values().filter_map(Network::host_ingress).collect()
+    }
+
+    /// Keeps the routes to the ingress network in line with it, the node's addresses and its other rules. A failure does not stop the
+    /// other networks; this is called again every few seconds.
+    pub(crate) fn route_ingress(&mut self) {
+        let interfaces = self.host_ingress();
+        let routed = self.links.addresses().and_then(|addresses| {
+            self.node_addresses = addresses.into_iter().map(|(_, address, _)| address).collect();
+            let is_shared = self.ingress().any(|network| {
+                let own = network.host_ingress().map(|interface| interface.address);
+                let is_peer =
+                    |address| Some(address) != own.as_ref() && network.record.peers.contains_key(address);
+                self.node_addresses.iter().any(is_peer)
+            });
+            ingress_routes::update(&mut self.links, &interfaces, is_shared)
+        });
+        if let Err(error) = routed {
+            tracing::warn!(%error, "cannot route packets to the ingress network");
+        }
     }
 
     fn vxlan_filter(&self) -> VxlanFilter {
@@ -67,6 +92,11 @@ impl Controller {
             all.push(FamilyRules {
                 family,
                 interfaces,
+                ingress: if family == Family::V4 {
+                    self.host_ingress()
+                } else {
+                    Vec::new()
+                },
                 restrict_forwarding: !forwarding::is_enabled_by_others(&self.netns, family)?,
                 blocked: blocked.filter_map(|e| e.address_of(family)).collect(),
             });
@@ -118,12 +148,19 @@ impl Controller {
         self.rebuild_host_table()
     }
 
-    /// Updates the rules against containers on a network that use addresses of others.
+    /// Tells a network which containers it has, above all for the rules against those that use addresses of others.
     pub(crate) fn guard_network(&mut self, id: &str) -> Result<()> {
-        let Some(Devices::Overlay(overlay)) = self.networks.get_mut(id).map(|n| &mut n.devices) else {
+        let Some(Network {
+            devices: Devices::Overlay(overlay),
+            record,
+            ..
+        }) = self.networks.get_mut(id)
+        else {
             return self.guard_bridges();
         };
-        let ports = self.sandboxes.values().filter_map(|s| s.endpoint(id)).map(|e| {
+        let endpoints = || self.sandboxes.values().filter_map(|s| s.endpoint(id));
+        overlay.set_attached(endpoints().map(|e| (e.address, e.mac())).collect(), &record.peers)?;
+        let ports = endpoints().map(|e| {
             let [_, _, hardware @ ..] = e.mac().0;
             (veth_name(e), e.addresses().chain([hardware.into()]).collect())
         });

@@ -4,32 +4,63 @@ use crate::address::Family;
 use crate::error::{Error, Kind, Result};
 use crate::host_listeners::{HostListener, host_listeners};
 use crate::host_table::host_addresses;
+use crate::loopback_proxy::{LoopbackProxy, ProxiedPort};
 use crate::model::{Endpoint, IngressPort, Protocol, PublishedPort};
 use crate::netns::Netns;
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 const ATTEMPTS: usize = 16;
 
-/// Bound sockets that never receive packets, because these are translated before.
-#[derive(Default)]
+const LOOPBACK6: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
+
+/// Bound sockets. Only those for `::1` receive packets; the others' are translated before.
 pub(crate) struct PortAllocator {
-    published: HashMap<(String, String), Vec<OwnedFd>>,
+    published: HashMap<(String, String), Reservation>,
     ingress: HashMap<(Family, Protocol, u16), OwnedFd>,
+    /// None: the port could not be bound there.
+    ingress_on_loopback: HashMap<(Protocol, u16), Option<ProxiedPort>>,
+    proxy: LoopbackProxy,
+}
+
+/// The ports of an endpoint.
+#[derive(Default)]
+struct Reservation {
+    sockets: Vec<OwnedFd>,
+    proxied: Vec<ProxiedPort>,
 }
 
 impl PortAllocator {
+    pub(crate) fn new(host: &Netns) -> Result<Self> {
+        Ok(Self {
+            published: HashMap::new(),
+            ingress: HashMap::new(),
+            ingress_on_loopback: HashMap::new(),
+            proxy: LoopbackProxy::start(host)?,
+        })
+    }
+
     /// Binds the ports of an endpoint; port 0 allocates a free one.
     pub(crate) fn reserve(&mut self, host: &Netns, endpoint: &mut Endpoint) -> Result<()> {
         if endpoint.published.is_empty() {
             return Ok(());
         }
         let mut published = std::mem::take(&mut endpoint.published);
-        let reserved = host.run(|| {
-            let ports = published.iter_mut().map(|port| reserve_port(port, endpoint));
-            ports.collect::<Result<Vec<_>>>()
+        let proxy = &self.proxy;
+        let reserved = host.run(|| -> Result<Reservation> {
+            let mut reserved = Reservation::default();
+            for port in &mut published {
+                let mut sockets = reserve_port(port, endpoint)?;
+                let targets = targets_of(endpoint, port.container_port);
+                let on_loopback = loopback_socket(port, endpoint, &mut sockets);
+                reserved
+                    .proxied
+                    .extend(on_loopback.and_then(|socket| serve(proxy, port.protocol, socket, targets)));
+                reserved.sockets.extend(sockets);
+            }
+            Ok(reserved)
         })?;
         endpoint.published = published;
         let reserved = reserved.map_err(|error| match self.owner(host, &endpoint.published) {
@@ -38,8 +69,7 @@ impl PortAllocator {
             }
             _ => error,
         })?;
-        self.published
-            .insert(key(endpoint), reserved.into_iter().flatten().collect());
+        self.published.insert(key(endpoint), reserved);
         Ok(())
     }
 
@@ -56,6 +86,9 @@ impl PortAllocator {
     /// Moves the reservation of an endpoint's ports to another one.
     pub(crate) fn rename(&mut self, from: &Endpoint, to: &Endpoint) {
         if let Some(reserved) = self.published.remove(&key(from)) {
+            for port in &reserved.proxied {
+                port.change_targets(|targets| *targets = targets_of(to, targets[0].port()));
+            }
             self.published.insert(key(to), reserved);
         }
     }
@@ -67,6 +100,36 @@ impl PortAllocator {
 
     /// Reserves these ingress ports and releases all others. Returns the programs of the host that listen on some of them.
     pub(crate) fn reserve_ingress(
+        &mut self,
+        host: &Netns,
+        families: &[Family],
+        ports: &[IngressPort],
+    ) -> Result<Vec<HostListener>> {
+        // An ingress network with IPv6 serves `::1` in the kernel.
+        let proxied = ports
+            .iter()
+            .filter(|p| p.address.is_none() && families == [Family::V4]);
+        let mut proxied: HashSet<_> = proxied.map(|p| (p.protocol, p.published)).collect();
+        self.ingress_on_loopback.retain(|key, _| proxied.remove(key));
+        let listeners = self.bind_ingress(host, families, ports)?;
+        proxied.retain(|&(protocol, port)| self.ingress.contains_key(&(Family::V4, protocol, port)));
+        if !proxied.is_empty() {
+            let proxy = &self.proxy;
+            let served = |&(protocol, port): &(Protocol, u16)| {
+                let socket = bind(protocol, LOOPBACK6, port).ok();
+                let targets = vec![(Ipv4Addr::LOCALHOST, port).into()];
+                (
+                    (protocol, port),
+                    socket.and_then(|(socket, _)| serve(proxy, protocol, socket, targets)),
+                )
+            };
+            self.ingress_on_loopback
+                .extend(host.run(|| proxied.iter().map(served).collect::<Vec<_>>())?);
+        }
+        Ok(listeners)
+    }
+
+    fn bind_ingress(
         &mut self,
         host: &Netns,
         families: &[Family],
@@ -118,9 +181,57 @@ fn program_on(host: &Netns, ports: &[PublishedPort]) -> Option<String> {
     Some(listener.program)
 }
 
+/// Where connections to `::1` are copied to.
+fn targets_of(endpoint: &Endpoint, port: u16) -> Vec<SocketAddr> {
+    endpoint
+        .addresses()
+        .map(|address| SocketAddr::new(address, port))
+        .collect()
+}
+
+/// The addresses that a port is bound on; that of IPv6 is the last.
+fn bound_addresses(endpoint: &Endpoint, port: &PublishedPort) -> Vec<IpAddr> {
+    match port.host_ip {
+        Some(LOOPBACK6) => vec![LOOPBACK6],
+        _ => host_addresses(endpoint, port),
+    }
+}
+
+/// The socket that gets a port's packets on `::1`: the last of those that are bound, or a new one. None if the port is
+/// published elsewhere, the node has no IPv6, or a program listens there.
+fn loopback_socket(port: &PublishedPort, endpoint: &Endpoint, bound: &mut Vec<OwnedFd>) -> Option<OwnedFd> {
+    let is_there = |ip: IpAddr| ip == LOOPBACK6 || ip == Ipv6Addr::UNSPECIFIED;
+    if port.protocol == Protocol::Sctp || !port.host_ip.is_none_or(is_there) {
+        return None;
+    }
+    match bound_addresses(endpoint, port).last()? {
+        IpAddr::V6(_) => bound.pop(),
+        IpAddr::V4(_) => Some(bind(port.protocol, LOOPBACK6, port.host_port).ok()?.0),
+    }
+}
+
+fn serve(
+    proxy: &LoopbackProxy,
+    protocol: Protocol,
+    socket: OwnedFd,
+    targets: Vec<SocketAddr>,
+) -> Option<ProxiedPort> {
+    match protocol {
+        Protocol::Sctp => return None,
+        Protocol::Udp => {}
+        Protocol::Tcp => {
+            // Its connections inherit this, so that the port can be bound again while they end.
+            set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, true).ok()?;
+            // SAFETY: a system call on an owned descriptor.
+            (unsafe { libc::listen(socket.as_raw_fd(), libc::SOMAXCONN) } == 0).then_some(())?;
+        }
+    }
+    Some(proxy.serve(protocol, socket, targets))
+}
+
 /// Binds a port on the addresses of both families.
 fn reserve_port(port: &mut PublishedPort, endpoint: &Endpoint) -> Result<Vec<OwnedFd>> {
-    let addresses = host_addresses(endpoint, port);
+    let addresses = bound_addresses(endpoint, port);
     let Some(address) = addresses.first() else {
         let given = port.host_ip.map(|ip| ip.to_string()).unwrap_or_default();
         let text = format!(

@@ -3,13 +3,21 @@
 use crate::controller::Controller;
 use crate::error::Result;
 use crate::model::Peer;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 impl Controller {
-    /// The other nodes' addresses on the ingress network.
-    pub(crate) fn other_nodes(&self) -> BTreeSet<Ipv4Addr> {
-        self.node_peers().map(|peer| peer.address).collect()
+    /// The other nodes' ingress and data-path addresses, and the MTU of the ingress network.
+    pub(crate) fn paths_to_try(&self) -> (BTreeMap<Ipv4Addr, Ipv4Addr>, u32) {
+        let others = self.ingress().flat_map(|n| {
+            let own = n.host_ingress().map(|interface| interface.address);
+            n.record
+                .peers
+                .values()
+                .filter(move |peer| peer.node && Some(peer.address) != own)
+        });
+        let mtu = self.ingress().next().map_or(0, |n| n.mtu(|| 0));
+        (others.map(|peer| (peer.address, peer.vtep)).collect(), mtu)
     }
 
     fn node_peers(&self) -> impl Iterator<Item = &Peer> {
@@ -34,7 +42,7 @@ impl Controller {
             let lost = lost
                 .flat_map(|peer| network.record.spec.addresses(peer.address))
                 .collect();
-            self.update_sandboxes(&id, &network.vips(&self.silent_nodes))?;
+            self.update_vips(&id, &network.vips(&self.silent_nodes))?;
             self.update_dns_names(&id);
             self.conntrack.flush_unreplied(self.namespaces_on(&id), lost);
         }

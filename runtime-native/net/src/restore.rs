@@ -14,6 +14,10 @@ impl Controller {
         self.restore_sandboxes()?;
         self.sweep()?;
         for id in self.network_ids() {
+            if self.networks[&id].is_overlay() {
+                self.program(&id)?;
+                self.guard_network(&id)?;
+            }
             self.update_dns_names(&id);
         }
         for id in self.sandbox_ids() {
@@ -31,9 +35,7 @@ impl Controller {
             let id = record.spec.id().to_string();
             match self.ensure_devices(&record.spec) {
                 Ok(devices) => {
-                    let mut network = Network::new(record, devices);
-                    self.program_peers(&mut network)?;
-                    self.networks.insert(id, network);
+                    self.networks.insert(id, Network::new(record, devices));
                 }
                 Err(error) => tracing::warn!(network = id, %error, "cannot restore a network"),
             }

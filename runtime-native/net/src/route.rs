@@ -63,6 +63,16 @@ impl Links {
             .context(|| format!("add the address {address}/{prefix} to link {index}"))
     }
 
+    /// Deletes an address of a link.
+    pub(crate) fn delete_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) -> Result<()> {
+        let fixed = [[Family::V4.number(), prefix, 0, 0], index.to_ne_bytes()].concat();
+        let mut m = Message::new(libc::RTM_DELADDR, 0, &fixed);
+        m.attribute(IFA_LOCAL, &address.octets());
+        self.socket
+            .request(m)
+            .context(|| format!("delete the address {address} of link {index}"))
+    }
+
     /// Adds or replaces a route: `destination` is an address and a prefix length, none for the default route.
     pub fn add_route(
         &mut self,
@@ -82,7 +92,14 @@ impl Links {
         };
         let mut fixed = vec![family(of), destination.map_or(0, |d| d.1), 0, 0];
         fixed.extend_from_slice(&[libc::RT_TABLE_MAIN, RTPROT_STATIC, scope, libc::RTN_UNICAST]);
-        fixed.extend_from_slice(&(if table.is_some() { RTNH_F_ONLINK } else { 0 }).to_ne_bytes());
+        fixed.extend_from_slice(
+            &(if table.is_some() && gateway.is_some() {
+                RTNH_F_ONLINK
+            } else {
+                0
+            })
+            .to_ne_bytes(),
+        );
         let mut m = Message::new(
             libc::RTM_NEWROUTE,
             libc::NLM_F_CREATE | libc::NLM_F_REPLACE,
@@ -204,35 +221,6 @@ impl Links {
                 let index = u32::from_ne_bytes(p.get(4..8)?.try_into().ok()?);
                 let bytes: [u8; 4] = Attributes::parse(p.get(8..)?).get(IFA_LOCAL)?.try_into().ok()?;
                 Some((index, Ipv4Addr::from(bytes), p[1]))
-            })
-            .collect())
-    }
-
-    /// The link of the IPv4 default route in the main table.
-    pub fn default_route_link(&mut self) -> Result<Option<u32>> {
-        let mut fixed = [0u8; 12];
-        fixed[0] = libc::AF_INET as u8;
-        let m = Message::new(libc::RTM_GETROUTE, 0, &fixed);
-        let found = self.socket.query(m, true).context(|| "list the routes".into())?;
-        let default = |p: &[u8]| p.len() >= 12 && p[1] == 0 && p[4] == libc::RT_TABLE_MAIN;
-        Ok(found
-            .iter()
-            .filter(|(_, p)| default(p))
-            .find_map(|(_, p)| Attributes::parse(&p[12..]).u32(RTA_OIF)))
-    }
-
-    /// The destinations of the namespace's IPv4 routes, without default routes.
-    pub fn routed_subnets(&mut self) -> Result<Vec<Subnet>> {
-        let mut fixed = [0u8; 12];
-        fixed[0] = libc::AF_INET as u8;
-        let m = Message::new(libc::RTM_GETROUTE, 0, &fixed);
-        let found = self.socket.query(m, true).context(|| "list the routes".into())?;
-        Ok(found
-            .iter()
-            .filter(|(_, p)| p.len() >= 12 && p[1] > 0 && p[7] == libc::RTN_UNICAST)
-            .filter_map(|(_, p)| {
-                let bytes: [u8; 4] = Attributes::parse(&p[12..]).get(RTA_DST)?.try_into().ok()?;
-                Some(Subnet::new(Ipv4Addr::from(bytes), p[1]))
             })
             .collect())
     }

@@ -1,39 +1,12 @@
-//! The nf_tables of a sandbox: virtual addresses, and return routes to the ingress nodes.
+//! The nf_tables of a sandbox: the virtual addresses that lead to itself, and return routes to the ingress nodes.
 
 use crate::address::{Family, Prefix, octets};
 use crate::error::Result;
-use crate::nft::{Batch, Expr, Hook, Map, Nft, TABLE, Verdict, ct, meta, rules};
-use crate::nft_balancer::{BalancerSets, NftBalancer};
+use crate::nft::{Batch, Expr, Hook, Nft, TABLE, ct, meta, rules};
+use crate::nft_balancer::NftBalancer;
+use crate::vip_rules::{self, Vip};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-
-const VIPS: BalancerSets = BalancerSets {
-    keys: "vips",
-    slots: "slots",
-    known: Some("known"),
-    pick: |family, n| {
-        vec![
-            Expr::Random {
-                modulus: n as u32,
-                into: 0,
-            },
-            rules::destination(family, 1),
-            Expr::Lookup {
-                set: "slots",
-                key: 0,
-                into: Some(0),
-                invert: false,
-            },
-            Expr::Dnat {
-                address: 0,
-                port: None,
-            },
-        ]
-    },
-};
-
-/// A virtual address and its backends; `None` removes it.
-pub(crate) type Vip<Address = Ipv4Addr> = (Address, Option<Vec<Address>>);
 
 /// The sandbox's endpoint on the ingress network, for one version of IP.
 pub(crate) struct IngressEndpoint {
@@ -83,13 +56,13 @@ impl SandboxTable {
         let mut balancers = BTreeMap::new();
         for family in families {
             batch.select(*family).restart();
-            chains(&mut batch);
+            vip_rules::chains(&mut batch, Hook::OUTPUT, Hook::OUTPUT);
             balancers.insert(*family, NftBalancer::default());
         }
         for endpoint in ingress {
             ingress_chains(batch.select(Family::of(endpoint.address)), endpoint);
         }
-        write_vips(&mut batch, &mut balancers, vips);
+        vip_rules::write(&mut batch, &mut balancers, vips);
         self.nft.commit(batch, "write a sandbox's packet rules")?;
         self.vips = balancers;
         self.stale = false;
@@ -99,63 +72,11 @@ impl SandboxTable {
     /// Updates some virtual addresses in one batch.
     pub(crate) fn change(&mut self, vips: &[Vip<IpAddr>]) -> Result<()> {
         let mut batch = Batch::new(TABLE);
-        write_vips(&mut batch, &mut self.vips, vips);
+        vip_rules::write(&mut batch, &mut self.vips, vips);
         let done = self.nft.commit(batch, "write a sandbox's virtual addresses");
         self.stale = done.is_err();
         done
     }
-}
-
-fn write_vips(batch: &mut Batch, balancers: &mut BTreeMap<Family, NftBalancer>, vips: &[Vip<IpAddr>]) {
-    for (vip, backends) in vips {
-        let family = Family::of(*vip);
-        let targets = backends.as_ref().map(|b| b.iter().copied().map(octets).collect());
-        balancers
-            .entry(family)
-            .or_default()
-            .change(batch.select(family), &VIPS, &octets(*vip), targets);
-    }
-}
-
-fn chains(batch: &mut Batch) {
-    let family = batch.ip_family();
-    batch.set("vips", family.bytes(), Map::Verdicts);
-    batch.set("known", family.bytes(), Map::Set);
-    batch.set("slots", 4 + family.bytes(), Map::Values(family.bytes()));
-    batch.chain(
-        "output",
-        Some(Hook {
-            kind: "nat",
-            number: Hook::OUTPUT,
-            priority: -100,
-        }),
-    );
-    batch.rule(
-        "output",
-        [
-            rules::destination(family, 0),
-            Expr::LookupVerdict { set: "vips", key: 0 },
-        ],
-    );
-
-    // A virtual address that was not translated has no backends: reject the connection.
-    batch.chain(
-        "filter-output",
-        Some(Hook {
-            kind: "filter",
-            number: Hook::OUTPUT,
-            priority: 0,
-        }),
-    );
-    batch.chain("reject-unserved", None);
-    let tcp = rules::protocol_is(libc::IPPROTO_TCP as u8);
-    batch.rule("reject-unserved", tcp.into_iter().chain([Expr::RejectTcp]));
-    batch.rule("reject-unserved", [Expr::RejectPort]);
-    let goto = Expr::Verdict(Verdict::Goto("reject-unserved".into()));
-    batch.rule(
-        "filter-output",
-        [rules::destination(family, 0), rules::is_in("known"), goto],
-    );
 }
 
 /// Marks connections with the address of the ingress node they come from: the last four bytes of the sender's
@@ -212,7 +133,10 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
                 key: ct::MARK,
                 into: 0,
             },
-            Expr::SetMark { from: 0 },
+            Expr::SetMeta {
+                key: meta::MARK,
+                from: 0,
+            },
         ]),
     );
 
@@ -243,7 +167,10 @@ fn ingress_chains(batch: &mut Batch, ingress: &IngressEndpoint) {
             equal: false,
             value: vec![0; 4],
         },
-        Expr::SetMark { from: 0 },
+        Expr::SetMeta {
+            key: meta::MARK,
+            from: 0,
+        },
     ];
     batch.rule("mark-replies", answer);
 

@@ -6,13 +6,20 @@ use crate::host_table::IngressBackend;
 use crate::ingress_filter::IngressFilter;
 use crate::model::{Protocol, Update};
 use crate::network::{Devices, Network, vip_of, without_nodes};
-use crate::sandbox_table::Vip;
+use crate::vip_rules::Vip;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 impl Controller {
     pub(crate) fn apply(&mut self, id: &str, update: Update) -> Result<()> {
         self.apply_peers(id, &update)?;
+        if update
+            .set_peers
+            .iter()
+            .any(|peer| self.node_addresses.contains(&peer.address))
+        {
+            self.route_ingress();
+        }
         let (vips, opened) = self.apply_balancers(id, update)?;
         let network = self
             .networks
@@ -21,7 +28,7 @@ impl Controller {
         if network.record.spec.is_ingress() {
             self.update_ingress()?;
         }
-        self.update_sandboxes(id, &vips)?;
+        self.update_vips(id, &vips)?;
         if self.networks[id].record.spec.is_ingress() {
             self.update_return_routes(id)?;
         }
@@ -30,19 +37,55 @@ impl Controller {
         self.save_network(id)
     }
 
-    /// Changes these virtual addresses in the sandboxes on the network.
-    pub(crate) fn update_sandboxes(&mut self, network: &str, vips: &[Vip]) -> Result<()> {
-        let vips = self.networks[network].record.spec.vips_of_families(vips);
-        for id in self.sandboxes_on(network) {
-            let sandbox = self.sandboxes.get_mut(&id).expect("was just listed");
-            if sandbox.table.is_stale() {
-                self.rebuild_sandbox(&id)?;
-                self.save_sandbox(&id)?;
+    /// Changes these virtual addresses in the network's table and in the sandboxes that translate them. A sandbox does so before
+    /// the network's table leads to it, and until that no longer does.
+    pub(crate) fn update_vips(&mut self, id: &str, vips: &[Vip]) -> Result<()> {
+        let sandboxes = self.sandboxes_on(id);
+        for sandbox in &sandboxes {
+            self.update_own_vips(sandbox, id, vips, false)?;
+        }
+        let network = self
+            .networks
+            .get_mut(id)
+            .expect("it has sandboxes or was updated");
+        if let Devices::Overlay(overlay) = &mut network.devices
+            && let Err(error) = overlay.change_vips(vips, &network.record.peers)
+        {
+            tracing::warn!(%error, "writing all virtual addresses of the network anew");
+            self.program(id)?;
+        }
+        for sandbox in &sandboxes {
+            if self.sandboxes[sandbox].table.is_stale() {
+                self.rebuild_sandbox(sandbox)?;
+                self.save_sandbox(sandbox)?;
             } else {
-                sandbox.table.change(&vips)?;
+                self.update_own_vips(sandbox, id, vips, true)?;
             }
         }
         Ok(())
+    }
+
+    /// Sets those of the virtual addresses that a sandbox translates itself, or removes the others.
+    fn update_own_vips(&mut self, sandbox: &str, id: &str, vips: &[Vip], remove: bool) -> Result<()> {
+        let (network, sandbox) = (
+            &self.networks[id],
+            self.sandboxes.get_mut(sandbox).expect("was just listed"),
+        );
+        if sandbox.table.is_stale() {
+            return Ok(());
+        }
+        let (own, shared) = (
+            sandbox.endpoint(id).expect("it is connected").address,
+            network.shares_balancer(),
+        );
+        let change = |(vip, backends): &Vip| {
+            let backends = backends.as_ref().filter(|b| !shared || b.contains(&own));
+            (backends.is_none() == remove).then(|| (*vip, backends.cloned()))
+        };
+        let changes: Vec<_> = vips.iter().filter_map(change).collect();
+        sandbox
+            .table
+            .change(&network.record.spec.vips_of_families(&changes))
     }
 
     /// Changes the return routes in the sandboxes on the ingress network.
@@ -78,8 +121,8 @@ impl Controller {
     fn forget_unanswered(&self, network: &str, opened: Opened) {
         self.conntrack
             .flush_unanswered(vec![self.netns.clone()], opened.ports, Vec::new());
-        let inside = self.sandboxes.values().filter(|s| s.endpoint(network).is_some());
-        let namespaces = inside.map(|s| s.netns.clone()).collect();
+        // The node's own connections to these addresses are with other hosts.
+        let namespaces = self.namespaces_on(network).split_off(1);
         self.conntrack
             .flush_unanswered(namespaces, Vec::new(), opened.vips);
     }

@@ -49,6 +49,8 @@ function listCall(calls: <S>(service: Service) => PromiseClient<S>): PromiseClie
 /** Connects to the creel-engine that listens on the UNIX socket `socket`; reconnects automatically. */
 export function connectEngine(socket: string): EngineClient {
   const channel = new Channel(`unix:${socket}`, credentials.createInsecure(), {
+    // the engine knows earlier releases by the lack of this name, and prepares the node for their engine
+    "grpc.primary_user_agent": "creeld",
     "grpc.initial_reconnect_backoff_ms": 50,
     "grpc.max_reconnect_backoff_ms": 200,
     "grpc.max_receive_message_length": 64 << 20,

@@ -1,5 +1,6 @@
 //! The service Engine: information, events, shutdown.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -34,7 +35,14 @@ async fn next(engine: &Engine, reader: &mut Reader) -> Vec<proto::Event> {
 
 #[tonic::async_trait]
 impl engine_server::Engine for GrpcService {
-    async fn info(&self, _: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
+    async fn info(&self, request: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
+        // This is the first call of every creeld. Those of earlier releases do not name themselves.
+        let agent = request.metadata().get("user-agent");
+        let is_earlier = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"grpc-node-js"));
+        self.0
+            .networks
+            .is_downgrading
+            .store(is_earlier, Ordering::Relaxed);
         Ok(Response::new(info::info(&self.0)))
     }
 

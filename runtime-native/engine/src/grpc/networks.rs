@@ -62,6 +62,11 @@ impl networks_server::Networks for GrpcService {
         empty()
     }
 
+    async fn try_paths(&self, _: Request<proto::Empty>) -> Reply<proto::OverlayPaths> {
+        let paths = self.0.networks.try_paths().await?;
+        Ok(Response::new(proto::OverlayPaths { paths }))
+    }
+
     async fn list_listeners(
         &self,
         _: Request<proto::ListListenersRequest>,

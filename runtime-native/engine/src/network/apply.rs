@@ -1,6 +1,6 @@
 //! Converts the agent's updates of overlay networks: load balancers and the locations of addresses.
 
-use creel_net::{Backend, Balancer, HostListener, IngressPort, Peer, Protocol, Update};
+use creel_net::{Backend, Balancer, HostListener, IngressPort, NodePath, Peer, Protocol, Update};
 
 use super::{Networks, net_error, parse_address};
 use crate::blocking::blocking;
@@ -24,6 +24,18 @@ impl Networks {
         };
         let host = self.host.clone();
         blocking(move || host.apply(&entry.record.id, update).map_err(net_error)).await
+    }
+
+    /// Tries the paths to the other nodes.
+    pub async fn try_paths(&self) -> Result<Vec<proto::OverlayPath>> {
+        let host = self.host.clone();
+        let paths = blocking(move || host.try_paths().map_err(net_error)).await?;
+        let convert = |path: NodePath| proto::OverlayPath {
+            data_path_addr: path.node.to_string(),
+            mtu: path.mtu,
+            passed: path.passed,
+        };
+        Ok(paths.into_iter().map(convert).collect())
     }
 
     /// The programs of the host that listen on ports.

@@ -45,14 +45,16 @@ impl Networks {
 
     fn set_ipv4_defaults(&self, network: &mut Network) -> Result<()> {
         let subnet = if network.subnet.is_empty() {
-            let mut taken = self.host.routed_subnets().map_err(net_error)?;
             let networks = self.all();
-            taken.extend(
-                networks
-                    .iter()
-                    .filter_map(|e| parse_subnet(&e.record.subnet).ok()),
-            );
-            free_subnet(&taken)?
+            let taken: Vec<_> = networks
+                .iter()
+                .filter_map(|e| parse_subnet(&e.record.subnet).ok())
+                .collect();
+            free_subnet(
+                &self.settings.pools,
+                &taken,
+                &self.host.routes().map_err(net_error)?,
+            )?
         } else {
             parse_subnet(&network.subnet)?
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use creel_net::Subnet;
+use creel_net::{Route, Subnet};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::error::{EngineError, ErrorCode, Result};
@@ -36,13 +36,83 @@ pub fn overlaps(a: IpNet, b: IpNet) -> bool {
     a.contains(&b) || b.contains(&a)
 }
 
-/// The first of Docker's default address pools that does not overlap with `taken`.
-pub fn free_subnet(taken: &[Subnet]) -> Result<Subnet> {
-    let large = (17..=31).map(|n| Subnet::new(Ipv4Addr::new(172, n, 0, 0), 16));
-    let small = (0..16).map(|n| Subnet::new(Ipv4Addr::new(192, 168, n * 16, 0), 20));
-    large
-        .chain(small)
-        .find(|pool| !taken.iter().any(|t| t.overlaps(pool)))
+/// A range from which networks get subnets of one size.
+#[derive(Debug, Clone, Copy)]
+pub struct SubnetPool {
+    pub base: Subnet,
+    /// The prefix length of the subnets.
+    pub size: u8,
+}
+
+impl SubnetPool {
+    /// Reads `--default-address-pool`, such as `base=10.200.0.0/16,size=24`. A pool of IPv6 gives none.
+    pub fn parse(text: &str) -> std::result::Result<Option<Self>, String> {
+        let value = |key| {
+            text.split(',')
+                .find_map(|part| part.strip_prefix(key))
+                .unwrap_or_default()
+        };
+        match (value("base=").parse(), value("size=").parse::<u8>()) {
+            (Ok(IpNet::V6(_)), Ok(_)) => Ok(None),
+            (Ok(IpNet::V4(base)), Ok(size @ 1..=30)) => Ok(Some(Self {
+                base: Subnet::new(base.addr(), base.prefix_len()),
+                size: size.max(base.prefix_len()),
+            })),
+            _ => Err(format!(
+                "invalid --default-address-pool {text}: use base=10.200.0.0/16,size=24, with a size up to 30"
+            )),
+        }
+    }
+
+    /// Docker's default pools.
+    fn defaults() -> Vec<Self> {
+        let pool = |a, b, prefix, size| Self {
+            base: Subnet::new(Ipv4Addr::new(a, b, 0, 0), prefix),
+            size,
+        };
+        vec![
+            pool(172, 17, 16, 16),
+            pool(172, 18, 15, 16),
+            pool(172, 20, 14, 16),
+            pool(172, 24, 13, 16),
+            pool(192, 168, 16, 20),
+        ]
+    }
+
+    /// The first subnet for which `obstacle` names nothing that is in its way.
+    fn first(&self, obstacle: impl Fn(Subnet) -> Option<Subnet>) -> Option<Subnet> {
+        let mut subnet = Subnet::new(self.base.network, self.size);
+        while let Some(other) = obstacle(subnet) {
+            let next = other
+                .broadcast()
+                .max(subnet.broadcast())
+                .to_bits()
+                .checked_add(1)?;
+            subnet = Subnet::new(next.into(), self.size);
+        }
+        self.base.contains(subnet.network).then_some(subnet)
+    }
+}
+
+/// The first subnet of the pools that overlaps neither `taken` nor a route. If there is none, it may be a part of what a
+/// router leads to: a VPN may have routes to all private addresses.
+pub fn free_subnet(pools: &[SubnetPool], taken: &[Subnet], routes: &[Route]) -> Result<Subnet> {
+    let pools = if pools.is_empty() {
+        &SubnetPool::defaults()
+    } else {
+        pools
+    };
+    let first = |in_the_way: fn(&Route, Subnet) -> bool| {
+        let obstacle = |subnet| {
+            let route = routes.iter().find(|route| in_the_way(route, subnet));
+            route
+                .map(|route| route.subnet)
+                .or_else(|| taken.iter().find(|t| t.overlaps(&subnet)).copied())
+        };
+        pools.iter().find_map(|pool| pool.first(obstacle))
+    };
+    first(|route, subnet| route.subnet.overlaps(&subnet))
+        .or_else(|| first(Route::excludes))
         .ok_or_else(|| {
             EngineError::new(
                 ErrorCode::AddressPoolExhausted,
@@ -198,7 +268,10 @@ mod tests {
             parse_subnet("172.17.3.0/24").unwrap(),
             parse_subnet("172.18.0.0/15").unwrap(),
         ];
-        assert_eq!(free_subnet(&taken).unwrap().to_string(), "172.20.0.0/16");
-        assert!(free_subnet(&[parse_subnet("128.0.0.0/1").unwrap()]).is_err());
+        assert_eq!(
+            free_subnet(&[], &taken, &[]).unwrap().to_string(),
+            "172.20.0.0/16"
+        );
+        assert!(free_subnet(&[], &[parse_subnet("128.0.0.0/1").unwrap()], &[]).is_err());
     }
 }

@@ -12,11 +12,13 @@ pub mod interface;
 mod ipam;
 mod link;
 mod reaper;
+mod settings;
 mod store;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
 use creel_net::{Host, Ipv6Gateway, Subnet};
@@ -30,9 +32,11 @@ use crate::start_limiter::StartLimiter;
 pub use attach::{AttachRequest, Attachment, addresses};
 pub use data_path::DataPath;
 pub use endpoint::{addresses_of, visible};
+pub use ipam::SubnetPool;
 use ipam::{AddressPool, parse_subnet, parse_subnet6};
 pub use link::parse_link;
 use reaper::Reaper;
+pub use settings::BridgeSettings;
 
 /// The default network of containers.
 pub const DEFAULT_BRIDGE: &str = "bridge";
@@ -53,9 +57,12 @@ const IDENTITY_OF_GATEWAY: Ipv4Addr = Ipv4Addr::new(0, 0, 0, 1);
 pub struct Networks {
     dir: PathBuf,
     pub host: Arc<Host>,
+    settings: BridgeSettings,
     reaper: Reaper,
     /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
     pub tunnel_key: Vec<u8>,
+    /// Whether the running creeld is of a release whose engine has the ingress subnet in the node's main routing table.
+    pub is_downgrading: AtomicBool,
     known: RwLock<BTreeMap<String, Arc<Entry>>>,
     /// Locked while a network is created or removed.
     changing: tokio::sync::Mutex<()>,
@@ -109,7 +116,13 @@ pub(crate) fn protocol_name(text: &str) -> &str {
 
 impl Networks {
     /// Reads the records, creates the predefined networks, and has `host` create or restore each network.
-    pub async fn open(dir: PathBuf, host: Host, starts: Arc<StartLimiter>) -> Result<Self> {
+    pub async fn open(
+        dir: PathBuf,
+        host: Host,
+        settings: BridgeSettings,
+        starts: Arc<StartLimiter>,
+    ) -> Result<Self> {
+        host.set_default_mtu(settings.mtu);
         let host = Arc::new(host);
         let reaper = Reaper::start(host.clone(), starts);
         let tunnel_key = host.public_key().map(|key| key.0.to_vec()).unwrap_or_default();
@@ -119,11 +132,14 @@ impl Networks {
         let networks = Self {
             dir,
             host,
+            settings,
             reaper,
             tunnel_key,
+            is_downgrading: AtomicBool::new(false),
             known: RwLock::new(known.collect()),
             changing: tokio::sync::Mutex::new(()),
         };
+        networks.move_own_bridges().await?;
         for entry in networks.all() {
             if let Err(error) = networks.ensure_on_host(&entry.record).await {
                 tracing::error!(network = entry.record.name, %error, "cannot create a network; containers cannot use it");
@@ -137,7 +153,14 @@ impl Networks {
                     predefined: true,
                     ..Network::default()
                 };
-                networks.create(record).await?;
+                match name {
+                    DEFAULT_BRIDGE => {
+                        networks
+                            .create_own_bridge(networks.settings.placed(record))
+                            .await?
+                    }
+                    _ => drop(networks.create(record).await?),
+                }
             }
         }
         Ok(networks)
@@ -274,8 +297,14 @@ impl Networks {
     /// When the engine stops, removes its rules from the host's firewall, unless containers keep running.
     pub async fn release_firewall(&self) {
         self.reaper.flush().await;
-        let host = self.host.clone();
-        if let Err(error) = blocking(move || host.release_firewall().map_err(net_error)).await {
+        let (host, is_downgrading) = (self.host.clone(), self.is_downgrading.load(Ordering::Relaxed));
+        let release = move || {
+            if is_downgrading {
+                host.prepare_downgrade().map_err(net_error)?;
+            }
+            host.release_firewall().map_err(net_error)
+        };
+        if let Err(error) = blocking(release).await {
             tracing::warn!(%error, "cannot remove Creel's rules from the host's firewall");
         }
     }

@@ -1,7 +1,7 @@
 //! A batch of changes to one table, committed atomically.
 
 use super::expression::{Expr, Verdict};
-use crate::address::Family;
+use crate::address::{Family, Subnet};
 use crate::error::{Error, Result};
 use crate::netlink::{Message, Socket};
 
@@ -16,6 +16,7 @@ const NEWTABLE: u16 = 0;
 const DELTABLE: u16 = 2;
 const NEWCHAIN: u16 = 3;
 const NEWRULE: u16 = 6;
+const DELRULE: u16 = 8;
 const NEWSET: u16 = 9;
 const NEWSETELEM: u16 = 12;
 const DELSETELEM: u16 = 14;
@@ -44,8 +45,15 @@ pub(crate) enum Map {
     Intervals,
     Values(u32),
     Verdicts,
-    /// A set to which rules add elements.
-    Dynamic,
+    /// A set to which rules add elements, at most so many; none: 65,535.
+    Dynamic(Option<u32>),
+}
+
+impl Map {
+    /// A set to which rules add an element for each address of a subnet. The kernel allocates by a given size at once.
+    pub(crate) fn for_addresses_of(subnet: Subnet) -> Self {
+        Self::Dynamic((subnet.prefix < 16).then(|| 1 << (32 - subnet.prefix).min(20)))
+    }
 }
 
 /// The value of an element.
@@ -135,6 +143,11 @@ impl Batch {
         self
     }
 
+    /// Directs the following changes to the table of the same name for bridged frames.
+    pub(crate) fn select_bridge(&mut self) {
+        self.family = BRIDGE;
+    }
+
     /// The version of IP that is selected.
     pub(crate) fn ip_family(&self) -> Family {
         if self.family == Family::V6.number() {
@@ -156,16 +169,31 @@ impl Batch {
         self.message.string(1, self.table)
     }
 
+    /// Creates the table, unless it exists.
+    pub(crate) fn ensure_table(&mut self) {
+        self.next(NEWTABLE, libc::NLM_F_CREATE);
+    }
+
+    /// Empties a chain.
+    pub(crate) fn delete_rules(&mut self, chain: &str) {
+        self.next(DELRULE, 0).string(2, chain);
+    }
+
+    /// Empties a set.
+    pub(crate) fn delete_elements(&mut self, set: &str) {
+        self.next(DELSETELEM, 0).string(2, set);
+    }
+
     /// Deletes the whole table, if it exists.
     pub(crate) fn clear(&mut self) {
-        self.next(NEWTABLE, libc::NLM_F_CREATE);
+        self.ensure_table();
         self.next(DELTABLE, 0);
     }
 
     /// Replaces the table with an empty one.
     pub(crate) fn restart(&mut self) {
         self.clear();
-        self.next(NEWTABLE, libc::NLM_F_CREATE);
+        self.ensure_table();
     }
 
     pub(crate) fn chain(&mut self, name: &str, hook: Option<Hook>) {
@@ -201,7 +229,7 @@ impl Batch {
             Map::Set => 0,
             Map::Intervals => INTERVAL,
             Map::Values(_) | Map::Verdicts => MAP,
-            Map::Dynamic => DYNAMIC,
+            Map::Dynamic(_) => DYNAMIC,
         };
         m.string(2, name)
             .be32(3, flags)
@@ -211,7 +239,10 @@ impl Batch {
         match map {
             Map::Values(length) => m.be32(6, 0).be32(7, length),
             Map::Verdicts => m.be32(6, 0xffff_ff00),
-            Map::Set | Map::Intervals | Map::Dynamic => m,
+            Map::Dynamic(Some(size)) => m.nested(9, |m| {
+                m.be32(1, size);
+            }),
+            Map::Set | Map::Intervals | Map::Dynamic(None) => m,
         };
     }
 

@@ -1,6 +1,6 @@
 //! The expressions of rules, and their netlink encoding.
 
-use crate::address::{Family, Prefix};
+use crate::address::Family;
 use crate::netlink::Message;
 
 /// `meta` keys.
@@ -10,6 +10,7 @@ pub(crate) mod meta {
     pub(crate) const IIFNAME: u32 = 6;
     pub(crate) const OIFNAME: u32 = 7;
     pub(crate) const L4PROTO: u32 = 16;
+    pub(crate) const PKTTYPE: u32 = 19;
     pub(crate) const IIFKIND: u32 = 26;
 }
 
@@ -20,6 +21,7 @@ pub(crate) mod ct {
     pub(crate) const STATUS: u32 = 2;
     pub(crate) const MARK: u32 = 3;
     pub(crate) const ZONE: u32 = 17;
+    pub(crate) const INVALID: u32 = 1;
     pub(crate) const ESTABLISHED: u32 = 2;
     pub(crate) const RELATED: u32 = 4;
     pub(crate) const NEW: u32 = 8;
@@ -60,7 +62,11 @@ pub(crate) enum Expr {
         key: u32,
         into: u32,
     },
-    SetMark {
+    SetMeta {
+        key: u32,
+        from: u32,
+    },
+    SetDestinationMac {
         from: u32,
     },
     Payload {
@@ -85,6 +91,10 @@ pub(crate) enum Expr {
         register: u32,
         mask: Vec<u8>,
     },
+    SetBits {
+        register: u32,
+        bits: u32,
+    },
     Lookup {
         set: &'static str,
         key: u32,
@@ -107,6 +117,9 @@ pub(crate) enum Expr {
     Dnat {
         address: u32,
         port: Option<u32>,
+    },
+    Snat {
+        address: u32,
     },
     Masquerade,
     Ct {
@@ -139,14 +152,14 @@ fn register(number: u32) -> u32 {
 impl Expr {
     pub(crate) fn write(&self, m: &mut Message, family: Family) {
         let name = match self {
-            Self::Meta { .. } | Self::SetMark { .. } => "meta",
-            Self::Payload { .. } | Self::SetTransport { .. } => "payload",
+            Self::Meta { .. } | Self::SetMeta { .. } => "meta",
+            Self::Payload { .. } | Self::SetTransport { .. } | Self::SetDestinationMac { .. } => "payload",
             Self::Compare { .. } => "cmp",
-            Self::Mask { .. } => "bitwise",
+            Self::Mask { .. } | Self::SetBits { .. } => "bitwise",
             Self::Lookup { .. } | Self::LookupVerdict { .. } => "lookup",
             Self::AddTo { .. } => "dynset",
             Self::Value { .. } | Self::Verdict(_) => "immediate",
-            Self::Dnat { .. } => "nat",
+            Self::Dnat { .. } | Self::Snat { .. } => "nat",
             Self::Masquerade => "masq",
             Self::Ct { .. } | Self::SetCtMark { .. } | Self::SetOriginalZone { .. } => "ct",
             Self::AddressType { .. } => "fib",
@@ -168,8 +181,20 @@ impl Expr {
             Self::Meta { key, into } => {
                 m.be32(1, register(*into)).be32(2, *key);
             }
-            Self::SetMark { from } => {
-                m.be32(2, meta::MARK).be32(3, register(*from));
+            Self::SetMeta { key, from } => {
+                m.be32(2, *key).be32(3, register(*from));
+            }
+            Self::SetDestinationMac { from } => {
+                m.be32(2, 0).be32(3, 0).be32(4, 6).be32(5, register(*from));
+            }
+            Self::SetBits { register: at, bits } => {
+                m.be32(1, register(*at)).be32(2, register(*at)).be32(3, 4);
+                value(m, 4, &(!bits).to_ne_bytes());
+                value(m, 5, &bits.to_ne_bytes());
+            }
+            Self::Snat { address } => {
+                m.be32(1, 0).be32(2, family.number().into());
+                m.be32(3, register(*address)).be32(4, register(*address));
             }
             Self::Payload {
                 base,
@@ -273,164 +298,5 @@ impl Expr {
                 m.be32(1, 0).u8(2, port_unreachable);
             }
         }
-    }
-}
-
-/// Common combinations of expressions.
-pub(crate) mod rules {
-    use super::*;
-
-    fn network(offset: u32, length: u32, into: u32) -> Expr {
-        Expr::Payload {
-            base: 1,
-            offset,
-            length,
-            into,
-        }
-    }
-
-    pub(crate) fn source(family: Family, into: u32) -> Expr {
-        network(if family == Family::V4 { 12 } else { 8 }, family.bytes(), into)
-    }
-
-    pub(crate) fn destination(family: Family, into: u32) -> Expr {
-        network(if family == Family::V4 { 16 } else { 24 }, family.bytes(), into)
-    }
-
-    /// The destination's address, the protocol and the port, from register 0 on.
-    pub(crate) fn destination_and_port(family: Family) -> [Expr; 3] {
-        let [protocol, port] = protocol_and_port(family.bytes() / 4);
-        [destination(family, 0), protocol, port]
-    }
-
-    /// Translates the destination to the address and port that a map has for the key from register 0 on.
-    pub(crate) fn translate_by(family: Family, set: &'static str) -> [Expr; 2] {
-        [
-            Expr::Lookup {
-                set,
-                key: 0,
-                into: Some(0),
-                invert: false,
-            },
-            Expr::Dnat {
-                address: 0,
-                port: Some(family.bytes() / 4),
-            },
-        ]
-    }
-
-    /// The protocol and, in the next register, the destination port.
-    pub(crate) fn protocol_and_port(into: u32) -> [Expr; 2] {
-        [
-            Expr::Meta {
-                key: meta::L4PROTO,
-                into,
-            },
-            Expr::Payload {
-                base: 2,
-                offset: 2,
-                length: 2,
-                into: into + 1,
-            },
-        ]
-    }
-
-    /// Whether the destination is an address of the node.
-    pub(crate) fn to_local_address() -> [Expr; 2] {
-        const LOCAL: u32 = 2;
-        [
-            Expr::AddressType { into: 0 },
-            Expr::Compare {
-                register: 0,
-                equal: true,
-                value: LOCAL.to_ne_bytes().to_vec(),
-            },
-        ]
-    }
-
-    pub(crate) fn protocol_is(protocol: u8) -> [Expr; 2] {
-        [
-            Expr::Meta {
-                key: meta::L4PROTO,
-                into: 0,
-            },
-            Expr::Compare {
-                register: 0,
-                equal: true,
-                value: vec![protocol],
-            },
-        ]
-    }
-
-    /// Whether a set contains the key from register 0 on.
-    pub(crate) fn is_in(set: &'static str) -> Expr {
-        Expr::Lookup {
-            set,
-            key: 0,
-            into: None,
-            invert: false,
-        }
-    }
-
-    pub(crate) fn interface_in(key: u32, set: &'static str, invert: bool) -> [Expr; 2] {
-        [
-            Expr::Meta { key, into: 0 },
-            Expr::Lookup {
-                set,
-                key: 0,
-                into: None,
-                invert,
-            },
-        ]
-    }
-
-    pub(crate) fn interface_is(key: u32, name: &str) -> [Expr; 2] {
-        [
-            Expr::Meta { key, into: 0 },
-            Expr::Compare {
-                register: 0,
-                equal: true,
-                value: interface_key(name),
-            },
-        ]
-    }
-
-    /// Whether any of `bits` is set in a connection's state or status.
-    pub(crate) fn any_of(key: u32, bits: u32) -> [Expr; 3] {
-        [
-            Expr::Ct { key, into: 0 },
-            Expr::Mask {
-                register: 0,
-                mask: bits.to_ne_bytes().to_vec(),
-            },
-            Expr::Compare {
-                register: 0,
-                equal: false,
-                value: vec![0; 4],
-            },
-        ]
-    }
-
-    /// Whether a loaded address lies inside (or not) a subnet.
-    pub(crate) fn masked(load: Expr, subnet: &Prefix, inside: bool) -> [Expr; 3] {
-        [
-            load,
-            Expr::Mask {
-                register: 0,
-                mask: subnet.mask.clone(),
-            },
-            Expr::Compare {
-                register: 0,
-                equal: inside,
-                value: subnet.first.clone(),
-            },
-        ]
-    }
-
-    /// An interface name as a key: sixteen bytes, padded with zeros.
-    pub(crate) fn interface_key(name: &str) -> Vec<u8> {
-        let mut key = name.as_bytes().to_vec();
-        key.resize(16, 0);
-        key
     }
 }

@@ -4,9 +4,9 @@ use crate::common::*;
 use crate::firewall::shell;
 use creel_net::link::Links;
 use creel_net::netns::Netns;
-use creel_net::{Ipv6Gateway, Protocol};
+use creel_net::{Ipv6Gateway, Protocol, PublishedPort};
 use std::io::{Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 
 const OUTSIDE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 9);
 const NODE: Ipv6Addr = Ipv6Addr::new(0xfd77, 0, 0, 0, 0, 0, 0, 1);
@@ -87,10 +87,7 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
         );
         assert_eq!(ask(&client, NODE, port).unwrap(), OUTSIDE, "published");
         assert!(ask(&node.netns, NODE, port).is_ok(), "from the node");
-        assert!(
-            ask(&node.netns, Ipv6Addr::LOCALHOST, port).is_err(),
-            "the kernel cannot route from ::1"
-        );
+        assert!(ask(&node.netns, Ipv6Addr::LOCALHOST, port).is_ok(), "on ::1");
         assert!(ask(&near, NODE, port).is_ok(), "hairpin");
         assert!(ask(&web, NODE, port).is_ok(), "hairpin to itself");
         let by_ipv4 = connect_to_ipv4(&client, node.address, port);
@@ -112,6 +109,44 @@ fn networks_have_ipv6_beside_ipv4_and_alone() {
         shell(&node.netns, "cat /proc/sys/net/ipv6/conf/all/forwarding"),
         "0"
     );
+}
+
+#[test]
+fn ports_of_containers_without_ipv6_answer_on_its_loopback_address() {
+    let world = World::new();
+    let node = world.node(1);
+    node.host().create_bridge(bridge("four", 1)).unwrap();
+    let loopback = |port| SocketAddr::new(Ipv6Addr::LOCALHOST.into(), port);
+    let connect = |port| node.netns.run(|| TcpStream::connect(loopback(port))).unwrap();
+    // The second container gets the same ports at once.
+    for id in ["first", "second"] {
+        let netns = node.sandbox(id);
+        let mut wanted = endpoint(id, "four", "", Ipv4Addr::new(172, 30, 1, 2));
+        let on = |ip: &str, port| PublishedPort {
+            host_ip: ip.parse().ok(),
+            ..publish(port, 80, Protocol::Tcp)
+        };
+        wanted.published = vec![
+            on("", 8080),
+            on("::1", 8081),
+            on("127.0.0.1", 8082),
+            publish(8080, 80, Protocol::Udp),
+        ];
+        node.host().connect(wanted).unwrap();
+        serve_tcp(&netns, 80, id);
+        serve_udp(&netns, 80, id);
+        let mut open = [8080, 8081].map(|port| connect(port).unwrap());
+        for stream in &mut open {
+            assert_eq!(ask_on(stream).unwrap(), format!("{id} 172.30.1.1"));
+        }
+        assert!(connect(8082).is_err() && is_closed(&node.netns, Ipv4Addr::LOCALHOST, 8081));
+        let socket = node.netns.run(|| UdpSocket::bind(loopback(0))).unwrap().unwrap();
+        socket.set_read_timeout(Some(WAIT)).unwrap();
+        socket.send_to(b"?", loopback(8080)).unwrap();
+        assert_eq!(socket.recv_from(&mut [0; 64]).unwrap().1, loopback(8080));
+        node.host().delete_sandboxes(&[id.into()]).unwrap();
+        assert!(connect(8080).is_err());
+    }
 }
 
 fn connect_to_ipv4(netns: &Netns, ip: Ipv4Addr, port: u16) -> bool {

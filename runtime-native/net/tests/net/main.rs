@@ -8,6 +8,8 @@ mod firewall;
 mod ipv6;
 mod macvlan;
 mod names;
+mod overlaps;
 mod overlay;
 mod sctp;
 mod spoofing;
+mod virtual_addresses;

@@ -67,6 +67,7 @@ import {
   ListNetworksRequest,
   Network,
   NetworkRef,
+  OverlayPaths,
 } from "./network.ts";
 
 export const protobufPackage = "creel.engine.v1";
@@ -9243,6 +9244,16 @@ export const NetworksService = {
     responseSerialize: (value: ListListenersReply): Buffer => Buffer.from(ListListenersReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListListenersReply => ListListenersReply.decode(value),
   },
+  /** Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds. */
+  tryPaths: {
+    path: "/creel.engine.v1.Networks/TryPaths" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
+    requestDeserialize: (value: Buffer): Empty => Empty.decode(value),
+    responseSerialize: (value: OverlayPaths): Buffer => Buffer.from(OverlayPaths.encode(value).finish()),
+    responseDeserialize: (value: Buffer): OverlayPaths => OverlayPaths.decode(value),
+  },
 } as const;
 
 export interface NetworksServer extends UntypedServiceImplementation {
@@ -9258,6 +9269,8 @@ export interface NetworksServer extends UntypedServiceImplementation {
   setDataPath: handleUnaryCall<DataPath, Empty>;
   /** Programs of the host that listen on ports, without the engine itself. */
   listListeners: handleUnaryCall<ListListenersRequest, ListListenersReply>;
+  /** Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds. */
+  tryPaths: handleUnaryCall<Empty, OverlayPaths>;
 }
 
 export interface NetworksClient extends Client {
@@ -9380,6 +9393,19 @@ export interface NetworksClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListListenersReply) => void,
+  ): ClientUnaryCall;
+  /** Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds. */
+  tryPaths(request: Empty, callback: (error: ServiceError | null, response: OverlayPaths) => void): ClientUnaryCall;
+  tryPaths(
+    request: Empty,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: OverlayPaths) => void,
+  ): ClientUnaryCall;
+  tryPaths(
+    request: Empty,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: OverlayPaths) => void,
   ): ClientUnaryCall;
 }
 

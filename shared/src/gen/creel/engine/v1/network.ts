@@ -130,10 +130,24 @@ export interface DisconnectRequest {
 
 /** How overlay networks reach this node; the agent says it, once it knows. */
 export interface DataPath {
-  /** IPv4, one of the node's own */
+  /** IPv4: one of the node's own, or the one that NAT translates to it */
   addr: string;
   /** UDP, the same on all nodes; 0: 4789 */
   port: number;
+}
+
+export interface OverlayPaths {
+  paths: OverlayPath[];
+}
+
+/** The way to another node and back. */
+export interface OverlayPath {
+  /** of that node */
+  dataPathAddr: string;
+  /** the size of the largest packets that containers send */
+  mtu: number;
+  /** the largest of the tried sizes that came back; 0: none */
+  passed: number;
 }
 
 /** Where an overlay address lives. `node` peers are the ingress addresses of whole nodes. */
@@ -2162,6 +2176,180 @@ export const DataPath: MessageFns<DataPath> = {
     const message = createBaseDataPath();
     message.addr = object.addr ?? "";
     message.port = object.port ?? 0;
+    return message;
+  },
+};
+
+function createBaseOverlayPaths(): OverlayPaths {
+  return { paths: [] };
+}
+
+export const OverlayPaths: MessageFns<OverlayPaths> = {
+  encode(message: OverlayPaths, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.paths) {
+      OverlayPath.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OverlayPaths {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOverlayPaths();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.paths.push(OverlayPath.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): OverlayPaths {
+    return {
+      paths: globalThis.Array.isArray(object?.paths) ? object.paths.map((e: any) => OverlayPath.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: OverlayPaths): unknown {
+    const obj: any = {};
+    if (message.paths?.length) {
+      obj.paths = message.paths.map((e) => OverlayPath.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<OverlayPaths>): OverlayPaths {
+    return OverlayPaths.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OverlayPaths>): OverlayPaths {
+    const message = createBaseOverlayPaths();
+    message.paths = object.paths?.map((e) => OverlayPath.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseOverlayPath(): OverlayPath {
+  return { dataPathAddr: "", mtu: 0, passed: 0 };
+}
+
+export const OverlayPath: MessageFns<OverlayPath> = {
+  encode(message: OverlayPath, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.dataPathAddr !== "") {
+      writer.uint32(10).string(message.dataPathAddr);
+    }
+    if (message.mtu !== 0) {
+      writer.uint32(16).uint32(message.mtu);
+    }
+    if (message.passed !== 0) {
+      writer.uint32(24).uint32(message.passed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OverlayPath {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOverlayPath();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.dataPathAddr = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.mtu = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.passed = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): OverlayPath {
+    return {
+      dataPathAddr: isSet(object.dataPathAddr)
+        ? globalThis.String(object.dataPathAddr)
+        : isSet(object.data_path_addr)
+        ? globalThis.String(object.data_path_addr)
+        : "",
+      mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
+      passed: isSet(object.passed) ? globalThis.Number(object.passed) : 0,
+    };
+  },
+
+  toJSON(message: OverlayPath): unknown {
+    const obj: any = {};
+    if (message.dataPathAddr !== "") {
+      obj.dataPathAddr = message.dataPathAddr;
+    }
+    if (message.mtu !== 0) {
+      obj.mtu = Math.round(message.mtu);
+    }
+    if (message.passed !== 0) {
+      obj.passed = Math.round(message.passed);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<OverlayPath>): OverlayPath {
+    return OverlayPath.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OverlayPath>): OverlayPath {
+    const message = createBaseOverlayPath();
+    message.dataPathAddr = object.dataPathAddr ?? "";
+    message.mtu = object.mtu ?? 0;
+    message.passed = object.passed ?? 0;
     return message;
   },
 };

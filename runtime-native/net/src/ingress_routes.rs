@@ -1,0 +1,221 @@
+//! How the node reaches the ingress network without having its subnet: the node's own network may use the same addresses.
+//! The node has no address there, and the route is in a table of its own, which only marked packets and probes use.
+
+use crate::address::Subnet;
+use crate::conntrack_upgrade;
+use crate::error::{Context, Result};
+use crate::link::Links;
+use crate::netlink::{Attributes, Message};
+use crate::netns::Netns;
+use crate::sysctl;
+use std::net::Ipv4Addr;
+
+/// The bit in the marks of connections to published ports of the cluster, and of their packets.
+pub(crate) const MARK: u32 = 0x1000;
+/// Stands for the node's ingress address in probes, which the kernel only sends and answers with an address that it has.
+pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 47, 89, 1);
+/// The routing table.
+pub(crate) const TABLE: u32 = 4789;
+const LOCAL: u32 = libc::RT_TABLE_LOCAL as u32;
+
+/// That of the kernel's rule for the main table.
+const MAIN_PRIORITY: u32 = 32766;
+
+const TO_TABLE: u8 = 1;
+const GOTO: u8 = 2;
+const NOP: u8 = 3;
+const FRA_SRC: u16 = 2;
+const FRA_IIFNAME: u16 = 3;
+const FRA_GOTO: u16 = 4;
+const FRA_PRIORITY: u16 = 6;
+const FRA_FWMARK: u16 = 10;
+const FRA_TABLE: u16 = 15;
+const FRA_FWMASK: u16 = 16;
+const FRA_PROTOCOL: u16 = 21;
+
+/// The node's interface on the ingress network.
+#[derive(Clone)]
+pub(crate) struct HostIngress {
+    pub(crate) name: String,
+    /// The address by which tasks and other nodes know this node.
+    pub(crate) address: Ipv4Addr,
+    pub(crate) subnet: Subnet,
+}
+
+/// The kinds of policy rules, in the order in which they can be deleted.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Marked,
+    Probes,
+    /// Answers from the ingress network have the mark too, so that they pass the reverse-path filter, but they skip the table.
+    SkipFrom(String),
+    /// The kernel's rule for the node's own addresses.
+    Local,
+    /// Where the skipping ends.
+    GoOn,
+    Foreign,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Rule {
+    kind: Kind,
+    priority: u32,
+}
+
+/// Sets the node's policy rules and routes for these interfaces, and removes those of others. `is_shared`: a task or node on the
+/// ingress network has an address that this node has too.
+pub(crate) fn update(links: &mut Links, interfaces: &[HostIngress], is_shared: bool) -> Result<()> {
+    for HostIngress { name, subnet, .. } in interfaces {
+        let index = links.index(name)?;
+        links.add_route(
+            Some((subnet.network.into(), subnet.prefix)),
+            None,
+            index,
+            Some(TABLE),
+        )?;
+    }
+    let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links)?
+        .into_iter()
+        .partition(|rule| rule.kind == Kind::Foreign);
+    // Right before those of other programs, such as a VPN, which may take all packets. A rule that is added without a priority
+    // gets the one before these, so there must be room.
+    let next = foreign
+        .iter()
+        .map(|rule| rule.priority)
+        .filter(|priority| *priority > 0)
+        .min();
+    let last = next.unwrap_or(MAIN_PRIORITY).max(4) - 1;
+    let rule = |kind, priority| Rule { kind, priority };
+    let mut wanted = Vec::new();
+    if !interfaces.is_empty() {
+        wanted.push(rule(Kind::GoOn, last));
+        wanted.extend(
+            interfaces
+                .iter()
+                .map(|i| rule(Kind::SkipFrom(i.name.clone()), last - 2)),
+        );
+        wanted.extend([Kind::Marked, Kind::Probes].map(|kind| rule(kind, last - 1)));
+    }
+    if present.iter().any(|rule| rule.kind == Kind::Local) {
+        wanted.push(rule(Kind::Local, if is_shared { last } else { 0 }));
+    }
+    let mut send = |message| {
+        links
+            .socket
+            .request(message)
+            .context(|| "change the routing rules of the ingress network".into())
+    };
+    for rule in wanted.iter().filter(|rule| !present.contains(rule)) {
+        send(rule.message(libc::RTM_NEWRULE, libc::NLM_F_CREATE))?;
+    }
+    present.sort();
+    for rule in present.iter().filter(|rule| !wanted.contains(rule)) {
+        send(rule.message(libc::RTM_DELRULE, 0))?;
+    }
+    Ok(())
+}
+
+/// Earlier releases gave the interface the node's address and a route in the main table. Removes them, once the packet rules and
+/// [`update`] are in place, and keeps open connections.
+pub(crate) fn remove_address(host: &Netns, links: &mut Links, interface: &HostIngress) -> Result<()> {
+    let (index, prefix) = (links.index(&interface.name)?, interface.subnet.prefix);
+    if !links.addresses()?.contains(&(index, interface.address, prefix)) {
+        return Ok(());
+    }
+    // With the last address of a link, the kernel would delete all of its routes and neighbours.
+    links.add_address(index, PROBE_ADDRESS.into(), 32)?;
+    match conntrack_upgrade::mark_ingress_connections(host, interface)? {
+        // The kernel would end these with the address. Without its routes it hides nothing; a later start removes it.
+        conntrack_upgrade::Masqueraded::Some => links.delete_kernel_routes(index),
+        conntrack_upgrade::Masqueraded::None => links.delete_address(index, interface.address, prefix),
+    }
+}
+
+/// Undoes [`remove_address`]. The policy rules stay for the connections that are open.
+pub(crate) fn restore_address(host: &Netns, links: &mut Links, interface: &HostIngress) -> Result<()> {
+    let (index, prefix) = (links.index(&interface.name)?, interface.subnet.prefix);
+    if links.addresses()?.contains(&(index, interface.address, prefix)) {
+        links.delete_address(index, interface.address, prefix)?;
+    }
+    sysctl::write(
+        host,
+        &[(sysctl::interface_setting(&interface.name, "arp_ignore"), "0")],
+    )?;
+    links.add_address(index, interface.address.into(), prefix)
+}
+
+impl Rule {
+    fn message(&self, kind: u16, flags: i32) -> Message {
+        let mut fixed = [0; 12];
+        fixed[0] = libc::AF_INET as u8;
+        fixed[2] = if self.kind == Kind::Probes { 32 } else { 0 };
+        fixed[7] = match self.kind {
+            Kind::SkipFrom(_) => GOTO,
+            Kind::GoOn => NOP,
+            _ => TO_TABLE,
+        };
+        let mut m = Message::new(kind, flags, &fixed);
+        // systemd-networkd deletes all rules that it does not know, except those of the kernel.
+        m.u32(FRA_PRIORITY, self.priority)
+            .u8(FRA_PROTOCOL, libc::RTPROT_KERNEL);
+        match &self.kind {
+            Kind::SkipFrom(name) => m.string(FRA_IIFNAME, name).u32(FRA_GOTO, self.priority + 2),
+            Kind::Marked => m
+                .u32(FRA_FWMARK, MARK)
+                .u32(FRA_FWMASK, MARK)
+                .u32(FRA_TABLE, TABLE),
+            Kind::Probes => m
+                .attribute(FRA_SRC, &PROBE_ADDRESS.octets())
+                .u32(FRA_TABLE, TABLE),
+            Kind::Local => m.u32(FRA_TABLE, LOCAL),
+            Kind::GoOn | Kind::Foreign => &mut m,
+        };
+        m
+    }
+
+    fn parse(payload: &[u8]) -> Option<Self> {
+        let attributes = Attributes::parse(payload.get(12..)?);
+        let kind = match (
+            payload[7],
+            attributes.u32(FRA_TABLE),
+            attributes.string(FRA_IIFNAME),
+        ) {
+            _ if attributes.get(FRA_PROTOCOL) != Some(&[libc::RTPROT_KERNEL]) => Kind::Foreign,
+            (GOTO, _, Some(name)) if name.starts_with("ci") => Kind::SkipFrom(name),
+            (TO_TABLE, Some(TABLE), _) if payload[2] == 0 => Kind::Marked,
+            (TO_TABLE, Some(TABLE), _) => Kind::Probes,
+            (TO_TABLE, Some(LOCAL), None) => Kind::Local,
+            (NOP, ..) => Kind::GoOn,
+            _ => Kind::Foreign,
+        };
+        let priority = attributes.u32(FRA_PRIORITY).unwrap_or(0);
+        Some(Self { kind, priority })
+    }
+}
+
+fn rules(links: &mut Links) -> Result<Vec<Rule>> {
+    let mut fixed = [0; 12];
+    fixed[0] = libc::AF_INET as u8;
+    let found = links
+        .socket
+        .query(Message::new(libc::RTM_GETRULE, 0, &fixed), true);
+    let found = found.context(|| "list the routing rules".into())?;
+    let mut rules: Vec<_> = found
+        .iter()
+        .filter_map(|(_, payload)| Rule::parse(payload))
+        .collect();
+    // If another program has moved the rule for the node's own addresses, it stays there.
+    let own: Vec<_> = rules
+        .iter()
+        .filter(|rule| rule.kind == Kind::GoOn)
+        .map(|rule| rule.priority)
+        .chain([0])
+        .collect();
+    for rule in rules
+        .iter_mut()
+        .filter(|rule| rule.kind == Kind::Local && !own.contains(&rule.priority))
+    {
+        rule.kind = Kind::Foreign;
+    }
+    Ok(rules)
+}

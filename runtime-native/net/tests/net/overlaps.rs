@@ -1,0 +1,166 @@
+//! Nodes whose own network has the subnet of the ingress network, and routes of VPNs.
+
+use crate::common::*;
+use crate::firewall::shell;
+use crate::overlay::{balancer, ingress, join_ingress, task_on};
+use creel_net::{IngressPort, Protocol, Update};
+use std::net::Ipv4Addr;
+
+/// Every address is used twice: node 1 has the client's on the ingress network, node 2 that of node 1, and the tasks those of
+/// node 2 and of another client.
+#[test]
+fn the_ingress_network_hides_nothing_of_the_same_subnet() {
+    let world = World::new();
+    let at = machine_address;
+    let (client, twin) = (world.machine(9), world.machine(8));
+    let nodes = [world.node(1), world.node(2)];
+    let own = [at(9), at(1)];
+    let mut tasks = Vec::new();
+    for (n, node) in nodes.iter().enumerate() {
+        let mut spec = overlay("ingress", 4096);
+        (spec.subnet, spec.ingress, spec.node_address) =
+            ("192.168.77.0/24".parse().unwrap(), true, Some(own[n]));
+        node.host().create_overlay(spec).unwrap();
+        node.host().create_bridge(bridge("gwbridge", 1)).unwrap();
+        shell(&node.netns, "echo 1 | tee /proc/sys/net/ipv4/conf/*/rp_filter");
+        let task = task_on(node, "task", 2);
+        node.host()
+            .connect(endpoint("task", "ingress", "eth0", [at(2), at(8)][n]))
+            .unwrap();
+        serve_tcp(&task, 80, "task");
+        serve_udp(&task, 80, "task");
+        serve_echo(&task, 90);
+        tasks.push(task);
+    }
+    let port = |published, target, protocol| IngressPort {
+        published,
+        target,
+        protocol,
+        address: None,
+    };
+    let ports = vec![
+        port(80, 80, Protocol::Tcp),
+        port(8081, 80, Protocol::Udp),
+        port(8090, 90, Protocol::Tcp),
+    ];
+    for backend in [at(2), at(8)] {
+        for node in &nodes {
+            let update = Update {
+                set: vec![balancer(None, &[backend], ports.clone())],
+                set_peers: vec![
+                    peer(own[0], at(1), true),
+                    peer(own[1], at(2), true),
+                    peer(at(2), at(1), false),
+                    peer(at(8), at(2), false),
+                ],
+                ..Update::default()
+            };
+            node.host().apply("ingress", update).unwrap();
+        }
+        for node in &nodes {
+            assert_eq!(ask(&client, node.address, 80).unwrap(), "task 192.168.77.9");
+            assert_eq!(ask_udp(&client, node.address, 8081).unwrap(), "task 192.168.77.9");
+            echo_bulk(&client, node.address, 8090, 1 << 20).unwrap();
+            ask(&twin, node.address, 80).unwrap();
+            ask(&node.netns, node.address, 80).unwrap();
+            ask(&node.netns, Ipv4Addr::LOCALHOST, 80).unwrap();
+        }
+    }
+
+    serve_tcp(&client, 7000, "client");
+    serve_tcp(&twin, 7000, "twin");
+    for (node, other) in nodes.iter().zip([at(2), at(1)]) {
+        let container = task_on(node, "plain", 3);
+        for from in [&node.netns, &container] {
+            assert_eq!(
+                ask(from, at(9), 7000).unwrap(),
+                format!("client {}", node.address)
+            );
+            assert_eq!(ask(from, at(8), 7000).unwrap(), format!("twin {}", node.address));
+        }
+        let paths = node.host().try_paths().unwrap();
+        let paths: Vec<_> = paths.iter().map(|path| (path.node, path.passed)).collect();
+        assert_eq!(paths, [(other, 1450)], "probes are answered");
+    }
+    // A VPN adds a rule for all packets, as wg-quick does.
+    let vpn = "table 7; ip rule $how table main suppress_prefixlength 0";
+    shell(
+        &nodes[0].netns,
+        &format!("how=add; ip route add blackhole default table 7; ip rule $how {vpn}"),
+    );
+    nodes[0].host().listeners().unwrap();
+    assert_eq!(ask(&client, at(1), 80).unwrap(), "task 192.168.77.9");
+    shell(&nodes[0].netns, &format!("how=delete; ip rule $how {vpn}"));
+
+    for node in &nodes {
+        node.host().purge().unwrap();
+        assert_eq!(shell(&node.netns, "ip rule"), shell(&client, "ip rule"));
+    }
+}
+
+/// Earlier releases gave the node its ingress address and a route, and masqueraded.
+#[test]
+fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
+    let world = World::new();
+    let (client, mut node) = (world.machine(9), world.node(1));
+    join_ingress(&node, 1);
+    let task = task_on(&node, "task", 2);
+    node.host()
+        .connect(endpoint("task", "ingress", "eth0", ingress(10)))
+        .unwrap();
+    serve_tcp(&task, 80, "task");
+    let port = IngressPort {
+        published: 8080,
+        target: 80,
+        protocol: Protocol::Tcp,
+        address: None,
+    };
+    let update = Update {
+        set: vec![balancer(None, &[ingress(10)], vec![port])],
+        set_peers: vec![peer(ingress(10), node.address, false)],
+        ..Update::default()
+    };
+    node.host().apply("ingress", update).unwrap();
+    node.host().prepare_downgrade().unwrap();
+    node.host = None;
+    shell(
+        &node.netns,
+        "nft -f - <<END
+        flush ruleset
+        table ip creel {
+            chain in { type nat hook prerouting priority -100; tcp dport 8080 dnat to 10.30.0.10:80; }
+            chain own { type nat hook output priority -100; tcp dport 8080 dnat to 10.30.0.10:80; }
+            chain out { type nat hook postrouting priority 100; ip saddr 127.0.0.1 masquerade; }
+        }\nEND",
+    );
+    let mut outer = connect(&client, node.address, 8080).unwrap();
+    let mut own = connect(&node.netns, Ipv4Addr::LOCALHOST, 8080).unwrap();
+    node.open();
+    let routes = shell(&node.netns, "ip route show table main; ip route show table local");
+    assert!(!routes.contains("10.30.0."), "{routes}");
+    assert_eq!(ask_on(&mut outer).unwrap(), "task 192.168.77.9");
+    assert_eq!(ask_on(&mut own).unwrap(), "task 10.30.0.1");
+
+    shell(&node.netns, "conntrack -D --orig-src 127.0.0.1");
+    node.host = None;
+    node.open();
+    assert!(!shell(&node.netns, "ip address").contains("10.30.0."));
+    assert_eq!(ask_on(&mut outer).unwrap(), "task 192.168.77.9");
+    ask(&node.netns, Ipv4Addr::LOCALHOST, 8080).unwrap();
+}
+
+#[test]
+fn bridges_follow_the_uplink_and_may_lie_within_what_a_vpn_routes() {
+    let world = World::new();
+    let node = world.node(1);
+    shell(
+        &node.netns,
+        "ip link set uplink mtu 1420; ip route add 0.0.0.0/1 dev uplink; ip route add 128.0.0.0/1 dev uplink; \
+         ip route add 172.16.0.0/12 via 192.168.77.9; ip route add 172.30.2.0/25 via 192.168.77.9",
+    );
+    node.host().create_bridge(bridge("gwbridge", 1)).unwrap();
+    assert!(node.host().create_bridge(bridge("hidden", 2)).is_err());
+    assert!(shell(&task_on(&node, "one", 2), "ip link show eth9").contains("mtu 1420 "));
+    node.host().set_default_mtu(Some(1300));
+    assert!(shell(&task_on(&node, "two", 3), "ip link show eth9").contains("mtu 1300 "));
+}
