@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import type { Plan, PromiseClient, Why } from "@creel/shared";
+import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
@@ -179,6 +179,8 @@ export interface ClusterBackend {
   taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }>;
   /** A connection to the REST API of the node that runs the task, limited to requests about the task's container. */
   connectToTask(taskId: string): Promise<Duplex>;
+  /** Has each node try its paths to the others. */
+  tryPaths(): Promise<NodeCheck[]>;
   onEvent(listener: (event: ClusterEvent) => void): () => void;
 }
 

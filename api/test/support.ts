@@ -71,6 +71,7 @@ const noCluster: ClusterBackend = {
   async *taskLogs() {
     throw new CreelError("not_a_manager");
   },
+  tryPaths: () => Promise.reject(new Error("no cluster")),
   connectToTask: () => Promise.reject(new Error("no cluster")),
   onEvent: () => () => {},
 };

@@ -2,9 +2,10 @@ import { existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { CreelError, messageOf } from "@creel/shared";
 import { jsonOf, nearest } from "@creel/shared/text";
+import { poolFlag } from "./bridge-settings.ts";
 import { dockerdKey } from "./dockerd-keys.ts";
 
-type Kind = "string" | "boolean" | "number" | "strings" | "programs" | "values" | "ulimits";
+type Kind = "string" | "boolean" | "number" | "strings" | "programs" | "values" | "ulimits" | "pools";
 
 /** Descriptions of the kinds, for error messages. */
 const KINDS: Record<Kind, string> = {
@@ -15,12 +16,16 @@ const KINDS: Record<Kind, string> = {
   programs: 'an object like {"NAME": {"path": "PATH"}}',
   values: 'an object like {"NAME": "VALUE"}',
   ulimits: 'an object like {"nofile": {"Name": "nofile", "Soft": 64000, "Hard": 64000}}',
+  pools: 'a list like [{"base": "10.200.0.0/16", "size": 24}]',
 };
 
 /** The keys of the configuration file, each with its flag and kind. Keys inside of `proxies` follow a dot. */
 const KEYS: Record<string, { option: string; kind: Kind }> = {
   "allow-insecure-builds": { option: "allowInsecureBuilds", kind: "boolean" },
   "build-cache-size": { option: "buildCacheSize", kind: "string" },
+  bip: { option: "bip", kind: "string" },
+  "default-address-pools": { option: "defaultAddressPool", kind: "pools" },
+  mtu: { option: "mtu", kind: "number" },
   "data-root": { option: "dataRoot", kind: "string" },
   "exec-root": { option: "execRoot", kind: "string" },
   hosts: { option: "host", kind: "strings" },
@@ -128,6 +133,7 @@ function settingOf(kind: Kind, value: unknown): unknown {
   const strings = (list: unknown): list is string[] =>
     Array.isArray(list) && list.every((item) => typeof item === "string");
   if (kind === "strings") return strings(value) ? value : undefined;
+  if (kind === "pools") return Array.isArray(value) ? value.map(poolFlag) : undefined;
   if (kind === "string" || kind === "boolean" || kind === "number")
     return typeof value === kind ? value : undefined;
   if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;

@@ -4,6 +4,7 @@ import { CreelError, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { sizeInBytes } from "@creel/shared/text";
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
+import { type BridgeSettings, bridgeSettings } from "./bridge-settings.ts";
 import { readConfigFile } from "./config-file.ts";
 import { type ContainerDefaults, containerDefaults } from "./container-defaults.ts";
 import { type GenericResources, parseGenericResources } from "./generic-resources.ts";
@@ -38,6 +39,7 @@ export interface DaemonConfig {
   /** The bytes that the build cache keeps, 0 for all; undefined: the default of the data root. */
   buildCacheSize: number | undefined;
   usernsRemap: string;
+  bridges: BridgeSettings;
   tls: boolean;
   tlsverify: boolean;
   tlscacert: string;
@@ -79,6 +81,7 @@ function command(version: string): Command {
       "additional OCI runtime; runc and crun are found on the PATH (can be repeated)",
       collect,
     )
+    .option("--bip <address/length>", "address of the default bridge, such as 172.30.0.1/24")
     .option(
       "--build-cache-size <bytes>",
       "what the build cache keeps, such as 20g; 0 for no limit (default: a tenth of the disk)",
@@ -96,6 +99,11 @@ function command(version: string): Command {
     .option("--config-file <file>", `configuration file (default: ${CONFIG_FILE}, if it exists)`)
     .option("-D, --debug", "log at level debug")
     .option("--data-root <dir>", "directory for persistent data (default: /var/lib/creel)")
+    .option(
+      "--default-address-pool <base=cidr,size=length>",
+      "where bridge networks get their subnets (can be repeated)",
+      collect,
+    )
     .option("--default-runtime <name>", "default runtime of containers (default: creel)")
     .option("--default-shm-size <bytes>", "size of /dev/shm in containers (default: 64m)")
     .option(
@@ -149,6 +157,7 @@ function command(version: string): Command {
     .option("--max-concurrent-uploads <n>", "concurrent layer uploads of a push (default: 5)", count)
     .option("--max-download-attempts <n>", "attempts to download a layer (default: 5)", count)
     .option("--metrics-addr <host:port>", "serve only /metrics on this address, without authentication")
+    .option("--mtu <bytes>", "MTU of bridge networks and builds (default: the uplink's, at most 1500)", count)
     .option(
       "--no-new-privileges",
       "processes in containers cannot gain privileges, for example with setuid programs",
@@ -218,6 +227,7 @@ export function readConfig(args: string[], version: string): DaemonConfig {
   const configFile = (flags.configFile as string | undefined) ?? CONFIG_FILE;
   const { settings, notices } = readConfigFile(configFile, flags.configFile !== undefined, flags);
   const config = { ...toConfig({ ...settings, ...flags }, configFile), notices };
+  notices.push(...config.bridges.notices);
   if (flags.validate) throw new Exit(0, ["configuration OK", ...notices].join("\n"));
   return config;
 }
@@ -287,6 +297,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     logOpts: (given.logOpt as string[] | undefined) ?? [],
     buildCacheSize: cacheSize(given.buildCacheSize as string | undefined),
     usernsRemap: text("usernsRemap", ""),
+    bridges: bridgeSettings(given),
     tls: Boolean(given.tls) || Boolean(given.tlsverify),
     tlsverify: Boolean(given.tlsverify),
     tlscacert: text("tlscacert", "/etc/creel/tls/ca.pem"),

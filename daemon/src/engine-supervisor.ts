@@ -12,6 +12,7 @@ import {
 import { dirname, join } from "node:path";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 import type { EngineClient } from "@creel/worker";
+import type { BridgeSettings } from "./bridge-settings.ts";
 import { livePid } from "./pidfile.ts";
 
 const PROGRAM = /creel-engine/;
@@ -48,6 +49,7 @@ export interface EngineOptions {
   buildCacheSize: number | undefined;
   /** The user whose subordinate ids containers use, "USER[:GROUP]" or "default"; empty: no remapping. */
   usernsRemap: string;
+  bridges?: BridgeSettings;
   logLevel: string;
 }
 
@@ -178,6 +180,7 @@ export class EngineSupervisor {
       ...logOpts.map((option) => ["--log-opt", option]),
       buildCacheSize === undefined ? [] : ["--build-cache-size", String(buildCacheSize)],
       usernsRemap === "" ? [] : ["--userns-remap", usernsRemap],
+      this.#options.bridges?.flags ?? [],
     ].flat();
   }
 

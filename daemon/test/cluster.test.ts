@@ -16,11 +16,13 @@ describe("a node's addresses in a cluster", () => {
       advertise: "127.0.0.1:7000",
       dataPath: "127.0.0.1",
     });
-    assert.deepEqual(resolve("127.0.0.1", "", "10.1.2.3"), {
+    const { own: _, ...translated } = resolve("127.0.0.1", "", "10.1.2.3");
+    assert.deepEqual(translated, {
       listen: "127.0.0.1:2377",
       advertise: "127.0.0.1:2377",
       dataPath: "10.1.2.3",
     });
+    assert.equal(resolve("", "203.0.113.7").dataPath, "203.0.113.7");
     assert.equal(resolve("lo:1", "lo:2").advertise, "127.0.0.1:2");
     assert.equal(managerAddress("10.0.0.1"), "10.0.0.1:2377");
   });

@@ -1,4 +1,5 @@
 import type { Duplex } from "node:stream";
+import type { NodeCheck } from "@creel/shared";
 import { CreelError, messageOf, type Plan, Semaphore, type Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -9,6 +10,7 @@ import { Control } from "./control/control.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
+import { tryPaths } from "./grpc/node-paths.ts";
 import { addServices } from "./grpc/services.ts";
 import { connectToTask } from "./grpc/task-connection.ts";
 import { taskLogs } from "./grpc/task-logs.ts";
@@ -241,6 +243,11 @@ export class Manager {
   /** Connects to the REST API of the task's node, limited to the task's container. */
   connectToTask(taskId: string): Duplex {
     return connectToTask(taskId, this.view(), this.#options.identity);
+  }
+
+  /** Has each node try its paths to the others. */
+  tryPaths(): Promise<NodeCheck[]> {
+    return tryPaths(this.view(), this.#options.identity, this.#options.clock);
   }
 
   /** Calls `listener` for each change of a cluster object; returns a function that removes it. */

@@ -5,6 +5,7 @@ export { limitWork } from "./limit-work.ts";
 export { append, maxOf, minOf } from "./lists.ts";
 export { createLogger, LOG_LEVELS, type Logger, redactSecrets, setLogLevel } from "./log.ts";
 export { loopFailureText } from "./loop-failure.ts";
+export type { NodeCheck, PathCheck } from "./paths.ts";
 export type { Plan, PlannedAction, PlannedService, PlannedTask, Unplaced } from "./plan.ts";
 export { type CallOptions, createPromiseClient, type PromiseClient } from "./promise-client.ts";
 export { type Random, seededRandom, systemRandom } from "./random.ts";

@@ -18,6 +18,8 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
   const { cluster } = context;
   const currentView = () => cluster.view({ linearizable: true });
 
+  app.post("/creel/paths", async () => ({ Nodes: await cluster.tryPaths() }));
+
   app.get<{ Querystring: Query }>("/nodes", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), FILTERS);
     const view = await currentView();

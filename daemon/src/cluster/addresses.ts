@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { CreelError } from "@creel/shared";
@@ -11,8 +12,10 @@ export interface NodeAddresses {
   listen: string;
   /** Where other nodes reach it, host:port. */
   advertise: string;
-  /** The IPv4 address of this machine for VXLAN traffic. */
+  /** The IPv4 address to which other nodes send VXLAN traffic. */
   dataPath: string;
+  /** Behind NAT, where no interface has `dataPath`: an address by which this machine is told from a copy of it. */
+  own?: string;
 }
 
 const invalid = (message: string) => new CreelError("invalid_parameter", { message });
@@ -36,10 +39,12 @@ export function resolveAddresses(
   if (host === "0.0.0.0")
     throw invalid("advertise address must be a non-zero IP address or network interface");
   const dataPath = requested.dataPathAddr === "" ? host : toAddress(requested.dataPathAddr, "data-path-addr");
+  const own = isLocal(dataPath) ? undefined : uplinkAddress(bridgeAddresses);
   return {
     listen: `${listenHost}:${port}`,
     advertise: `${host}:${advertise.port ?? port}`,
-    dataPath: isLocal(dataPath) || requested.dataPathAddr !== "" ? dataPath : chooseAddress(bridgeAddresses),
+    dataPath,
+    ...(own !== undefined && { own }),
   };
 }
 
@@ -77,15 +82,26 @@ export function isLocal(address: string): boolean {
   );
 }
 
-/** The machine's only external address. */
-function chooseAddress(bridgeAddresses: ReadonlySet<string>): string {
-  const found = Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
+function externalAddresses(bridgeAddresses: ReadonlySet<string>): { name: string; address: string }[] {
+  return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
     (addresses ?? [])
       .filter(
         ({ family, internal, address }) => family === "IPv4" && !internal && !bridgeAddresses.has(address),
       )
       .map(({ address }) => ({ name, address })),
   );
+}
+
+/** The address of the default route's interface, or else any external one. */
+function uplinkAddress(bridgeAddresses: ReadonlySet<string>): string | undefined {
+  const uplink = /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
+  const found = externalAddresses(bridgeAddresses);
+  return (found.find(({ name }) => name === uplink) ?? found[0])?.address;
+}
+
+/** The machine's only external address. */
+function chooseAddress(bridgeAddresses: ReadonlySet<string>): string {
+  const found = externalAddresses(bridgeAddresses);
   const [first, second] = found;
   if (first && !second) return first.address;
   if (!first) throw invalid("could not find the system's IP address - specify one with --advertise-addr");

@@ -24,6 +24,7 @@ import { isLocal } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
+import { serveNodePaths } from "./node-paths.ts";
 import { CertificateRenewal } from "./renewal.ts";
 
 const MAX_RETRY_MS = 30_000;
@@ -238,14 +239,15 @@ export class Member {
       ),
       { logs: [NodeRole.NODE_ROLE_MANAGER], api: [NodeRole.NODE_ROLE_MANAGER] },
     );
+    serveNodePaths(this.#server, engine, addresses.dataPath, clock);
   }
 
   /** A second copy of a manager's log must not vote. */
   #checkAddress(): void {
     const { managers, addresses } = this.state;
-    const { advertise, dataPath } = addresses;
+    const { advertise, dataPath, own = dataPath } = addresses;
     const isAlone = managers.every((addr) => addr === advertise);
-    if (isAlone || isLocal(dataPath) || isLocal(advertise.replace(/:\d+$/, ""))) return;
+    if (isAlone || isLocal(own) || isLocal(advertise.replace(/:\d+$/, ""))) return;
     throw new CreelError("manager_moved", { addr: advertise });
   }
 

@@ -19,6 +19,7 @@ import {
   isCreelError,
   messageOf,
   messageWithHint,
+  type NodeCheck,
   type Plan,
   type Timer,
   type Why,
@@ -307,6 +308,10 @@ export class ClusterNode implements ClusterBackend {
 
   async connectToTask(taskId: string): Promise<Duplex> {
     return (await this.#requireManager()).connectToTask(taskId);
+  }
+
+  async tryPaths(): Promise<NodeCheck[]> {
+    return await (await this.#requireManager()).tryPaths();
   }
 
   /** This node's manager; undefined if the node is not a manager. */

@@ -3,7 +3,7 @@ import { type Finding, finding } from "./finding.ts";
 
 const TIME_DAEMONS = new Set(["chronyd", "ntpd", "systemd-timesyn", "openntpd", "ptp4l", "phc2sys"]);
 /** Certificates are valid from an hour before they are made, so nodes' clocks may differ by that much. */
-const TOLERANCE_MS = 60 * 60_000;
+export const TOLERANCE_MS = 60 * 60_000;
 
 /** Checks that the clock is synchronized, and agrees with the daemon's. `daemonDate`: from a response of the daemon. */
 export function checkClock(daemonDate: number | undefined, now = Date.now()): Finding[] {

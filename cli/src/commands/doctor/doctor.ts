@@ -1,3 +1,4 @@
+import type { NodeCheck } from "@creel/shared";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -7,6 +8,7 @@ import { paint } from "../../output/style.ts";
 import { resolveHost } from "../../rest/host.ts";
 import { checkCgroups } from "./cgroups.ts";
 import { checkClock } from "./clock.ts";
+import { checkCluster } from "./cluster.ts";
 import { checkDaemon, fetchDaemonFacts } from "./daemon.ts";
 import { checkDisk } from "./disk.ts";
 import type { Finding } from "./finding.ts";
@@ -19,21 +21,27 @@ const DATA_ROOT = "/var/lib/creel";
 /** `creel doctor` */
 export function doctor(command: Command, bind: Bind): void {
   command
+    .option("--cluster", "check the nodes of the cluster and the paths between them, instead of this machine")
     .option("--json", "print JSON")
     .option("--data-root <dir>", "data root of the daemon")
     .action(bind(run));
-  examples(command, "creel doctor", "creel doctor --json | jq '.findings[] | select(.status != \"ok\")'");
+  examples(
+    command,
+    "creel doctor",
+    "creel doctor --cluster",
+    "creel doctor --json | jq '.findings[] | select(.status != \"ok\")'",
+  );
   command.addHelpText(
     "after",
     "\nExit status: 0 when all that is needed is there, 1 when something is missing.",
   );
 }
 
-async function run(context: Context, o: { json?: boolean; dataRoot?: string }): Promise<void> {
+async function checkMachine(context: Context, o: { dataRoot?: string }): Promise<Finding[]> {
   const daemon = await fetchDaemonFacts(context);
   const isHere = !(daemon instanceof Error) && resolveHost(context.globalOptions).socketPath !== undefined;
   const dataRoot = o.dataRoot ?? (isHere ? daemon.dataRoot : DATA_ROOT);
-  const findings: Finding[] = [
+  return [
     ...checkKernel(),
     ...checkCgroups(),
     ...(await checkPorts(isHere && daemon.isActive)),
@@ -41,6 +49,15 @@ async function run(context: Context, o: { json?: boolean; dataRoot?: string }): 
     ...checkClock(daemon instanceof Error ? undefined : daemon.date),
     ...checkDaemon(daemon, VERSION),
   ];
+}
+
+async function run(
+  context: Context,
+  o: { cluster?: boolean; json?: boolean; dataRoot?: string },
+): Promise<void> {
+  const findings = o.cluster
+    ? checkCluster((await context.client.post<{ Nodes: NodeCheck[] }>("/creel/paths")).Nodes)
+    : await checkMachine(context, o);
   const missing = findings.filter(({ status }) => status === "missing");
   if (o.json) context.print(JSON.stringify({ ok: missing.length === 0, findings }, undefined, 2));
   else for (const line of report(findings)) context.print(line);

@@ -23,6 +23,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { LogsRequest } from "../../engine/v1/container.ts";
+import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -159,6 +160,27 @@ export interface ControlReply {
   warnings: string[];
   /** of a rebalance */
   moves: Move[];
+}
+
+export interface ClockRequest {
+}
+
+export interface ClockReply {
+  /** milliseconds since 1970 */
+  now: number;
+}
+
+export interface TryPathsRequest {
+  /** host:port of other nodes, to connect to by TCP */
+  addrs: string[];
+}
+
+export interface TryPathsReply {
+  /** of `addrs` */
+  unreachable: string[];
+  overlay: OverlayPath[];
+  /** no interface of the node has its data-path address */
+  behindNat: boolean;
 }
 
 export interface TaskLogsRequest {
@@ -2101,6 +2123,299 @@ export const ControlReply: MessageFns<ControlReply> = {
   },
 };
 
+function createBaseClockRequest(): ClockRequest {
+  return {};
+}
+
+export const ClockRequest: MessageFns<ClockRequest> = {
+  encode(_: ClockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClockRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClockRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(_: any): ClockRequest {
+    return {};
+  },
+
+  toJSON(_: ClockRequest): unknown {
+    const obj: any = {};
+    return obj;
+  },
+
+  create(base?: DeepPartial<ClockRequest>): ClockRequest {
+    return ClockRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ClockRequest>): ClockRequest {
+    const message = createBaseClockRequest();
+    return message;
+  },
+};
+
+function createBaseClockReply(): ClockReply {
+  return { now: 0 };
+}
+
+export const ClockReply: MessageFns<ClockReply> = {
+  encode(message: ClockReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.now !== 0) {
+      writer.uint32(8).int64(message.now);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClockReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClockReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.now = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ClockReply {
+    return { now: isSet(object.now) ? globalThis.Number(object.now) : 0 };
+  },
+
+  toJSON(message: ClockReply): unknown {
+    const obj: any = {};
+    if (message.now !== 0) {
+      obj.now = Math.round(message.now);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ClockReply>): ClockReply {
+    return ClockReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClockReply>): ClockReply {
+    const message = createBaseClockReply();
+    message.now = object.now ?? 0;
+    return message;
+  },
+};
+
+function createBaseTryPathsRequest(): TryPathsRequest {
+  return { addrs: [] };
+}
+
+export const TryPathsRequest: MessageFns<TryPathsRequest> = {
+  encode(message: TryPathsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.addrs) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryPathsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryPathsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.addrs.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): TryPathsRequest {
+    return { addrs: globalThis.Array.isArray(object?.addrs) ? object.addrs.map((e: any) => globalThis.String(e)) : [] };
+  },
+
+  toJSON(message: TryPathsRequest): unknown {
+    const obj: any = {};
+    if (message.addrs?.length) {
+      obj.addrs = message.addrs;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<TryPathsRequest>): TryPathsRequest {
+    return TryPathsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TryPathsRequest>): TryPathsRequest {
+    const message = createBaseTryPathsRequest();
+    message.addrs = object.addrs?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseTryPathsReply(): TryPathsReply {
+  return { unreachable: [], overlay: [], behindNat: false };
+}
+
+export const TryPathsReply: MessageFns<TryPathsReply> = {
+  encode(message: TryPathsReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.unreachable) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.overlay) {
+      OverlayPath.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.behindNat !== false) {
+      writer.uint32(24).bool(message.behindNat);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryPathsReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryPathsReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.unreachable.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.overlay.push(OverlayPath.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.behindNat = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): TryPathsReply {
+    return {
+      unreachable: globalThis.Array.isArray(object?.unreachable)
+        ? object.unreachable.map((e: any) => globalThis.String(e))
+        : [],
+      overlay: globalThis.Array.isArray(object?.overlay) ? object.overlay.map((e: any) => OverlayPath.fromJSON(e)) : [],
+      behindNat: isSet(object.behindNat)
+        ? globalThis.Boolean(object.behindNat)
+        : isSet(object.behind_nat)
+        ? globalThis.Boolean(object.behind_nat)
+        : false,
+    };
+  },
+
+  toJSON(message: TryPathsReply): unknown {
+    const obj: any = {};
+    if (message.unreachable?.length) {
+      obj.unreachable = message.unreachable;
+    }
+    if (message.overlay?.length) {
+      obj.overlay = message.overlay.map((e) => OverlayPath.toJSON(e));
+    }
+    if (message.behindNat !== false) {
+      obj.behindNat = message.behindNat;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<TryPathsReply>): TryPathsReply {
+    return TryPathsReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TryPathsReply>): TryPathsReply {
+    const message = createBaseTryPathsReply();
+    message.unreachable = object.unreachable?.map((e) => e) || [];
+    message.overlay = object.overlay?.map((e) => OverlayPath.fromPartial(e)) || [];
+    message.behindNat = object.behindNat ?? false;
+    return message;
+  },
+};
+
 function createBaseTaskLogsRequest(): TaskLogsRequest {
   return { taskId: "", options: undefined };
 }
@@ -2449,6 +2764,76 @@ export const NodeStreamsClient = makeGenericClientConstructor(
 ) as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): NodeStreamsClient;
   service: typeof NodeStreamsService;
+  serviceName: string;
+};
+
+/** Every node serves this to managers, for `creel doctor --cluster`. */
+export type NodePathsService = typeof NodePathsService;
+export const NodePathsService = {
+  clock: {
+    path: "/creel.cluster.v1.NodePaths/Clock" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ClockRequest): Buffer => Buffer.from(ClockRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ClockRequest => ClockRequest.decode(value),
+    responseSerialize: (value: ClockReply): Buffer => Buffer.from(ClockReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ClockReply => ClockReply.decode(value),
+  },
+  /** Tries the node's paths to the others. Takes up to three seconds. */
+  try: {
+    path: "/creel.cluster.v1.NodePaths/Try" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: TryPathsRequest): Buffer => Buffer.from(TryPathsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): TryPathsRequest => TryPathsRequest.decode(value),
+    responseSerialize: (value: TryPathsReply): Buffer => Buffer.from(TryPathsReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): TryPathsReply => TryPathsReply.decode(value),
+  },
+} as const;
+
+export interface NodePathsServer extends UntypedServiceImplementation {
+  clock: handleUnaryCall<ClockRequest, ClockReply>;
+  /** Tries the node's paths to the others. Takes up to three seconds. */
+  try: handleUnaryCall<TryPathsRequest, TryPathsReply>;
+}
+
+export interface NodePathsClient extends Client {
+  clock(request: ClockRequest, callback: (error: ServiceError | null, response: ClockReply) => void): ClientUnaryCall;
+  clock(
+    request: ClockRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ClockReply) => void,
+  ): ClientUnaryCall;
+  clock(
+    request: ClockRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ClockReply) => void,
+  ): ClientUnaryCall;
+  /** Tries the node's paths to the others. Takes up to three seconds. */
+  try(
+    request: TryPathsRequest,
+    callback: (error: ServiceError | null, response: TryPathsReply) => void,
+  ): ClientUnaryCall;
+  try(
+    request: TryPathsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: TryPathsReply) => void,
+  ): ClientUnaryCall;
+  try(
+    request: TryPathsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: TryPathsReply) => void,
+  ): ClientUnaryCall;
+}
+
+export const NodePathsClient = makeGenericClientConstructor(
+  NodePathsService,
+  "creel.cluster.v1.NodePaths",
+) as unknown as {
+  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): NodePathsClient;
+  service: typeof NodePathsService;
   serviceName: string;
 };
 

@@ -1,0 +1,108 @@
+import type { NodeCheck, PathCheck } from "@creel/shared";
+import { plural } from "../../output/format.ts";
+import { TOLERANCE_MS } from "./clock.ts";
+import { type Finding, finding } from "./finding.ts";
+
+/** A greater difference of clocks confuses logs and events of several nodes. */
+const NOTICEABLE_MS = 2000;
+
+/** Judges what the nodes have found. Of the paths, only those that fail are listed. */
+export function checkCluster(checked: NodeCheck[]): Finding[] {
+  const nodes = checked.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname));
+  const byId = new Map(nodes.map((node) => [node.ID, node]));
+  const paths = nodes.flatMap((from) => from.Paths.map((path) => checkPath(from, byId.get(path.To)!, path)));
+  const good = paths.filter((problems) => problems.length === 0).length;
+  const versions = Map.groupBy(nodes, ({ Version }) => Version || "unknown");
+  const listed = [...versions].map(([version, all]) =>
+    versions.size === 1 ? version : `${version} on ${all.map(({ Hostname }) => Hostname).join(", ")}`,
+  );
+  return [
+    ...nodes.map(checkNode),
+    ...paths.flat(),
+    ...(good > 0
+      ? [finding("paths", plural(good, "path"), true, "pass connections and full packets", "poor", "")]
+      : []),
+    ...checkClocks(nodes),
+    finding(
+      "versions",
+      "nodes",
+      versions.size === 1,
+      listed.join("; "),
+      "poor",
+      "upgrade the remaining nodes",
+    ),
+  ];
+}
+
+function checkNode({
+  Hostname: name,
+  Addr,
+  DataPath,
+  BehindNAT,
+  Error: error,
+  Unsupported,
+}: NodeCheck): Finding {
+  if (Unsupported)
+    return {
+      area: "nodes",
+      name,
+      status: "unknown",
+      found: "its version cannot try paths",
+      means: "upgrade it",
+    };
+  const found = error ?? `at ${Addr}/tcp and ${DataPath}/udp${BehindNAT ? ", behind NAT" : ""}`;
+  const means = `its own paths were not tried: check that creeld runs there, and that ${Addr}/tcp is open to the nodes`;
+  return finding("nodes", name, error === undefined, found, "missing", means);
+}
+
+function checkPath(from: NodeCheck, to: NodeCheck, { Connects, Overlay }: PathCheck): Finding[] {
+  const problems: Finding[] = [];
+  const add = (status: Finding["status"], found: string, means: string) =>
+    problems.push({ area: "paths", name: `${from.Hostname} → ${to.Hostname}`, status, found, means });
+  if (!Connects) add("missing", `no connection to ${to.Addr}/tcp`, "open this port to all nodes");
+  if (Overlay === undefined)
+    add(
+      "unknown",
+      "overlay networks were not tried",
+      "both nodes need the ingress network, and different data-path addresses",
+    );
+  else if (Overlay.Passed === 0)
+    add(
+      "missing",
+      `no answer from ${to.DataPath}/udp`,
+      natAdvice(to) ??
+        natAdvice(from) ??
+        "containers on these nodes cannot reach each other: open this UDP port on both",
+    );
+  else if (Overlay.Passed < Overlay.MTU)
+    add(
+      "missing",
+      `packets of ${Overlay.MTU} bytes are lost, those of ${Overlay.Passed} pass`,
+      `large transfers hang: lower the MTU of the nodes' interfaces, or create overlay networks and the ingress network with --opt com.docker.network.driver.mtu=${Overlay.Passed}`,
+    );
+  return problems;
+}
+
+function natAdvice({ Hostname, DataPath, SeenFrom, BehindNAT }: NodeCheck): string | undefined {
+  const address = DataPath.replace(/:\d+$/, "");
+  if (!BehindNAT && SeenFrom !== "" && SeenFrom !== address && !SeenFrom.startsWith("127."))
+    return `open this UDP port on both nodes. ${Hostname} connects from ${SeenFrom}: if NAT hides ${address}, join it again with --advertise-addr ${SeenFrom}`;
+  if (BehindNAT)
+    return `open this UDP port on both nodes. No interface of ${Hostname} has ${address}: NAT must translate it in both directions`;
+  return undefined;
+}
+
+function checkClocks(nodes: NodeCheck[]): Finding[] {
+  const off = nodes.filter(({ ClockOffsetMs = 0 }) => Math.abs(ClockOffsetMs) >= NOTICEABLE_MS);
+  if (off.length === 0) return [finding("clock", "nodes", true, "agree", "poor", "")];
+  return off.map(({ Hostname, ClockOffsetMs: ms = 0 }) =>
+    finding(
+      "clock",
+      Hostname,
+      false,
+      `${Math.round(Math.abs(ms) / 1000)} s ${ms > 0 ? "ahead of" : "behind"} this manager`,
+      Math.abs(ms) < TOLERANCE_MS ? "poor" : "missing",
+      "run chrony or systemd-timesyncd: with an hour of difference, nodes refuse each other's certificates",
+    ),
+  );
+}

@@ -1,0 +1,45 @@
+import { type Clock, toGrpc } from "@creel/shared";
+import {
+  type NodePathsServer,
+  NodePathsService,
+  type TryPathsReply,
+} from "@creel/shared/gen/cluster/v1/control.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isReachable, type NodeServer } from "@creel/shared/tls";
+import type { EngineClient } from "@creel/worker";
+import { isLocal } from "./addresses.ts";
+
+const CONNECT_TIMEOUT_MS = 3000;
+const ENGINE_TIMEOUT_MS = 10_000;
+
+/** Lets managers have this node try its paths to the others. */
+export function serveNodePaths(
+  server: NodeServer,
+  engine: EngineClient,
+  dataPath: string,
+  clock: Clock,
+): void {
+  async function tryPaths(addrs: string[]): Promise<TryPathsReply> {
+    const [{ paths }, reached] = await Promise.all([
+      engine.networks.tryPaths({}, { timeoutMs: ENGINE_TIMEOUT_MS }),
+      Promise.all(addrs.map((addr) => isReachable(addr, CONNECT_TIMEOUT_MS))),
+    ]);
+    return {
+      overlay: paths,
+      unreachable: addrs.filter((_, i) => !reached[i]),
+      behindNat: !isLocal(dataPath),
+    };
+  }
+  const service: NodePathsServer = {
+    clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
+    try: ({ request }, done) =>
+      tryPaths(request.addrs).then(
+        (reply) => done(null, reply),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+  };
+  server.add(NodePathsService, service, {
+    clock: [NodeRole.NODE_ROLE_MANAGER],
+    try: [NodeRole.NODE_ROLE_MANAGER],
+  });
+}
