@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { type BusOptions, busOptions } from "@creel/bus/options";
-import { CreelError, LOG_LEVELS } from "@creel/shared";
+import { append, CreelError, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { sizeInBytes } from "@creel/shared/text";
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
@@ -227,7 +227,7 @@ export function readConfig(args: string[], version: string): DaemonConfig {
   const configFile = (flags.configFile as string | undefined) ?? CONFIG_FILE;
   const { settings, notices } = readConfigFile(configFile, flags.configFile !== undefined, flags);
   const config = { ...toConfig({ ...settings, ...flags }, configFile), notices };
-  notices.push(...config.bridges.notices);
+  append(notices, config.bridges.notices);
   if (flags.validate) throw new Exit(0, ["configuration OK", ...notices].join("\n"));
   return config;
 }

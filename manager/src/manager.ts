@@ -1,6 +1,5 @@
 import type { Duplex } from "node:stream";
-import type { NodeCheck } from "@creel/shared";
-import { CreelError, messageOf, type Plan, Semaphore, type Why } from "@creel/shared";
+import { CreelError, messageOf, type NodeCheck, type Plan, Semaphore, type Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";

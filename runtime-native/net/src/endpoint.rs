@@ -163,6 +163,9 @@ impl Controller {
             sandbox.links.announce(inner, endpoint.mac())?;
         }
         self.guard_network(&endpoint.network_id)?;
+        if self.node_addresses.contains(&endpoint.address) {
+            self.route_ingress();
+        }
         self.conntrack.keep(endpoint.addresses().collect());
         self.table.publish(endpoint, true)?;
         self.choose_gateway(&endpoint.sandbox)?;

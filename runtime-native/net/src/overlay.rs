@@ -227,11 +227,8 @@ impl Overlay {
     /// Sets the location of an address; `here` is this node's own data-path address, whose containers need no
     /// entries.
     pub(crate) fn set_peer(&mut self, peer: &Peer, here: Ipv4Addr) -> Result<()> {
-        if let Some((links, index)) = &mut self.host_side {
-            links.set_neighbour(*index, peer.address.into(), peer.mac)?;
-        }
         if !self.attached.contains_key(&peer.address) {
-            self.set_neighbours(self.bridge, peer.address, Some(peer.mac))?;
+            self.route_to(peer.address, Some(peer.mac))?;
         }
         if peer.vtep == here {
             return self.delete_remote(peer);
@@ -243,11 +240,8 @@ impl Overlay {
 
     /// Deletes the location of an address.
     pub(crate) fn delete_peer(&mut self, peer: &Peer) -> Result<()> {
-        if let Some((links, index)) = &mut self.host_side {
-            links.delete_neighbour(*index, peer.address.into())?;
-        }
         if !self.attached.contains_key(&peer.address) {
-            self.set_neighbours(self.bridge, peer.address, None)?;
+            self.route_to(peer.address, None)?;
         }
         self.delete_remote(peer)
     }
@@ -260,11 +254,21 @@ impl Overlay {
         self.links.delete_vxlan_fdb_entry(self.vxlan, peer.mac)
     }
 
+    /// Sets or deletes the hardware address to which the bridge and the node route packets: neither has an address for ARP.
+    fn route_to(&mut self, address: Ipv4Addr, mac: Option<Mac>) -> Result<()> {
+        match (&mut self.host_side, mac) {
+            (Some((links, index)), Some(mac)) => links.set_neighbour(*index, address.into(), mac)?,
+            (Some((links, index)), None) => links.delete_neighbour(*index, address.into())?,
+            (None, _) => {}
+        }
+        match self.shares_balancer() {
+            true => self.set_neighbours(self.bridge, address, mac),
+            false => Ok(()),
+        }
+    }
+
     /// Sets or deletes a link's neighbour entries for an address, and for its IPv6 address.
     fn set_neighbours(&mut self, link: u32, address: Ipv4Addr, mac: Option<Mac>) -> Result<()> {
-        if link == self.bridge && !self.shares_balancer() {
-            return Ok(());
-        }
         let address6 = self.spec.address6(address).map(IpAddr::V6);
         address6
             .into_iter()
@@ -293,7 +297,7 @@ impl Overlay {
             .chain(new.map(|(a, mac)| (*a, Some(*mac))))
             .collect::<Vec<_>>()
         {
-            self.set_neighbours(self.bridge, address, mac)?;
+            self.route_to(address, mac)?;
         }
         self.attached = attached;
         Ok(())

@@ -50,9 +50,14 @@ impl Controller {
             self.node_addresses = addresses.into_iter().map(|(_, address, _)| address).collect();
             let is_shared = self.ingress().any(|network| {
                 let own = network.host_ingress().map(|interface| interface.address);
+                let mut local = self
+                    .sandboxes
+                    .values()
+                    .filter_map(|s| s.endpoint(network.record.spec.id()));
                 let is_peer =
                     |address| Some(address) != own.as_ref() && network.record.peers.contains_key(address);
                 self.node_addresses.iter().any(is_peer)
+                    || local.any(|e| self.node_addresses.contains(&e.address))
             });
             ingress_routes::update(&mut self.links, &interfaces, is_shared)
         });

@@ -46,7 +46,12 @@ impl Links {
     pub fn add_address(&mut self, index: u32, address: IpAddr, prefix: u8) -> Result<()> {
         // Nobody else has the address, so it can be used without a search for duplicates.
         let flags = if address.is_ipv6() { IFA_F_NODAD } else { 0 };
-        let mut fixed = vec![family(address), prefix, flags, 0];
+        let scope = if address.is_loopback() {
+            libc::RT_SCOPE_HOST
+        } else {
+            libc::RT_SCOPE_UNIVERSE
+        };
+        let mut fixed = vec![family(address), prefix, flags, scope];
         fixed.extend_from_slice(&index.to_ne_bytes());
         let mut m = Message::new(
             libc::RTM_NEWADDR,

@@ -7,7 +7,7 @@ use creel_net::{IngressPort, Protocol, Update};
 use std::net::Ipv4Addr;
 
 /// Every address is used twice: node 1 has the client's on the ingress network, node 2 that of node 1, and the tasks those of
-/// node 2 and of another client.
+/// another client and of node 2, on which that one runs.
 #[test]
 fn the_ingress_network_hides_nothing_of_the_same_subnet() {
     let world = World::new();
@@ -25,7 +25,7 @@ fn the_ingress_network_hides_nothing_of_the_same_subnet() {
         shell(&node.netns, "echo 1 | tee /proc/sys/net/ipv4/conf/*/rp_filter");
         let task = task_on(node, "task", 2);
         node.host()
-            .connect(endpoint("task", "ingress", "eth0", [at(2), at(8)][n]))
+            .connect(endpoint("task", "ingress", "eth0", [at(8), at(2)][n]))
             .unwrap();
         serve_tcp(&task, 80, "task");
         serve_udp(&task, 80, "task");
@@ -47,12 +47,10 @@ fn the_ingress_network_hides_nothing_of_the_same_subnet() {
         for node in &nodes {
             let update = Update {
                 set: vec![balancer(None, &[backend], ports.clone())],
-                set_peers: vec![
-                    peer(own[0], at(1), true),
-                    peer(own[1], at(2), true),
-                    peer(at(2), at(1), false),
-                    peer(at(8), at(2), false),
-                ],
+                set_peers: match node.address == at(1) {
+                    true => vec![peer(own[1], at(2), true), peer(at(2), at(2), false)],
+                    false => vec![peer(own[0], at(1), true), peer(at(8), at(1), false)],
+                },
                 ..Update::default()
             };
             node.host().apply("ingress", update).unwrap();
@@ -117,7 +115,6 @@ fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
     };
     let update = Update {
         set: vec![balancer(None, &[ingress(10)], vec![port])],
-        set_peers: vec![peer(ingress(10), node.address, false)],
         ..Update::default()
     };
     node.host().apply("ingress", update).unwrap();
@@ -147,6 +144,7 @@ fn an_upgrade_takes_the_subnet_from_the_node_and_keeps_connections() {
     assert!(!shell(&node.netns, "ip address").contains("10.30.0."));
     assert_eq!(ask_on(&mut outer).unwrap(), "task 192.168.77.9");
     ask(&node.netns, Ipv4Addr::LOCALHOST, 8080).unwrap();
+    assert!(shell(&node.netns, "ip neighbour show 10.30.0.10").contains("PERMANENT"));
 }
 
 #[test]

@@ -44,7 +44,9 @@ fn containers_share_the_table_and_keep_their_addresses() {
                 set: services.iter().map(service).collect(),
                 set_peers: [(2, 1), (10, 1), (11, 2)]
                     .map(|(n, home)| peer(at(n), machine_address(home), false))
-                    .into(),
+                    .into_iter()
+                    .filter(|peer| peer.vtep != node.address)
+                    .collect(),
                 ..Update::default()
             };
             node.host().apply("user", update).unwrap();
