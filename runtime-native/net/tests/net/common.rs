@@ -295,7 +295,8 @@ pub fn connect_from(netns: &Netns, port: u16, ip: Ipv4Addr, to: u16) -> TcpStrea
     let size = size_of::<libc::sockaddr_in>() as libc::socklen_t;
     // SAFETY: the descriptor is owned at once; the addresses outlive the calls.
     let connected = netns.run(|| unsafe {
-        let stream = TcpStream::from_raw_fd(libc::socket(libc::AF_INET, libc::SOCK_STREAM, 0));
+        let kind = libc::SOCK_STREAM | libc::SOCK_CLOEXEC;
+        let stream = TcpStream::from_raw_fd(libc::socket(libc::AF_INET, kind, 0));
         let on = 1;
         let reuse = (&raw const on).cast();
         let fd = stream.as_raw_fd();
