@@ -7,6 +7,7 @@ import { folder, startCreel } from "../creel.ts";
 import { type Goal, type Measure, measure, median } from "../measure.ts";
 import { CREELD, cpuOf, processesOf } from "../processes.ts";
 import { interleave } from "../rounds.ts";
+import { containerStart } from "./container-start.ts";
 import { BASE, IMAGES, imageNamed, KINDS, type Kind } from "./kinds.ts";
 
 const NODE = "node1";
@@ -127,6 +128,6 @@ export const growth: Bench = {
     const labs = { few: await start("f"), many: await start("m") };
     const measures: Measure[] = [];
     for (const kind of KINDS) measures.push(...(await growthOf(labs, kind, run)));
-    return measures;
+    return [...measures, await containerStart(labs.few, NODE, run)];
   },
 };

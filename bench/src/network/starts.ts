@@ -8,6 +8,7 @@ const SERVICES = 1_000;
 const TASKS = 50;
 const REMOVED = 200;
 const NETWORKS = 5;
+const SERVE = ["serve", "8080"];
 /** A node that the tasks of the services are on. */
 const ELSEWHERE = "192.0.2.1";
 
@@ -25,7 +26,7 @@ function starting(
     const begun = performance.now();
     const { id } = await engine.containers.create({
       name: "",
-      spec: Spec.fromPartial({ image, cmd: ["serve", "8080"], ...spec(turn++) }),
+      spec: Spec.fromPartial({ image, cmd: SERVE, ...spec(turn++) }),
     });
     await engine.containers.start({ id });
     const took = performance.now() - begun;
@@ -65,6 +66,40 @@ async function overlay(engine: EngineClient, net: number, services: number): Pro
   return id;
 }
 
+/** The start of a container on a network with many services, which may take `atMost` times as long as with one. */
+export async function startWithServices(
+  engine: EngineClient,
+  program: { image: string; cmd: string[] },
+  rounds: number,
+  atMost: number,
+  log: (text: string) => void,
+): Promise<Measure> {
+  const ms = { unit: "ms", better: "less" } as const;
+  log(`a container's start on a network with ${SERVICES} services`);
+  const [large, small] = [await overlay(engine, 101, SERVICES), await overlay(engine, 102, 1)];
+  const on = (network: string, net: number) => (turn: number) => ({
+    ...program,
+    networks: [{ network, address: `10.${net}.0.${10 + (turn % 200)}`, defaultRoute: false }],
+  });
+  const bySize = await interleave(
+    rounds,
+    {
+      large: starting(engine, on(large, 101), program.image),
+      small: starting(engine, on(small, 102), program.image),
+    },
+    2,
+  );
+  const few = { name: "with one service", samples: bySize.small };
+  const services = measure(
+    { name: `start with ${SERVICES} services of ${TASKS} tasks`, ...ms },
+    bySize.large,
+    few,
+    { of: "ratio", atMost },
+  );
+  for (const id of [large, small]) await engine.networks.remove({ id });
+  return services;
+}
+
 /** What networks add to the start of a container: alone, with many services, and while many containers are removed. */
 export async function startMeasures(
   socket: string,
@@ -92,24 +127,7 @@ export async function startMeasures(
     atMost: 1.25,
   });
 
-  log(`a container's start on a network with ${SERVICES} services`);
-  const [large, small] = [await overlay(engine, 101, SERVICES), await overlay(engine, 102, 1)];
-  const on = (network: string, net: number) => (turn: number) => ({
-    networks: [{ network, address: `10.${net}.0.${10 + (turn % 200)}`, defaultRoute: false }],
-  });
-  const bySize = await interleave(
-    rounds,
-    { large: starting(engine, on(large, 101), image), small: starting(engine, on(small, 102), image) },
-    2,
-  );
-  const few = { name: "with one service", samples: bySize.small };
-  const services = measure(
-    { name: `start with ${SERVICES} services of ${TASKS} tasks`, ...ms },
-    bySize.large,
-    few,
-    { of: "ratio", atMost: 1.2 },
-  );
-  for (const id of [large, small]) await engine.networks.remove({ id });
+  const services = await startWithServices(engine, { image, cmd: SERVE }, rounds, 1.2, log);
 
   log(`a container's start while ${REMOVED} others are removed`);
   const disturbed: number[] = [];
@@ -126,7 +144,7 @@ export async function startMeasures(
         aliases: [],
         defaultRoute: true,
       };
-      const spec = Spec.fromPartial({ image, cmd: ["serve", "8080"], networks: [network] });
+      const spec = Spec.fromPartial({ image, cmd: SERVE, networks: [network] });
       const { id } = await engine.containers.create({ name: "", spec });
       await engine.containers.start({ id });
       ids.push(id);
