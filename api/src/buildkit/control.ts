@@ -125,7 +125,7 @@ function openSession({ sessions }: Shared): handleBidiStreamingCall<BytesMessage
   return async (call) => {
     try {
       call.pause();
-      const engine = await sessions.open(
+      const { engine } = await sessions.open(
         readSessionHeaders(call.metadata.getMap() as Record<string, string>),
       );
       call.on("cancelled", () => engine.destroy());

@@ -6,6 +6,7 @@ import { LLBBridgeService } from "@creel/shared/gen/moby/buildkit/v1/frontend/ga
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
+import { clientSocket } from "../http/client-socket.ts";
 import { proxy } from "../http/proxy.ts";
 import type { UpgradeRoutes } from "../http/upgrade.ts";
 import { AwaitableMap } from "./awaitable-map.ts";
@@ -55,9 +56,12 @@ export function buildkitRoutes(
     if (client instanceof TLSSocket) client.alpnProtocol = "h2";
     injector.injectConnection(client);
   });
-  upgrades.h2c("/session", async ({ headers }) => {
-    const engine = await sessions.open(readSessionHeaders(headers));
-    return (client: Duplex, head: Buffer) => proxy(client, engine, { head });
+  upgrades.h2c("/session", async ({ headers, socket }) => {
+    const { engine, taken } = await sessions.open({
+      ...readSessionHeaders(headers),
+      client: clientSocket(socket),
+    });
+    return (client, head) => (taken ? handOver(client, engine, head) : proxy(client, engine, { head }));
   });
   for (const path of ["/grpc", "/session"]) {
     app.post(path, () => {
@@ -66,6 +70,16 @@ export function buildkitRoutes(
       });
     });
   }
+}
+
+/** Leaves a connection to the engine, which has a descriptor of it too. It gets what has been read here. */
+async function handOver(client: Duplex, engine: Duplex, head: Buffer): Promise<void> {
+  await flushed(client);
+  const read = [head];
+  for (let data = client.read(); data !== null; data = client.read()) read.push(data);
+  client.destroy();
+  // it closes with the session
+  engine.end(Buffer.concat(read)).resume();
 }
 
 /** Resolves when the response is written: Node's HTTP/2 takes over the handle, and aborts the process on older writes. */

@@ -10,7 +10,7 @@ const PREFIX = "x-docker-expose-session-";
 
 /**
  * The open sessions: connections on which a client serves its files, secrets and credentials. The engine is their gRPC
- * client; this process only copies bytes.
+ * client; this process copies the bytes of those that the engine cannot read itself.
  */
 export class Sessions {
   readonly #open: AwaitableMap<Socket>;
@@ -21,13 +21,13 @@ export class Sessions {
     this.#open = new AwaitableMap(clock);
   }
 
-  /** Announces a session to the engine. The caller joins the client's connection with the engine's, which is returned. */
-  async open(request: OpenSessionRequest): Promise<Socket> {
-    const { socket } = await this.#builds.openSession(request);
+  /** Announces a session to the engine. The caller joins the client's connection with the engine's, unless that is `taken`. */
+  async open(request: OpenSessionRequest): Promise<{ engine: Socket; taken: boolean }> {
+    const { socket, taken } = await this.#builds.openSession(request);
     const engine = await connectStreamSocket(socket);
     const remove = this.#open.set(request.id, engine);
     engine.once("close", remove);
-    return engine;
+    return { engine, taken };
   }
 
   /** Resolves once the session is open. */
@@ -62,6 +62,7 @@ export function readSessionHeaders(headers: IncomingHttpHeaders): OpenSessionReq
     id,
     sharedKey: value("sharedkey-encoded") === "1" ? queryUnescape(sharedKey) : sharedKey,
     name: value("name"),
+    client: undefined,
     methods: methods.map((method) => method.trim()).filter((method) => method !== ""),
   };
 }

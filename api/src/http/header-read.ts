@@ -1,6 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import { sleep } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
+import { clientSocket } from "./client-socket.ts";
 
 /** How long output waits for a client that does not read the response's header. */
 const TIMEOUT_MS = 5_000;
@@ -12,16 +13,15 @@ const GUESS_MS = 100;
  * and the stream without it, so it loses output that arrives in the same read.
  */
 export async function headerRead({ engine, clock }: ApiContext, request: IncomingMessage): Promise<void> {
-  const { socket, headers } = request;
-  const descriptor = (socket as { _handle?: { fd?: number } })._handle?.fd ?? -1;
-  if (socket.remoteAddress === undefined && descriptor >= 0) {
+  const socket = clientSocket(request.socket);
+  if (socket) {
     try {
-      const wait = { pid: process.pid, descriptor, timeoutMillis: TIMEOUT_MS };
+      const wait = { socket, timeoutMillis: TIMEOUT_MS };
       await engine.engine.waitUntilRead(wait, { timeoutMs: 2 * TIMEOUT_MS });
       return;
     } catch {
       // the engine may not look at other processes, or is of an earlier release
     }
   }
-  if (headers["user-agent"]?.includes("docker-sdk-python")) await sleep(clock, GUESS_MS);
+  if (request.headers["user-agent"]?.includes("docker-sdk-python")) await sleep(clock, GUESS_MS);
 }

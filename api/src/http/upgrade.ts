@@ -1,4 +1,5 @@
 import { type IncomingHttpHeaders, type IncomingMessage, type Server, STATUS_CODES } from "node:http";
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { CreelError } from "@creel/shared";
 import { createWebSocketStream, WebSocketServer } from "ws";
@@ -19,6 +20,7 @@ export interface UpgradeRequest {
   id: string;
   query: Query;
   headers: IncomingHttpHeaders;
+  socket: Socket;
   readBody(): Promise<unknown>;
 }
 
@@ -126,6 +128,7 @@ async function upgrade(
         query: Object.fromEntries(url.searchParams),
         headers: request.headers,
         readBody: () => readJson(request, request, socket),
+        socket: request.socket,
       },
       versionOf(request),
     );

@@ -14,6 +14,7 @@ import {
 import { join } from "node:path";
 import { TestBuilds } from "../../src/builds.ts";
 import { dockerPlugins } from "../../src/docker-plugins.ts";
+import { pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage } from "../../src/images.ts";
 import { TestRegistry } from "../../src/registry.ts";
@@ -97,6 +98,19 @@ describe("builds with a session of the client", function () {
       await builds.cli.ok("builder", "prune", "-af");
       return received().length === 0;
     });
+  });
+
+  it("the engine reads the client's files itself, not through creeld", async () => {
+    const { lab } = fixture;
+    const counters = `/proc/${pidOf(lab, "node1", "creeld")}/io`;
+    const read = () => Number(/^rchar: (\d+)/.exec(lab.exec("node1", ["cat", counters]).stdout)![1]);
+    const size = 16 << 20;
+    builds.write("large", "x".repeat(size));
+    const before = read();
+    const { image } = await builds.ok(["COPY large /"]);
+    assert.ok(read() - before < size / 2, `creeld read ${read() - before} bytes`);
+    assert.equal(await builds.prints(image, "stat -c %s /large"), String(size));
+    await builds.cli.ok("builder", "prune", "-af");
   });
 
   it("a git repository is a context", async () => {

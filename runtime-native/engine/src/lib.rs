@@ -5,6 +5,7 @@
 mod apparmor;
 mod blocking;
 mod build;
+mod client_socket;
 pub mod config;
 mod container;
 mod data_format;
@@ -27,7 +28,6 @@ mod runtimes;
 pub mod server;
 mod start_limiter;
 mod stream_socket;
-mod unread;
 mod user_namespaces;
 mod volume;
 mod write_file;

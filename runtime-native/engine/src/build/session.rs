@@ -5,13 +5,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use creel_session::{ErrorKind, Session, SessionError};
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixStream;
 use tokio::sync::watch;
 
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{
-    CheckPolicyReply, CheckPolicyRequest, CredentialsRequest, OpenSessionRequest, RegistryAuth, StreamReply,
+    CheckPolicyReply, CheckPolicyRequest, CredentialsRequest, OpenSessionReply, OpenSessionRequest,
+    RegistryAuth,
 };
+use crate::{client_socket, stream_socket};
 
 /// How long an operation waits for a session whose connection is being made.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -77,16 +81,36 @@ impl Sessions {
     }
 }
 
+/// Starts a session on the caller's connection, or on the client's own. In that case the caller's is returned too.
+async fn connect(
+    mut caller: UnixStream,
+    client: Option<UnixStream>,
+    methods: Vec<String>,
+) -> std::result::Result<(Session, Option<UnixStream>), Box<dyn std::error::Error + Send + Sync>> {
+    let Some(client) = client else {
+        return Ok((Session::connect(caller, methods).await?, None));
+    };
+    let mut beginning = Vec::new();
+    tokio::time::timeout(CONNECT_TIMEOUT, caller.read_to_end(&mut beginning)).await??;
+    let (reader, writer) = client.into_split();
+    let stream = tokio::io::join(std::io::Cursor::new(beginning).chain(reader), writer);
+    Ok((Session::connect(stream, methods).await?, Some(caller)))
+}
+
 impl Engine {
     /// Takes over the connection of a BuildKit client, which the caller joins with the socket in the reply.
-    pub fn build_open_session(self: &Arc<Self>, request: OpenSessionRequest) -> Result<StreamReply> {
+    pub fn build_open_session(self: &Arc<Self>, request: OpenSessionRequest) -> Result<OpenSessionReply> {
         if request.id.is_empty() {
             return Err(EngineError::invalid("a build session needs an id"));
         }
         let socket = self.stream_sockets.create()?;
-        let reply = StreamReply {
+        // If the engine may not look into other processes, the caller copies the bytes.
+        let client = request
+            .client
+            .and_then(|client| client_socket::take(&client).ok());
+        let reply = OpenSessionReply {
             socket: socket.path(),
-            raw: true,
+            taken: client.is_some(),
         };
         let entry = Arc::new(Entry {
             shared_key: request.shared_key,
@@ -98,12 +122,19 @@ impl Engine {
         let engine = self.clone();
         tokio::spawn(async move {
             if let Some(stream) = socket.accept().await {
-                match Session::connect(stream, request.methods).await {
-                    Ok(session) => {
+                match connect(stream, client, request.methods).await {
+                    Ok((session, caller)) => {
+                        let caller_gone = async {
+                            match &caller {
+                                Some(caller) => stream_socket::closed(caller).await,
+                                None => std::future::pending().await,
+                            }
+                        };
                         let closed = session.closed();
-                        entry.connected.send_replace(Some(session));
+                        entry.connected.send_replace(Some(session.clone()));
                         tokio::select! {
                             _ = closed => {}
+                            () = caller_gone => session.close(),
                             () = engine.stopped() => {}
                         }
                     }

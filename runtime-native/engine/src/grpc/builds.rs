@@ -15,7 +15,10 @@ impl builds_server::Builds for GrpcService {
         Ok(Response::new(ReceiverStream::new(self.0.build_begin()?)))
     }
 
-    async fn open_session(&self, request: Request<proto::OpenSessionRequest>) -> Reply<proto::StreamReply> {
+    async fn open_session(
+        &self,
+        request: Request<proto::OpenSessionRequest>,
+    ) -> Reply<proto::OpenSessionReply> {
         Ok(Response::new(self.0.build_open_session(request.into_inner())?))
     }
 

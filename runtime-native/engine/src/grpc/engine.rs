@@ -78,7 +78,7 @@ impl engine_server::Engine for GrpcService {
     }
 
     async fn wait_until_read(&self, request: Request<proto::WaitUntilReadRequest>) -> Reply<proto::Empty> {
-        let read = crate::unread::wait_until_read(request.into_inner()).await;
+        let read = crate::client_socket::wait_until_read(request.into_inner()).await;
         read.map_err(|e| EngineError::io("look at the connection of a client", e))?;
         Ok(Response::new(proto::Empty {}))
     }

@@ -20,8 +20,8 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ContainerSpec, StreamReply } from "./container.ts";
-import { Filter, ImageRef, RegistryAuth, RegistryOptions } from "./engine.ts";
+import { ContainerSpec } from "./container.ts";
+import { ClientSocket, Filter, ImageRef, RegistryAuth, RegistryOptions } from "./engine.ts";
 
 export const protobufPackage = "creel.engine.v1";
 
@@ -46,6 +46,17 @@ export interface OpenSessionRequest {
   name: string;
   /** that the client serves; none: unknown */
   methods: string[];
+  /** lets the engine read the connection itself, which saves the caller a copy of all files */
+  client: ClientSocket | undefined;
+}
+
+export interface OpenSessionReply {
+  socket: string;
+  /**
+   * The engine has the client's connection. The caller closes its own descriptor, writes what it has read from there to the
+   * socket, and half-closes that. The session ends with either.
+   */
+  taken: boolean;
 }
 
 export interface CredentialsRequest {
@@ -564,7 +575,7 @@ export const BuildRef: MessageFns<BuildRef> = {
 };
 
 function createBaseOpenSessionRequest(): OpenSessionRequest {
-  return { id: "", sharedKey: "", name: "", methods: [] };
+  return { id: "", sharedKey: "", name: "", methods: [], client: undefined };
 }
 
 export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
@@ -580,6 +591,9 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
     }
     for (const v of message.methods) {
       writer.uint32(34).string(v!);
+    }
+    if (message.client !== undefined) {
+      ClientSocket.encode(message.client, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -629,6 +643,14 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
             message.methods.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.client = ClientSocket.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -651,6 +673,7 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
         : "",
       name: isSet(object.name) ? globalThis.String(object.name) : "",
       methods: globalThis.Array.isArray(object?.methods) ? object.methods.map((e: any) => globalThis.String(e)) : [],
+      client: isSet(object.client) ? ClientSocket.fromJSON(object.client) : undefined,
     };
   },
 
@@ -668,6 +691,9 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
     if (message.methods?.length) {
       obj.methods = message.methods;
     }
+    if (message.client !== undefined) {
+      obj.client = ClientSocket.toJSON(message.client);
+    }
     return obj;
   },
 
@@ -680,6 +706,94 @@ export const OpenSessionRequest: MessageFns<OpenSessionRequest> = {
     message.sharedKey = object.sharedKey ?? "";
     message.name = object.name ?? "";
     message.methods = object.methods?.map((e) => e) || [];
+    message.client = (object.client !== undefined && object.client !== null)
+      ? ClientSocket.fromPartial(object.client)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseOpenSessionReply(): OpenSessionReply {
+  return { socket: "", taken: false };
+}
+
+export const OpenSessionReply: MessageFns<OpenSessionReply> = {
+  encode(message: OpenSessionReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.socket !== "") {
+      writer.uint32(10).string(message.socket);
+    }
+    if (message.taken !== false) {
+      writer.uint32(24).bool(message.taken);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OpenSessionReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOpenSessionReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.socket = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.taken = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): OpenSessionReply {
+    return {
+      socket: isSet(object.socket) ? globalThis.String(object.socket) : "",
+      taken: isSet(object.taken) ? globalThis.Boolean(object.taken) : false,
+    };
+  },
+
+  toJSON(message: OpenSessionReply): unknown {
+    const obj: any = {};
+    if (message.socket !== "") {
+      obj.socket = message.socket;
+    }
+    if (message.taken !== false) {
+      obj.taken = message.taken;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<OpenSessionReply>): OpenSessionReply {
+    return OpenSessionReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OpenSessionReply>): OpenSessionReply {
+    const message = createBaseOpenSessionReply();
+    message.socket = object.socket ?? "";
+    message.taken = object.taken ?? false;
     return message;
   },
 };
@@ -5553,8 +5667,8 @@ export const BuildsService = {
     responseStream: false as const,
     requestSerialize: (value: OpenSessionRequest): Buffer => Buffer.from(OpenSessionRequest.encode(value).finish()),
     requestDeserialize: (value: Buffer): OpenSessionRequest => OpenSessionRequest.decode(value),
-    responseSerialize: (value: StreamReply): Buffer => Buffer.from(StreamReply.encode(value).finish()),
-    responseDeserialize: (value: Buffer): StreamReply => StreamReply.decode(value),
+    responseSerialize: (value: OpenSessionReply): Buffer => Buffer.from(OpenSessionReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): OpenSessionReply => OpenSessionReply.decode(value),
   },
   /** The client's credentials for a registry; empty where it has none. */
   credentials: {
@@ -5746,7 +5860,7 @@ export interface BuildsServer extends UntypedServiceImplementation {
    * Takes over the connection of a BuildKit client on which the client serves gRPC (`POST /session`). The caller joins the
    * connection with the socket in the reply. The session ends with the connection.
    */
-  openSession: handleUnaryCall<OpenSessionRequest, StreamReply>;
+  openSession: handleUnaryCall<OpenSessionRequest, OpenSessionReply>;
   /** The client's credentials for a registry; empty where it has none. */
   credentials: handleUnaryCall<CredentialsRequest, RegistryAuth>;
   /** Asks the client's source policy about a source. */
@@ -5798,18 +5912,18 @@ export interface BuildsClient extends Client {
    */
   openSession(
     request: OpenSessionRequest,
-    callback: (error: ServiceError | null, response: StreamReply) => void,
+    callback: (error: ServiceError | null, response: OpenSessionReply) => void,
   ): ClientUnaryCall;
   openSession(
     request: OpenSessionRequest,
     metadata: Metadata,
-    callback: (error: ServiceError | null, response: StreamReply) => void,
+    callback: (error: ServiceError | null, response: OpenSessionReply) => void,
   ): ClientUnaryCall;
   openSession(
     request: OpenSessionRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: StreamReply) => void,
+    callback: (error: ServiceError | null, response: OpenSessionReply) => void,
   ): ClientUnaryCall;
   /** The client's credentials for a registry; empty where it has none. */
   credentials(

@@ -162,10 +162,17 @@ export interface ShutdownRequest {
 export interface ShutdownReply {
 }
 
-export interface WaitUntilReadRequest {
+/** A client's connection to the caller, by a UNIX socket. */
+export interface ClientSocket {
   pid: number;
-  /** of the socket in that process */
+  /** in that process */
   descriptor: number;
+  /** since the descriptor may be reused meanwhile */
+  inode: number;
+}
+
+export interface WaitUntilReadRequest {
+  socket: ClientSocket | undefined;
   timeoutMillis: number;
 }
 
@@ -1732,25 +1739,25 @@ export const ShutdownReply: MessageFns<ShutdownReply> = {
   },
 };
 
-function createBaseWaitUntilReadRequest(): WaitUntilReadRequest {
-  return { pid: 0, descriptor: 0, timeoutMillis: 0 };
+function createBaseClientSocket(): ClientSocket {
+  return { pid: 0, descriptor: 0, inode: 0 };
 }
 
-export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
-  encode(message: WaitUntilReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const ClientSocket: MessageFns<ClientSocket> = {
+  encode(message: ClientSocket, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.pid !== 0) {
       writer.uint32(8).int32(message.pid);
     }
     if (message.descriptor !== 0) {
       writer.uint32(16).int32(message.descriptor);
     }
-    if (message.timeoutMillis !== 0) {
-      writer.uint32(24).uint32(message.timeoutMillis);
+    if (message.inode !== 0) {
+      writer.uint32(24).uint64(message.inode);
     }
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): WaitUntilReadRequest {
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientSocket {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -1759,7 +1766,7 @@ export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseWaitUntilReadRequest();
+      const message = createBaseClientSocket();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -1784,6 +1791,96 @@ export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
               break;
             }
 
+            message.inode = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ClientSocket {
+    return {
+      pid: isSet(object.pid) ? globalThis.Number(object.pid) : 0,
+      descriptor: isSet(object.descriptor) ? globalThis.Number(object.descriptor) : 0,
+      inode: isSet(object.inode) ? globalThis.Number(object.inode) : 0,
+    };
+  },
+
+  toJSON(message: ClientSocket): unknown {
+    const obj: any = {};
+    if (message.pid !== 0) {
+      obj.pid = Math.round(message.pid);
+    }
+    if (message.descriptor !== 0) {
+      obj.descriptor = Math.round(message.descriptor);
+    }
+    if (message.inode !== 0) {
+      obj.inode = Math.round(message.inode);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ClientSocket>): ClientSocket {
+    return ClientSocket.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClientSocket>): ClientSocket {
+    const message = createBaseClientSocket();
+    message.pid = object.pid ?? 0;
+    message.descriptor = object.descriptor ?? 0;
+    message.inode = object.inode ?? 0;
+    return message;
+  },
+};
+
+function createBaseWaitUntilReadRequest(): WaitUntilReadRequest {
+  return { socket: undefined, timeoutMillis: 0 };
+}
+
+export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
+  encode(message: WaitUntilReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.socket !== undefined) {
+      ClientSocket.encode(message.socket, writer.uint32(10).fork()).join();
+    }
+    if (message.timeoutMillis !== 0) {
+      writer.uint32(16).uint32(message.timeoutMillis);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WaitUntilReadRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWaitUntilReadRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.socket = ClientSocket.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
             message.timeoutMillis = reader.uint32();
             continue;
           }
@@ -1801,8 +1898,7 @@ export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
 
   fromJSON(object: any): WaitUntilReadRequest {
     return {
-      pid: isSet(object.pid) ? globalThis.Number(object.pid) : 0,
-      descriptor: isSet(object.descriptor) ? globalThis.Number(object.descriptor) : 0,
+      socket: isSet(object.socket) ? ClientSocket.fromJSON(object.socket) : undefined,
       timeoutMillis: isSet(object.timeoutMillis)
         ? globalThis.Number(object.timeoutMillis)
         : isSet(object.timeout_millis)
@@ -1813,11 +1909,8 @@ export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
 
   toJSON(message: WaitUntilReadRequest): unknown {
     const obj: any = {};
-    if (message.pid !== 0) {
-      obj.pid = Math.round(message.pid);
-    }
-    if (message.descriptor !== 0) {
-      obj.descriptor = Math.round(message.descriptor);
+    if (message.socket !== undefined) {
+      obj.socket = ClientSocket.toJSON(message.socket);
     }
     if (message.timeoutMillis !== 0) {
       obj.timeoutMillis = Math.round(message.timeoutMillis);
@@ -1830,8 +1923,9 @@ export const WaitUntilReadRequest: MessageFns<WaitUntilReadRequest> = {
   },
   fromPartial(object: DeepPartial<WaitUntilReadRequest>): WaitUntilReadRequest {
     const message = createBaseWaitUntilReadRequest();
-    message.pid = object.pid ?? 0;
-    message.descriptor = object.descriptor ?? 0;
+    message.socket = (object.socket !== undefined && object.socket !== null)
+      ? ClientSocket.fromPartial(object.socket)
+      : undefined;
     message.timeoutMillis = object.timeoutMillis ?? 0;
     return message;
   },
