@@ -1,6 +1,9 @@
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import type { HostConfig } from "../schema/container.ts";
+import { isAddress } from "./addresses.ts";
 import { CONFIG_ANNOTATION } from "./container-spec.ts";
 import { toDockerMount } from "./mounts.ts";
+import { isPort } from "./ports.ts";
 import { fromDevice, fromHealthcheck } from "./resources.ts";
 
 type Json = Record<string, unknown>;
@@ -18,7 +21,7 @@ const flags = (names: string[]) =>
 export function exposedPortsOf({ mergedExposedPorts, spec }: Container): string[] {
   // an engine that has not been restarted since an upgrade does not report those of the image
   const ports = mergedExposedPorts.length > 0 ? mergedExposedPorts : spec!.exposedPorts;
-  return ports.map((port) => (port.includes("/") ? port : `${port}/tcp`));
+  return ports.map((port) => (port.includes("/") ? port : `${port}/tcp`)).filter(isPort);
 }
 
 /** `Config` of inspect: the requested configuration merged with the image's. */
@@ -37,7 +40,7 @@ export function toConfig(container: Container): Json {
     OnBuild: null,
     ...withoutNulls(requested),
     Volumes: volumesOf(container, requested.Volumes as Json | null | undefined),
-    ...(ports.length > 0 ? { ExposedPorts: flags(ports) } : {}),
+    ExposedPorts: flags(ports),
     Hostname: container.hostname || spec.hostname,
     Domainname: spec.domainname,
     User: container.mergedUser || spec.user,
@@ -129,8 +132,21 @@ export function toHostConfig(container: Container): Json {
     MaskedPaths: spec.security?.maskedPaths ?? [],
     ReadonlyPaths: spec.security?.readonlyPaths ?? [],
     ...withoutEmpty(requested),
+    ...withValidAddresses(requested),
     ...sharedNamespaces(spec),
     Links: listOrNull(container.links.map((link) => `/${link.replace(":", `:/${container.name}/`)}`)),
+  };
+}
+
+/** The requested fields with addresses, without text that is none. */
+function withValidAddresses({ Dns, PortBindings }: HostConfig): Json {
+  const bindings = Object.entries(PortBindings ?? {}).map(([port, hosts]) => [
+    port,
+    hosts?.map((host) => (!host.HostIp || isAddress(host.HostIp) ? host : { ...host, HostIp: "" })) ?? null,
+  ]);
+  return {
+    ...(Dns && { Dns: Dns.filter(isAddress) }),
+    ...(PortBindings && { PortBindings: Object.fromEntries(bindings) }),
   };
 }
 

@@ -1,6 +1,7 @@
 import { basename } from "node:path";
 import type { Container, ContainerState, Endpoint, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { fromNanos, nanosToSeconds } from "../http/time.ts";
+import { isAddress, macOrEmpty } from "./addresses.ts";
 import { exposedPortsOf, networkModeOf, originalBody, toConfig, toHostConfig } from "./container-config.ts";
 import { humanDuration } from "./duration.ts";
 import { toGraphDriver } from "./graph-driver.ts";
@@ -208,15 +209,15 @@ function toEndpoint(endpoint: Endpoint, container: Container): Json {
   const wanted = container.networks.find(({ network }) => network === endpoint.networkName);
   const isIpv6Only = endpoint.address === "" && endpoint.address6 !== "";
   const given = {
-    ...(wanted?.address && !isIpv6Only && { IPv4Address: wanted.address }),
-    ...(wanted?.address6 && { IPv6Address: wanted.address6 }),
-    ...(wanted?.linkLocal.length && { LinkLocalIPs: wanted.linkLocal }),
+    ...(isAddress(wanted?.address) && !isIpv6Only && { IPv4Address: wanted?.address }),
+    ...(isAddress(wanted?.address6) && { IPv6Address: wanted?.address6 }),
+    ...(wanted?.linkLocal.length && { LinkLocalIPs: wanted.linkLocal.filter(isAddress) }),
   };
   return {
     IPAMConfig: Object.keys(given).length > 0 ? given : null,
     Links: wanted?.links.length ? wanted.links : null,
     Aliases: aliases,
-    MacAddress: endpoint.mac,
+    MacAddress: macOrEmpty(endpoint.mac),
     DriverOpts: wanted && Object.keys(wanted.driverOptions).length > 0 ? wanted.driverOptions : null,
     GwPriority: wanted?.gatewayPriority ?? 0,
     NetworkID: endpoint.networkId,

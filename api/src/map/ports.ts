@@ -5,13 +5,16 @@ type Bindings = Record<string, { HostIp?: string | null; HostPort?: string | nul
 
 const bad = (message: string) => new CreelError("invalid_parameter", { message });
 
-/** Parses `80/tcp` or `80`. */
-function parsePort(port: string): { port: number; protocol: string } {
-  const [, digits, protocol = "tcp"] = /^(\d{1,5})(?:\/(tcp|udp|sctp))?$/i.exec(port) ?? [];
-  const number = Number(digits);
-  if (digits === undefined || number < 1 || number > 65535)
-    throw bad(`invalid port specification: "${port}"`);
-  return { port: number, protocol: protocol.toLowerCase() };
+/** Whether the text is one port, as `80/tcp` or `80`. */
+export function isPort(text: string): boolean {
+  const number = Number(/^(\d{1,5})(\/(tcp|udp|sctp))?$/i.exec(text)?.[1]);
+  return number >= 1 && number <= 65535;
+}
+
+function parsePort(text: string): { port: number; protocol: string } {
+  if (!isPort(text)) throw bad(`invalid port specification: "${text}"`);
+  const [port, protocol = "tcp"] = text.split("/");
+  return { port: Number(port), protocol: protocol.toLowerCase() };
 }
 
 /** Converts Docker's `PortBindings`. */

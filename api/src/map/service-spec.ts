@@ -52,6 +52,8 @@ function emptySections({ TaskTemplate }: ServiceBody): string[] {
     Window: TaskTemplate?.RestartPolicy?.Window === 0,
     DNSConfig,
     Privileges,
+    SELinuxDisable: Privileges?.SELinuxContext?.Disable,
+    Seccomp: Privileges?.Seccomp?.Mode === "default",
   };
   return Object.entries(sent).flatMap(([name, isSent]) => (isSent ? [name] : []));
 }

@@ -12,6 +12,7 @@ import type {
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
+import { isAddress } from "./addresses.ts";
 import { toReservedGeneric } from "./generic-resources.ts";
 import { toDockerMount } from "./mounts.ts";
 import { toNanos } from "./nanoseconds.ts";
@@ -272,8 +273,9 @@ function toContainer(container: ContainerSpec, defaults: boolean, empty: string[
     Privileges: privileged
       ? {
           NoNewPrivileges: container.noNewPrivileges,
-          Seccomp: toSeccomp(container.seccomp),
           AppArmor: container.apparmorDisabled ? { Mode: "disabled" } : undefined,
+          Seccomp: empty.includes("Seccomp") ? { Mode: "default" } : toSeccomp(container.seccomp),
+          SELinuxContext: empty.includes("SELinuxDisable") ? { Disable: true } : undefined,
         }
       : undefined,
     TTY: container.tty || undefined,
@@ -294,7 +296,7 @@ function toContainer(container: ContainerSpec, defaults: boolean, empty: string[
     DNSConfig:
       dns || defaults || empty.includes("DNSConfig")
         ? {
-            Nameservers: nonEmpty(dns?.servers ?? []),
+            Nameservers: nonEmpty((dns?.servers ?? []).filter(isAddress)),
             Search: nonEmpty(dns?.search ?? []),
             Options: nonEmpty(dns?.options ?? []),
           }

@@ -273,7 +273,13 @@ describe("BuildKit's API", function () {
       "x-docker-expose-session-name": "main",
       "x-docker-expose-session-grpc-method": "/a/B, /c/D",
     };
-    const expected = { id: "s1", sharedKey: "café 1", name: "main", methods: ["/a/B", "/c/D"], client: undefined };
+    const expected = {
+      id: "s1",
+      sharedKey: "café 1",
+      name: "main",
+      methods: ["/a/B", "/c/D"],
+      client: undefined,
+    };
     const socket = await upgrade(api.socket, "/session", headers);
     assert.deepEqual({ ...engine.sessions.at(-1), client: undefined }, expected);
     socket.write("PRI * HTTP/2.0");

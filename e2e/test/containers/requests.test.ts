@@ -170,6 +170,24 @@ describe("requests for containers", function () {
     await cli.ok("rm", "hosted", "ended");
   });
 
+  it("text that is no address or port is not given back as one", async () => {
+    await cli.ok("network", "create", "strict");
+    const rest = fixture.lab.rest("node1");
+    const strict = { MacAddress: "bad", IPAMConfig: { IPv6Address: "bad", LinkLocalIPs: ["bad"] } };
+    const { Id } = await rest.post<Json>("/containers/create", {
+      Image: "busybox",
+      HostConfig: { NetworkMode: "strict", Dns: ["bad"], PortBindings: { "80/tcp": [{ HostIp: "bad" }] } },
+      NetworkingConfig: { EndpointsConfig: { strict } },
+    });
+    const body = { Image: "busybox", Cmd: ["sleep", "1000"], ExposedPorts: { bad: {}, "80-82/tcp": {} } };
+    const exposing = await rest.post<Json>("/containers/create", body);
+    await cli.ok("start", exposing.Id);
+    for (const path of [`${Id}/json`, `${exposing.Id}/json`, "json?all=1"])
+      assert.doesNotMatch(JSON.stringify(await rest.get(`/containers/${path}`)), /"bad["/]|"80-82/);
+    await cli.ok("rm", "-f", Id, exposing.Id);
+    await cli.ok("network", "rm", "strict");
+  });
+
   /** An archive of a private directory with one file. */
   const privateArchive = () => {
     const dir = mkdtempSync(join(fixture.lab.dir, "private-"));

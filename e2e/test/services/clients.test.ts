@@ -61,7 +61,11 @@ describe("what clients send for services and clusters", function () {
         ...ContainerSpec,
         StopGracePeriod: 0,
         DNSConfig: {},
-        Privileges: { NoNewPrivileges: false },
+        Privileges: {
+          NoNewPrivileges: false,
+          SELinuxContext: { Disable: true },
+          Seccomp: { Mode: "default" },
+        },
       },
       RestartPolicy: { ...bare.RestartPolicy, Delay: 0, Window: 0 },
     };
@@ -93,6 +97,16 @@ describe("what clients send for services and clusters", function () {
     );
     const { NetworksAttachments } = (await tasksOf("left")).find(({ ID }) => ID === first.ID)!;
     assert.match(NetworksAttachments[0].Addresses.join(), /^[\d.]+\/\d+$/);
+  });
+
+  it("a name server that is no address is not given back as one", async () => {
+    await create("strict", {
+      ContainerSpec: { Image: "whoami", DNSConfig: { Nameservers: ["bad", "::1"] } },
+    });
+    assert.deepEqual((await inspect("strict")).Spec.TaskTemplate.ContainerSpec.DNSConfig, {
+      Nameservers: ["::1"],
+    });
+    await cli().ok("service", "rm", "strict");
   });
 
   it("a service reserves a generic resource by name", async () => {
