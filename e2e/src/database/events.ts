@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel, docker } from "../cli.ts";
 import { nodesReady } from "../cluster-setup.ts";
 import { nodeState, nodesBy, type Program, programFile } from "../faults.ts";
@@ -27,7 +28,7 @@ const tryOn = ({ ledger }: Scene, node: string, line: string) =>
   docker(ledger.lab, node).run(line.split(" "));
 
 const signal =
-  (name: "TERM" | "KILL" | "STOP", program: Program) =>
+  (name: "HUP" | "TERM" | "KILL" | "STOP", program: Program) =>
   async ({ ledger: { lab }, node, ms }: Scene) => {
     const file = programFile(lab, node, program);
     const pid = await until(
@@ -52,6 +53,7 @@ export const FAULTS = {
   "SIGTERM to creeld": signal("TERM", "creeld"),
   "SIGKILL to creeld": signal("KILL", "creeld"),
   "SIGSTOP to creeld": signal("STOP", "creeld"),
+  "SIGHUP to creeld": signal("HUP", "creeld"),
   async "a cut"({ ledger: { lab }, node, ms }) {
     lab.cut(node);
     await delay(ms);
@@ -83,6 +85,15 @@ export const COMMANDS = {
   async "drain and active"(scene) {
     await onManager(scene, `node update --availability drain ${scene.node}`);
     await onManager(scene, `node update --availability active ${scene.node}`);
+  },
+  async "pause, a label, and active"(scene) {
+    await onManager(scene, `node update --availability pause --label-add at=${Date.now()} ${scene.node}`);
+    await delay(scene.ms / 4);
+    await onManager(scene, `node update --availability active ${scene.node}`);
+  },
+  async "a shorter task history"(scene) {
+    await onManager(scene, `swarm update --task-history-limit ${scene.ms % 3}`);
+    await onManager(scene, "swarm join-token --rotate -q worker");
   },
   async "stack rm and up"(scene) {
     await until("stack rm", async () => {
@@ -117,15 +128,41 @@ export const COMMANDS = {
   rebalance: ({ ledger, via }) => creel(ledger.lab, via).run(["cluster", "rebalance", "--max", "10"]),
 } satisfies Events;
 
+async function demote({ lab }: Ledger, via: string, node: string): Promise<void> {
+  await insist(docker(lab, via), "node", "demote", node);
+  await isWorker(lab, node);
+}
+
+async function isWorker(lab: Lab, node: string): Promise<void> {
+  const isManager = () =>
+    docker(lab, node).ok("info", "-f", "{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}");
+  await until(`${node} is a worker`, async () => (await isManager()) === "active false");
+}
+
 /** The manual's procedures that change the cluster's members or keys, while no other fault happens. */
 export const PROCEDURES = {
   "a new root certificate": (scene) => onManager(scene, "swarm ca --rotate --quiet"),
+  async "demote and promote"(scene) {
+    await demote(scene.ledger, scene.via, scene.node);
+    await onManager(scene, `node promote ${scene.node}`);
+  },
+  async "autolock, a restart, and unlock"(scene) {
+    const { lab } = scene.ledger;
+    await onManager(scene, "swarm update --autolock=true");
+    const node = docker(lab, scene.node);
+    const key = await insist(node, "swarm", "unlock-key", "-q");
+    await FAULTS["SIGTERM to creeld"](scene);
+    await until("unlock", async () => (await node.run(["swarm", "unlock"], { input: key })).code === 0);
+    await onManager(scene, "swarm update --autolock=false");
+    // the node has the change once it answers with it
+    await insist(node, "node", "ls");
+  },
   async "leave, node rm and join"(scene) {
     const { ledger, node, via, ms } = scene;
     const { lab } = ledger;
     await ledger.verify();
     const { ID } = (await nodesBy(lab, via)).get(node)!;
-    await onManager(scene, `node demote ${ID}`);
+    await demote(ledger, via, node);
     await insist(docker(lab, node), "swarm", "leave");
     assert.ok(!existsSync(join(ledger.dataOn(node), "pg/postmaster.pid")), "the server had its grace period");
     await nodeState(lab, via, node, "down");
@@ -135,6 +172,18 @@ export const PROCEDURES = {
     const addresses = ["--advertise-addr", lab.node(node).address, lab.node(via).address];
     await docker(lab, node).ok("swarm", "join", "--token", token, ...addresses);
   },
+  async "force-new-cluster"({ ledger: { lab }, via }) {
+    const others = lab.nodes.map(({ name }) => name).filter((name) => name !== via);
+    for (const node of others) await lab.kill(node);
+    await docker(lab, via).ok("swarm", "init", "--force-new-cluster");
+    // one after the other, since two of the former managers would be a majority
+    for (const node of others) {
+      await lab.restart(node);
+      await isWorker(lab, node);
+    }
+    takeOffline(lab);
+    await docker(lab, via).ok("node", "promote", ...others);
+  },
   async "backup, a new version, and restore"({ ledger }) {
     const { lab, version } = ledger;
     const file = join(lab.dir, `backup-${Date.now()}`);
@@ -143,11 +192,7 @@ export const PROCEDURES = {
     await ledger.release("node1");
     await ledger.verify();
     const others = lab.nodes.slice(1).map(({ name }) => name);
-    for (const node of others) {
-      await docker(lab).ok("node", "demote", node);
-      const isManager = () => docker(lab, node).ok("info", "-f", "{{.Swarm.ControlAvailable}}");
-      await until(`${node} is a worker`, async () => (await isManager()) === "false");
-    }
+    for (const node of others) await demote(ledger, "node1", node);
     await docker(lab).ok("swarm", "leave", "--force");
     await creel(lab).ok("cluster", "restore", "--advertise-addr", lab.node("node1").address, file);
     // The backup's tasks have ended, which their nodes have reported to managers that are gone.

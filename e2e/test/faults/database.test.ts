@@ -112,6 +112,11 @@ describe(`PostgreSQL behind nginx and an application (seed ${SEED})`, function (
   it("restored managers learn that the tasks of their backup have ended", () =>
     PROCEDURES["backup, a new version, and restore"](atHome()));
 
+  for (const name of LONG
+    ? (["demote and promote", "autolock, a restart, and unlock", "force-new-cluster"] as const)
+    : [])
+    it(`${name}: no row is lost`, () => PROCEDURES[name](atHome(1_000)));
+
   for (let round = 1; round <= ROUNDS; round++) {
     it(`random faults and commands, round ${round}`, async () => {
       const random = randomFrom(SEED + round);
