@@ -45,7 +45,7 @@ impl Engine {
             spec: Some(request.clone()),
             ..Exec::default()
         };
-        self.execs.insert(exec)?;
+        self.execs.insert(exec);
         self.emit_container(
             &container,
             &format!("exec_create: {}", request.cmd.join(" ")),

@@ -9,9 +9,8 @@ use tokio::sync::Notify;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::Exec;
 
-/// The most execs that run in one container.
-const MAX_RUNNING: usize = 4096;
-/// The most execs on a node that have ended or were never started. For a further one, the oldest is forgotten.
+/// The most execs on a node that have ended or were never started. For a further one, the oldest is forgotten. Shims limit
+/// those that run.
 const MAX_IDLE: usize = 4096;
 /// How long a resize waits for the exec to start. Clients may send it before that.
 const START_TIME: Duration = Duration::from_secs(10);
@@ -25,30 +24,17 @@ pub struct Execs {
 }
 
 impl Execs {
-    pub(super) fn insert(&self, exec: Exec) -> Result<()> {
+    pub(super) fn insert(&self, exec: Exec) {
         let mut known = self.known.lock().expect("no panic while locked");
-        if known.len() >= MAX_RUNNING.min(MAX_IDLE) {
-            let (running, idle): (Vec<_>, Vec<_>) = known.values().partition(|(other, _)| other.running);
-            let own = running
-                .iter()
-                .filter(|(other, _)| other.container_id == exec.container_id);
-            if own.count() >= MAX_RUNNING {
-                let text = format!(
-                    "container {} runs {MAX_RUNNING} execs, which is the limit",
-                    exec.container_id
-                );
-                return Err(EngineError::conflict(text));
-            }
-            let oldest = idle.iter().min_by_key(|(_, changed)| *changed);
-            if let Some(id) = oldest
-                .filter(|_| idle.len() >= MAX_IDLE)
-                .map(|(old, _)| old.id.clone())
-            {
-                known.remove(&id);
-            }
+        let idle = || known.values().filter(|(other, _)| !other.running);
+        if known.len() >= MAX_IDLE
+            && idle().count() >= MAX_IDLE
+            && let Some((oldest, _)) = idle().min_by_key(|(_, changed)| *changed)
+        {
+            let id = oldest.id.clone();
+            known.remove(&id);
         }
         known.insert(exec.id.clone(), (exec, Instant::now()));
-        Ok(())
     }
 
     pub(super) fn get(&self, id: &str) -> Result<Exec> {
