@@ -3,6 +3,9 @@ import type { NodeDescription, Task } from "./gen/creel/cluster/v1/objects.ts";
 import { limitWork } from "./limit-work.ts";
 import { TemplateError, type TemplateOptions, template } from "./template/mod.ts";
 
+/** The label of a task's container that holds the task's id. */
+export const TASK_LABEL = "com.docker.swarm.task.id";
+
 const MAX_STEPS = 100_000;
 
 /** The data of templates: a task and the node that runs it. */

@@ -1,3 +1,4 @@
+export { TASK_LABEL } from "@creel/shared/task-template";
 export type { AddressLease } from "./attachments/attachments.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
@@ -14,5 +15,4 @@ export type { DispatcherConnector, DispatcherStream, Engine } from "./ports.ts";
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
-export { TASK_LABEL } from "./tasks/spec.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

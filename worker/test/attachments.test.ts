@@ -4,8 +4,8 @@ import { createLogger, isCreelError, systemClock, systemRandom } from "@creel/sh
 import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { Attachments } from "../src/attachments/attachments.ts";
-import { TASK_LABEL } from "../src/tasks/spec.ts";
 import { until } from "./until.ts";
 
 describe("attachments", () => {

@@ -7,9 +7,9 @@ import {
   TaskState,
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { expandTemplate } from "@creel/shared/task-template";
+import { expandTemplate, TASK_LABEL } from "@creel/shared/task-template";
 import { SecretsAndConfigs } from "../src/tasks/secrets-and-configs.ts";
-import { containerSpec, GATEWAY_BRIDGE, TASK_LABEL } from "../src/tasks/spec.ts";
+import { containerSpec, GATEWAY_BRIDGE } from "../src/tasks/spec.ts";
 import { Tasks } from "../src/tasks/tasks.ts";
 import { SimulatedEngine } from "./simulated-engine.ts";
 import { until } from "./until.ts";
@@ -302,6 +302,13 @@ describe("a task's container", () => {
         [GATEWAY_BRIDGE, true],
       ],
     );
+  });
+
+  it("has no AppArmor profile if it may mount", () => {
+    const profile = (...capAdd: string[]) =>
+      containerSpec({ task: task({ spec: { container: { capAdd } } }), nodeId: "n1", node }, NETWORKS)
+        .security!.apparmor;
+    assert.deepEqual([profile("CAP_NET_ADMIN"), profile("CAP_SYS_ADMIN")], ["", "unconfined"]);
   });
 
   it("has no gateway if its own networks are internal", () => {

@@ -1,6 +1,7 @@
 import { CreelError } from "@creel/shared";
 import { anyOf, type Filters, labelsMatch } from "@creel/shared/filters";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { booleanFilter, nameMatches } from "../http/filters.ts";
 import { exposedPortsOf } from "./container-config.ts";
 import { namesOf } from "./container-json.ts";
@@ -84,7 +85,7 @@ export function containerTest(filters: Filters, all: Container[]): (container: C
         ),
       ) &&
       portsMatch(filters, container) &&
-      (task === undefined || task === Object.hasOwn(container.mergedLabels, "com.docker.swarm.task.id")) &&
+      (task === undefined || task === Object.hasOwn(container.mergedLabels, TASK_LABEL)) &&
       (before === undefined || created < before) &&
       (since === undefined || created > since)
     );

@@ -1,8 +1,7 @@
 import { CreelError } from "@creel/shared";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { sharedVolume } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
-
-const TASK_LABEL = "com.docker.swarm.task.id";
 
 /**
  * Refuses to start the container of a task by hand while another task writes to one of its volumes. The agent would stop it,

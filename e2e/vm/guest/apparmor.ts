@@ -14,7 +14,6 @@ export const apparmorChecks: Group = {
   items: [
     {
       name: "containers and their execs have the default profile, which forbids mounts",
-      long: true,
       async check() {
         assert.match(await docker("info", "--format", "{{.SecurityOptions}}"), /name=apparmor/);
         const admin = ["--cap-add", "SYS_ADMIN"];
@@ -34,7 +33,6 @@ export const apparmorChecks: Group = {
     },
     {
       name: "--security-opt apparmor= applies a loaded profile, and refuses another",
-      long: true,
       async check() {
         const own = ["--security-opt", "apparmor=own"];
         assert.match(
@@ -60,7 +58,6 @@ export const apparmorChecks: Group = {
     },
     {
       name: "the default profile is loaded again after it was unloaded",
-      long: true,
       async check() {
         writeFileSync("/sys/kernel/security/apparmor/.remove", "creel-default");
         assert.equal(await labelWith(), "creel-default (enforce)");

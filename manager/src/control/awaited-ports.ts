@@ -1,7 +1,5 @@
 import type { PortConfig, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { findPortClash, isIngress, type StoreView } from "../store/mod.ts";
-
-const STACK = "com.docker.stack.namespace";
+import { findPortClash, isIngress, type StoreView, stackOf } from "../store/mod.ts";
 
 /**
  * Lets an updated service await ports that another service of its stack publishes: `docker stack deploy` updates the services
@@ -12,7 +10,7 @@ export function withAwaitedPorts(
   spec: ServiceSpec,
   view: StoreView,
 ): { spec: ServiceSpec; warnings: string[] } {
-  const stack = spec.labels[STACK];
+  const stack = stackOf({ spec });
   if (!stack || !spec.endpoint) return { spec, warnings: [] };
   const { endpoint } = spec;
   const warnings: string[] = [];
@@ -21,7 +19,7 @@ export function withAwaitedPorts(
     const alone = { ...spec, endpoint: { ...endpoint, ports: [port] } };
     const clash = findPortClash(view.services(), id, alone, { ingressOnly: false });
     const owner = clash && view.serviceByName(clash.service);
-    if (!clash || owner?.spec?.labels[STACK] !== stack) return port;
+    if (!clash || stackOf(owner) !== stack) return port;
     warnings.push(
       `${spec.name} publishes port ${clash.port} as soon as service ${clash.service} of the same stack releases it`,
     );

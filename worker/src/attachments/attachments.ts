@@ -12,8 +12,8 @@ import {
 import type { AttachmentRefusal, AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../ports.ts";
-import { TASK_LABEL } from "../tasks/spec.ts";
 
 const ATTACH_TIMEOUT_MS = 15_000;
 /** Container changes within this time are reported together. */

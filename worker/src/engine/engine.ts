@@ -3,10 +3,10 @@ import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } f
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { NodeDescription, type NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { nodeTlsInfo } from "@creel/shared/tls";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../ports.ts";
-import { TASK_LABEL } from "../tasks/spec.ts";
 import type { EngineClient } from "./client.ts";
 
 /** The part of a node's description that does not come from the engine. */

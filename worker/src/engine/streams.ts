@@ -8,8 +8,8 @@ import type {
   TaskApiChunk,
   TaskLogsRequest,
 } from "@creel/shared/gen/cluster/v1/control.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ServerWritableStream } from "@grpc/grpc-js";
-import { TASK_LABEL } from "../tasks/spec.ts";
 import type { EngineClient } from "./client.ts";
 
 /**

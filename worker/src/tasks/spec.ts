@@ -1,13 +1,10 @@
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
-import { expandTemplate, type TemplateContext, taskName } from "@creel/shared/task-template";
+import { expandTemplate, TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import type { NetworkKinds } from "./networks.ts";
 
 /** The bridge that connects tasks on overlay networks to the outside. The engine creates it. */
 export const GATEWAY_BRIDGE = "creel_gwbridge";
-
-/** The label of a task's container that holds the task's id. */
-export const TASK_LABEL = "com.docker.swarm.task.id";
 
 /** The task's generic resources as environment variables, as in Docker: `DOCKER_RESOURCE_GPU=uuid1,uuid2`. */
 function resourceEnv({ genericResources }: Task): string[] {
@@ -82,7 +79,7 @@ export function containerSpec(
       capDrop: container.capDrop,
       noNewPrivileges: container.noNewPrivileges,
       seccomp: container.privileged ? "unconfined" : container.seccomp,
-      apparmor: container.apparmorDisabled ? "unconfined" : "",
+      apparmor: container.apparmorDisabled || mayMount(container.capAdd) ? "unconfined" : "",
       noMaskedPaths: container.unmaskPaths,
       noReadonlyPaths: container.unmaskPaths,
     },
@@ -106,6 +103,11 @@ export function containerSpec(
     init: container.init,
     sysctls: container.sysctls,
   });
+}
+
+/** Whether the capabilities allow mounts, which the default AppArmor profile forbids. Earlier releases ran such services. */
+function mayMount(added: string[]): boolean {
+  return added.some((name) => /^(ALL|(CAP_)?SYS_ADMIN)$/i.test(name));
 }
 
 /** Seconds between the stop signal and SIGKILL. */

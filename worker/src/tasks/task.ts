@@ -6,7 +6,7 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
-import { type TemplateContext, taskName } from "@creel/shared/task-template";
+import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import type { Engine } from "../ports.ts";
 import type { EngineCalls } from "./engine-calls.ts";
@@ -14,7 +14,7 @@ import type { NetworkKinds } from "./networks.ts";
 import { readinessCheck } from "./readiness.ts";
 import { secretAndConfigFiles, secretAndConfigKeys } from "./secret-files.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
-import { containerSpec, graceSeconds, isLoadBalanced, TASK_LABEL } from "./spec.ts";
+import { containerSpec, graceSeconds, isLoadBalanced } from "./spec.ts";
 import { checkVolumes, hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
 /** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
