@@ -18,7 +18,7 @@ export const apparmorChecks: Group = {
         assert.match(await docker("info", "--format", "{{.SecurityOptions}}"), /name=apparmor/);
         const admin = ["--cap-add", "SYS_ADMIN"];
         await docker("run", "-d", "--name", "confined", ...admin, "busybox", "sleep", "1000");
-        assert.equal(await inspect("confined", "AppArmorProfile"), "creel-default");
+        assert.equal(await inspect("confined", ".AppArmorProfile"), "creel-default");
         assert.equal(
           await docker("exec", "confined", "cat", "/proc/1/attr/current"),
           "creel-default (enforce)",
