@@ -42,8 +42,13 @@ export async function pinImage(
   const isUnchanged = container.image === current && options.resolve !== "always";
   const pin = isUnchanged ? keepOrRefresh : digestOf(container.image) ? keepDigest : resolveTag;
   const { resolved, ...result } = await pin(context, spec, options);
-  if (!resolved || container.image === current) return result;
-  keepToPlatforms(spec, options.existing, resolved);
+  const placement = spec.task!.placement ?? Placement.fromPartial({});
+  const isSameImage = container.image === current;
+  const imagePlatforms = isSameImage
+    ? options.existing!.task!.placement?.imagePlatforms
+    : platformsOf(resolved);
+  if (imagePlatforms?.length) spec.task!.placement = { ...placement, imagePlatforms };
+  if (!resolved || isSameImage) return result;
   return {
     ...result,
     warnings: [...result.warnings, ...(await volumeWarnings(context, spec, options.existing, resolved))],
@@ -134,20 +139,11 @@ function isTagOfStack(spec: ServiceSpec): boolean {
   );
 }
 
-/** Sets the image's platforms, unless the request has its own. Those of the previous image stay if the new one has them all. */
-function keepToPlatforms(spec: ServiceSpec, existing: ServiceSpec | undefined, image: ResolveReply): void {
-  const key = ({ os, architecture }: Platform) => `${os}/${architecture}`;
-  const keys = (platforms: Platform[] = []) => platforms.map(key);
-  // as with Docker's client, since nodes and images disagree on the variants of 32-bit ARM
-  const platforms = image.platforms
+/** Without 32-bit ARM's name, as with Docker's client, since nodes and images disagree on its variants. */
+function platformsOf(image: ResolveReply | undefined): Platform[] {
+  return (image?.platforms ?? [])
     .filter(({ os }) => os !== "unknown")
     .map(({ os, architecture }) => ({ os, architecture: architecture === "arm" ? "" : architecture }));
-  const requested = keys(spec.task!.placement?.platforms);
-  const isCarriedOver = requested.join() === keys(existing?.task?.placement?.platforms).join();
-  const isOutdated = isCarriedOver && !requested.every((each) => keys(platforms).includes(each));
-  if (platforms.length === 0 || (requested.length > 0 && !isOutdated)) return;
-  spec.task!.placement = { ...(spec.task!.placement ?? Placement.fromPartial({})), platforms };
-  spec.absentSections = spec.absentSections.filter((name) => name !== "Placement");
 }
 
 /** Warns of an image's `VOLUME` at which the service mounts nothing, unless the service's previous image had it too. */

@@ -194,7 +194,11 @@ describe("a service's image", () => {
     cluster.has("node1", "a", 10, { image: image("a", { platforms, volumes: ["/data/", "/cache"] }) });
     const mounts = [{ type: "volume", source: "data", target: "/data" }];
     const first = await cluster.pin(specOf("db:1", { task: { container: { mounts } } }));
-    assert.deepEqual(first.spec.task!.placement!.platforms, platforms);
+    assert.deepEqual(first.spec.task!.placement!.imagePlatforms, platforms);
+    const scaled = await cluster.pin(specOf(first.image, { task: { container: { mounts } } }), {
+      existing: first.spec,
+    });
+    assert.deepEqual(scaled.spec.task, first.spec.task);
     assert.deepEqual(
       first.warnings.map((text) => /keeps data in (\S+),/.exec(text)?.[1]),
       ["/cache"],

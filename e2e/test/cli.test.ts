@@ -300,7 +300,10 @@ describe("creel on one node", function () {
       await cli.ok("service", "rm", "stuck");
       const { output, status } = await terminal.run("creel service create --name fine --replicas 2 whoami");
       assert.equal(status, 0);
-      assert.match(output, /^\w{25}\nverify: Service fine converged$/);
+      assert.match(
+        output,
+        /^image whoami:latest is sha256:\w{12} from node\d\n\w{25}\nverify: Service fine converged$/,
+      );
     });
 
     it("fits tables into the terminal's width", async () => {

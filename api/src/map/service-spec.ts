@@ -162,6 +162,7 @@ function fromTemplate(template: TaskTemplate, legacy: ServiceBody["Networks"]): 
         Spread ? [Spread.SpreadDescriptor] : [],
       ),
       maxReplicas: placement?.MaxReplicas ?? 0,
+      imagePlatforms: [],
       platforms: (placement?.Platforms ?? []).map(({ Architecture, OS }) => ({
         architecture: Architecture ?? "",
         os: OS ?? "",

@@ -122,7 +122,7 @@ function serviceChange(
   if (current === undefined) return [{ action: "create", kind: "service", name: spec.Name, spec }];
   const { ForceUpdate = 0, ContainerSpec: now, Placement: placement } = current.Spec.TaskTemplate;
   const { Image } = spec.TaskTemplate.ContainerSpec;
-  // A tag that was not resolved keeps its digest. The cluster has added the platforms of the image.
+  // A tag that was not resolved keeps its digest. Docker's client has added the platforms of the image.
   const sameImage =
     now.Image === Image ||
     (!Image.includes("@") &&

@@ -204,8 +204,12 @@ describe("pull, push and login", function () {
     const nowhere = `${fixture.lab.node("node1").address.replace(/\d+$/, "99")}:5000/app:1`;
     await cli.ok("tag", "busybox", nowhere);
     const begun = Date.now();
-    assert.match(await digestOf(nowhere), /^sha256:[0-9a-f]{64}$/);
-    assert.ok(Date.now() - begun < 2_000, `it took ${Date.now() - begun} ms`);
+    const { Source, Warnings } = await fixture.lab
+      .rest("node1")
+      .get<{ Source: string; Warnings: string[] }>(`/distribution/${nowhere}/json?details=1`);
+    assert.match(Source, /is sha256:\w+ from node1$/);
+    assert.match(Warnings[0]!, /its registry may have a newer one, but did not say/);
+    assert.ok(Date.now() - begun < 10_000, `it took ${Date.now() - begun} ms`);
   });
 
   it("search works with registries that support it, and reports those that do not", async () => {

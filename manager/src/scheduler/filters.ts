@@ -3,7 +3,7 @@ import { canEncrypt } from "@creel/shared/network-encryption";
 import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import type { NodeInfo } from "./node-info.ts";
-import { fitsPlatform } from "./platform.ts";
+import { fitsPlatform, platformsOf } from "./platform.ts";
 import { constraintsOf, type Requirements } from "./requirements.ts";
 
 /** A condition that a node has to meet to run a task. */
@@ -64,10 +64,12 @@ const constraint: Filter = {
 const platform: Filter = {
   name: "platform",
   stable: true,
-  passes: ({ spec }, { node }) => fitsPlatform(spec.placement?.platforms ?? [], node.description?.platform),
+  passes: ({ spec }, { node }) => fitsPlatform(platformsOf(spec), node.description?.platform),
   short: onNodes("unsupported platform"),
   detail: ({ spec }) =>
-    `needs ${(spec.placement?.platforms ?? []).map((p) => `${p.os}/${p.architecture}`).join(" or ")}`,
+    `needs ${platformsOf(spec)
+      .map((p) => `${p.os}/${p.architecture}`)
+      .join(" or ")}`,
 };
 
 const volume: Filter = {
@@ -130,6 +132,6 @@ export function fitsSpec(spec: TaskSpec, node: Node): boolean {
   const constraints = constraintsOf(spec);
   return (
     (constraints?.every((c) => meets(node, c)) ?? false) &&
-    fitsPlatform(spec.placement?.platforms ?? [], node.description?.platform)
+    fitsPlatform(platformsOf(spec), node.description?.platform)
   );
 }

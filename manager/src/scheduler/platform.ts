@@ -1,4 +1,4 @@
-import type { Platform } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Platform, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 const SAME: Record<string, string> = { x86_64: "amd64", aarch64: "arm64", "x86-64": "amd64", armv7l: "arm" };
 
@@ -6,6 +6,11 @@ const SAME: Record<string, string> = { x86_64: "amd64", aarch64: "arm64", "x86-6
 export function architectureOf(name: string): string {
   const low = name.toLowerCase();
   return SAME[low] ?? low;
+}
+
+/** The platforms that the user has named, otherwise those of the image. */
+export function platformsOf({ placement }: TaskSpec): Platform[] {
+  return (placement?.platforms.length ? placement.platforms : placement?.imagePlatforms) ?? [];
 }
 
 /** Whether the node has one of the platforms. Empty lists and fields match any platform. */

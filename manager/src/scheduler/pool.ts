@@ -2,6 +2,7 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { labelOf } from "./constraints.ts";
 import { filters } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
+import { platformsOf } from "./platform.ts";
 import type { Requirements } from "./requirements.ts";
 
 const stableFilters = filters.filter((f) => f.stable);
@@ -150,6 +151,7 @@ export class Pool {
 
 /** The cache key of the pool for these requirements. */
 export function poolKey({ spec, plugins, encrypted, ipv6 }: Requirements): string {
-  const { constraints = [], platforms = [], spread = [] } = spec.placement ?? {};
+  const { constraints = [], spread = [] } = spec.placement ?? {};
+  const platforms = platformsOf(spec);
   return JSON.stringify([constraints, platforms, spread, plugins, encrypted, ipv6]);
 }

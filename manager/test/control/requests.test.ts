@@ -82,7 +82,13 @@ describe("control", () => {
     badSpec(/not a valid repository\/tag/, (s) => Object.assign(s.task!.container!, { image: "UPPER/x y" }));
     badSpec(/needs a mode/, (s) => Object.assign(s, { mode: undefined }));
     badSpec(/at character 1: .*operator|operator/, (s) => {
-      s.task!.placement = { constraints: ["node.role=manager"], spread: [], maxReplicas: 0, platforms: [] };
+      s.task!.placement = {
+        constraints: ["node.role=manager"],
+        spread: [],
+        maxReplicas: 0,
+        platforms: [],
+        imagePlatforms: [],
+      };
     });
     badSpec(/Must be at least 4MiB/, (s) => {
       s.task!.reservations = { nanoCpus: 0, memoryBytes: 1024, generic: {}, named: [] };

@@ -189,7 +189,13 @@ describe("updater", () => {
     changed.labels = { team: "a" };
     changed.task = {
       ...changed.task!,
-      placement: { constraints: ["node.role==worker"], spread: [], maxReplicas: 0, platforms: [] },
+      placement: {
+        constraints: ["node.role==worker"],
+        spread: [],
+        maxReplicas: 0,
+        platforms: [],
+        imagePlatforms: [],
+      },
     };
     sim.service("web", changed);
     sim.run(30_000);
@@ -208,7 +214,13 @@ describe("updater", () => {
     const changed = spec("v1", config());
     changed.task = {
       ...changed.task!,
-      placement: { constraints: ["node.id!=n3"], spread: [], maxReplicas: 0, platforms: [] },
+      placement: {
+        constraints: ["node.id!=n3"],
+        spread: [],
+        maxReplicas: 0,
+        platforms: [],
+        imagePlatforms: [],
+      },
     };
     sim.service("web", changed);
     sim.run(30_000);

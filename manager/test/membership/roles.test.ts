@@ -77,9 +77,9 @@ describe("membership", function () {
     cluster.nodes.splice(cluster.nodes.indexOf(old), 1);
     const next = await cluster.leader();
     assert.notEqual(next.id, old.id);
-    assert.equal(await voters(), 2);
     const { manager } = next;
     await until("its removal from the group", () => manager.view().node(old.id)?.manager === undefined);
+    assert.equal(await voters(), 2);
     await manager.control({ kind: { $case: "removeNode", value: { id: old.id, force: false } } });
     assert.equal(manager.view().node(old.id), undefined);
   });

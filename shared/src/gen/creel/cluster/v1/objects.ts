@@ -906,6 +906,8 @@ export interface Placement {
   /** per node; 0: unlimited */
   maxReplicas: number;
   platforms: Platform[];
+  /** api: those of the image, which apply without `platforms`; never part of a response */
+  imagePlatforms: Platform[];
 }
 
 export interface NetworkAttachmentConfig {
@@ -7712,7 +7714,7 @@ export const RestartPolicy: MessageFns<RestartPolicy> = {
 };
 
 function createBasePlacement(): Placement {
-  return { constraints: [], spread: [], maxReplicas: 0, platforms: [] };
+  return { constraints: [], spread: [], maxReplicas: 0, platforms: [], imagePlatforms: [] };
 }
 
 export const Placement: MessageFns<Placement> = {
@@ -7728,6 +7730,9 @@ export const Placement: MessageFns<Placement> = {
     }
     for (const v of message.platforms) {
       Platform.encode(v!, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.imagePlatforms) {
+      Platform.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -7777,6 +7782,14 @@ export const Placement: MessageFns<Placement> = {
             message.platforms.push(Platform.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.imagePlatforms.push(Platform.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7803,6 +7816,11 @@ export const Placement: MessageFns<Placement> = {
       platforms: globalThis.Array.isArray(object?.platforms)
         ? object.platforms.map((e: any) => Platform.fromJSON(e))
         : [],
+      imagePlatforms: globalThis.Array.isArray(object?.imagePlatforms)
+        ? object.imagePlatforms.map((e: any) => Platform.fromJSON(e))
+        : globalThis.Array.isArray(object?.image_platforms)
+        ? object.image_platforms.map((e: any) => Platform.fromJSON(e))
+        : [],
     };
   },
 
@@ -7820,6 +7838,9 @@ export const Placement: MessageFns<Placement> = {
     if (message.platforms?.length) {
       obj.platforms = message.platforms.map((e) => Platform.toJSON(e));
     }
+    if (message.imagePlatforms?.length) {
+      obj.imagePlatforms = message.imagePlatforms.map((e) => Platform.toJSON(e));
+    }
     return obj;
   },
 
@@ -7832,6 +7853,7 @@ export const Placement: MessageFns<Placement> = {
     message.spread = object.spread?.map((e) => e) || [];
     message.maxReplicas = object.maxReplicas ?? 0;
     message.platforms = object.platforms?.map((e) => Platform.fromPartial(e)) || [];
+    message.imagePlatforms = object.imagePlatforms?.map((e) => Platform.fromPartial(e)) || [];
     return message;
   },
 };
