@@ -112,7 +112,7 @@ export class TaskRunner {
 
   get intent(): Intent {
     if (this.#ended) return "ended";
-    return this.#ending || this.#isUnwanted ? "leaving" : "wanted";
+    return this.#ending || this.#isUnwanted ? "stopping" : "wanted";
   }
 
   /** The managers have changed the task, for example its desired state. */
@@ -154,8 +154,7 @@ export class TaskRunner {
     // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
     if (this.#containerId !== "" && (end || !this.hadEnded))
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
-    if (end && !hasExited && (existing?.state?.status ?? "created") === "created")
-      await this.#removeIfSecrets();
+    if (end && !hasExited && neverStarted(existing)) await this.#removeIfSecrets();
     this.#ended = true;
     if (end) this.#report(end.state, end.message, end.err, end.exitCode);
   }
@@ -163,8 +162,9 @@ export class TaskRunner {
   async #runToEnd(existing: Container | undefined): Promise<End> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
       return failed("failed", "the task's container no longer exists");
-    const isNew = (existing?.state?.status ?? "created") === "created";
-    const end = (existing ? undefined : await this.#prepare()) ?? (isNew ? await this.#start() : undefined);
+    const end =
+      (existing ? undefined : await this.#prepare()) ??
+      (neverStarted(existing) ? await this.#start() : undefined);
     return end ?? (await this.#watch());
   }
 
@@ -422,6 +422,11 @@ export class TaskRunner {
       this.#changed = resolve;
     });
   }
+}
+
+/** Whether the worker has found no container of the task, or one that was only created. */
+function neverStarted(existing: Container | undefined): boolean {
+  return (existing?.state?.status ?? "created") === "created";
 }
 
 /** The error of a task whose process has ended, as in Docker. */

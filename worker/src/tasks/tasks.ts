@@ -23,7 +23,7 @@ export class Tasks {
     this.#env = {
       ...env,
       calls: new EngineCalls(env),
-      intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "leaving",
+      intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
     };
     this.#engine = env.engine;
     this.#logger = env.logger;

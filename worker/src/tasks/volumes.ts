@@ -5,7 +5,7 @@ import { sharedVolume } from "@creel/shared/volume-mounts";
 import type { Engine } from "../ports.ts";
 
 /** What a task's container is to do: run, end, or stay as it is because it has ended. */
-export type Intent = "wanted" | "leaving" | "ended";
+export type Intent = "wanted" | "stopping" | "ended";
 
 /** Throws unless this node has the volumes with the task's data: the engine would create empty ones. */
 export async function checkVolumes(engine: Pick<Engine, "volumeCreatedAt">, task: Task): Promise<void> {
@@ -31,7 +31,7 @@ export function previousUserText(
     if (volume === undefined || hasEnded(other)) continue;
     const intent = intentOf(other);
     // the start of a container may be under way until its task has ended
-    if (intent === "leaving" || (intent === "ended" && other.state?.status !== "created"))
+    if (intent === "stopping" || (intent === "ended" && other.state?.status !== "created"))
       return `waiting for volume ${volume}, which ${other.name} uses until it has stopped`;
   }
   return "";
