@@ -20,6 +20,7 @@ import type {
   ResolveReply,
   VolumesServer,
 } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { Kind, Objects, Stored } from "@creel/shared/kind";
 
 /** Docker's `Swarm.LocalNodeState`. */
 export type LocalNodeState = "inactive" | "pending" | "active" | "error" | "locked";
@@ -127,6 +128,7 @@ export interface ClusterView {
   network(id: string): Network | undefined;
   secrets(): Secret[];
   configs(): Config[];
+  of<T extends Stored>(kind: Kind<T>): Objects<T>;
 }
 
 /**

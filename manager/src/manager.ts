@@ -6,6 +6,7 @@ import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { CertificateAuthority } from "./ca/service.ts";
 import { Control } from "./control/control.ts";
+import { createControllers } from "./controllers/mod.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
@@ -88,7 +89,8 @@ export class Manager {
   /** For {@link startManager}. */
   constructor(options: ManagerOptions, raft: RaftServer, transport: GrpcTransport, store: Store) {
     const { server, clock, random, logger } = options;
-    const { peers, issueCertificate } = dependenciesOf(options);
+    const dependencies = dependenciesOf(options);
+    const { peers, issueCertificate } = dependencies;
     this.#options = options;
     this.#raft = raft;
     this.closed = new Promise((resolve) => {
@@ -100,7 +102,11 @@ export class Manager {
     this.#replica = replica;
     this.#control = new Control({ ...common, peers });
     this.#dispatcher = new Dispatcher(common);
-    this.#orchestrator = new Orchestrator(common);
+    this.#orchestrator = new Orchestrator({
+      ...common,
+      control: this.#control,
+      createControllers: () => createControllers(dependencies),
+    });
     this.#membershipReconciler = new MembershipReconciler({ replica, raft, membership, clock, logger });
     this.#startup = new Startup(options, { raft, replica, membership, dispatcher: this.#dispatcher });
     this.#removalCheck = new RemovalCheck({

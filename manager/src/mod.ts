@@ -15,4 +15,4 @@ export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";
 export { type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
-export type { ChangeSet, StoreView } from "./store/mod.ts";
+export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";

@@ -1,5 +1,8 @@
-import { type Clock, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
-import { isolateLoops } from "./loops/isolation.ts";
+import { type Clock, CreelError, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
+import type { Control } from "./control/control.ts";
+import type { ControllerContext, NamedController } from "./controllers/controller.ts";
+import { ControllerRunner } from "./controllers/runner.ts";
+import { Failures, isolateLoops } from "./loops/isolation.ts";
 import { createLoops, loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -8,16 +11,28 @@ import { type ChangeSet, fullChange, mergeChanges, noChange } from "./store/mod.
 /** Delay after a round whose proposals failed. */
 const RETRY_MS = 200;
 
+export interface OrchestratorOptions {
+  replica: Replica;
+  control: Pick<Control, "do">;
+  createControllers(): NamedController[];
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}
+
 /**
- * Runs the loops while this manager leads. Each round handles the changes since the last one, then proposes the actions
- * of the loops. Without changes, the next round is at the time that a loop requested.
+ * Runs the loops and controllers while this manager leads. Each round handles the changes since the last one, then proposes the
+ * actions of the loops. Without changes, the next round is at the time that a loop requested.
  */
 export class Orchestrator {
+  readonly #options: OrchestratorOptions;
   readonly #replica: Replica;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #log: Logger;
   #loops: NamedLoop[] = [];
+  #controllers: ControllerRunner[] = [];
+  #leadership: AbortController | undefined;
   /** Incremented by each start and stop, so that a round from before ends without effect. */
   #term = 0;
   #leading = false;
@@ -25,7 +40,8 @@ export class Orchestrator {
   #pending: ChangeSet | undefined;
   #timer: Timer | undefined;
 
-  constructor(options: { replica: Replica; clock: Clock; random: Random; logger: Logger }) {
+  constructor(options: OrchestratorOptions) {
+    this.#options = options;
     this.#replica = options.replica;
     this.#clock = options.clock;
     this.#random = options.random;
@@ -37,7 +53,14 @@ export class Orchestrator {
     this.#term++;
     this.#leading = true;
     this.#running = false;
-    this.#loops = isolateLoops(createLoops, this.#log);
+    this.#leadership?.abort();
+    this.#leadership = new AbortController();
+    const failures = new Failures(this.#log, () => this.#askForRound());
+    const context = this.#controllerContext(this.#leadership.signal);
+    this.#loops = isolateLoops(createLoops, failures);
+    this.#controllers = this.#options
+      .createControllers()
+      .map((controller) => new ControllerRunner(controller, context, failures));
     const { index, time } = this.#replica.view();
     this.#pending = fullChange(index, time);
     this.#wake();
@@ -47,6 +70,8 @@ export class Orchestrator {
   stop(): void {
     this.#term++;
     this.#leading = false;
+    this.#leadership?.abort();
+    this.#controllers = [];
     this.#pending = undefined;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -54,6 +79,34 @@ export class Orchestrator {
 
   /** Schedules a round for the changes of an entry. */
   changed(changes: ChangeSet): void {
+    for (const controller of this.#controllers) controller.changed(changes);
+    this.#addChanges(changes);
+  }
+
+  #controllerContext(signal: AbortSignal): Omit<ControllerContext, "wake"> {
+    const { replica, control, clock, random } = this.#options;
+    const requireTerm = () => {
+      if (signal.aborted) throw new CreelError("no_leader");
+    };
+    return {
+      view: () => replica.view(),
+      async propose(actions) {
+        requireTerm();
+        const [refusal] = actions.length > 0 ? (await replica.propose(actions)).refusals : [];
+        if (refusal) throw new CreelError(refusal.code, refusal.params);
+      },
+      async control(request) {
+        requireTerm();
+        return await control.do(request);
+      },
+      signal,
+      clock,
+      random,
+      logger: this.#log,
+    };
+  }
+
+  #addChanges(changes: ChangeSet): void {
     if (!this.#leading) return;
     this.#pending = this.#pending ? mergeChanges(this.#pending, changes) : changes;
     this.#wake();
@@ -90,7 +143,7 @@ export class Orchestrator {
       const context = loopContext(now, this.#random);
       const { actions, wakeAt } = runLoops(this.#loops, this.#replica.view(), changes, context);
       if (wakeAt !== undefined) {
-        this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#onTimer());
+        this.#timer = this.#clock.after(Math.max(1, wakeAt - now), () => this.#askForRound());
       }
       const results = await Promise.allSettled(
         splitIntoEntries(actions).map((entry) => this.#replica.propose(entry)),
@@ -103,9 +156,8 @@ export class Orchestrator {
     }
   }
 
-  #onTimer(): void {
-    this.#timer = undefined;
+  #askForRound(): void {
     const { index } = this.#replica.view();
-    this.changed(noChange(index, this.#clock.now()));
+    this.#addChanges(noChange(index, this.#clock.now()));
   }
 }

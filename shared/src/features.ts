@@ -1,20 +1,111 @@
-import type { Node } from "./gen/creel/cluster/v1/objects.ts";
+import { CreelError } from "./errors/error.ts";
+import type {
+  ClusterSpec,
+  NetworkSpec,
+  Node,
+  ServiceSpec,
+  TaskSpec,
+} from "./gen/creel/cluster/v1/objects.ts";
 
-/**
- * What nodes can do that older releases cannot, each with the feature level from which they can. Nodes report their level in
- * their description; those that report none have level 0.
- */
-export const FEATURES = {
-  /** Managers store where the data of volumes is. */
-  volumeRecords: 1,
-} as const;
+/** The feature level of this release, which nodes report. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
+export const FEATURE_LEVEL = 2;
 
-/** The level of this release. */
-export const FEATURE_LEVEL = 1;
+/** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
+export interface Feature {
+  /** For errors: "… needs a newer release". */
+  what: string;
+  /** The first level that has it. */
+  level: number;
+  /** All nodes need it, not only the managers. */
+  everywhere?: true;
+  /** The node that runs the task needs it too. */
+  task?(spec: TaskSpec): unknown;
+  service?(spec: ServiceSpec): unknown;
+  network?(spec: NetworkSpec): unknown;
+  cluster?(spec: ClusterSpec): unknown;
+}
 
-/** The managers that would not understand the feature's actions. */
-export function managersWithout(feature: keyof typeof FEATURES, nodes: Node[]): Node[] {
-  return nodes.filter(
-    ({ manager, description }) => manager && (description?.featureLevel ?? 0) < FEATURES[feature],
+/** The records of manager/src/volumes. */
+export const VOLUME_RECORDS: Feature = { what: "adopting a volume", level: 1 };
+
+/** Objects of the kinds that `defineKind` makes. */
+export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
+
+/** The features of specs. Add one with each field that changes how something runs. */
+const FEATURES: readonly Feature[] = [
+  {
+    what: "publishing a port on one address",
+    level: 0,
+    everywhere: true,
+    service: ({ endpoint }) => endpoint?.ports.some(({ hostIp }) => hostIp !== ""),
+  },
+  { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
+  { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
+  { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },
+  { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },
+  { what: "a PID or IPC mode", level: 0, task: ({ container: c }) => c?.pidMode || c?.ipcMode },
+  { what: "a size of /dev/shm", level: 0, task: ({ container }) => container?.shmSize },
+  { what: "a network with IPv6", level: 0, network: (spec) => spec.ipv6 },
+  {
+    what: "a range of addresses",
+    level: 0,
+    network: (spec) => spec.ipRange || Object.keys(spec.auxAddresses).length,
+  },
+  {
+    what: "a mount of an image",
+    level: 1,
+    task: ({ container }) => container?.mounts.some(({ type }) => type === "image"),
+  },
+  {
+    what: "reserving a resource by name",
+    level: 1,
+    service: ({ task }) => task?.reservations?.named.length,
+  },
+  { what: "apparmor=unconfined", level: 1, service: ({ task }) => task?.container?.apparmorDisabled },
+];
+
+/** The features that a service uses, with those of its tasks. */
+export function featuresOfService(spec: ServiceSpec | undefined): Feature[] {
+  return FEATURES.filter(
+    ({ service, task }) => spec && (service?.(spec) || (spec.task && task?.(spec.task))),
   );
+}
+
+/** The features that the node of a task must have. */
+export function featuresOfTask(spec: TaskSpec): Feature[] {
+  return FEATURES.filter(({ task }) => task?.(spec));
+}
+
+/** The features that a network uses. */
+export function featuresOfNetwork(spec: NetworkSpec | undefined): Feature[] {
+  return FEATURES.filter(({ network }) => spec && network?.(spec));
+}
+
+/** The features that the cluster's settings use. */
+export function featuresOfCluster(spec: ClusterSpec | undefined): Feature[] {
+  return FEATURES.filter(({ cluster }) => spec && cluster?.(spec));
+}
+
+/** A node's feature level. One that has not described itself yet has passed the check for joining managers. */
+export function levelOf({ description }: Node): number {
+  if (!description) return FEATURE_LEVEL;
+  const { featureLevel, listeners, routedSubnets, tunnelKey, ipv6 } = description;
+  if (featureLevel > 0) return featureLevel;
+  // 0.1.0 reports none of these
+  return ipv6 || listeners.length + routedSubnets.length + tunnelKey.length > 0 ? 0 : -1;
+}
+
+/** The nodes that need the feature and lack it. */
+export function nodesWithout(feature: Feature, nodes: Node[]): Node[] {
+  return nodes.filter((node) => (feature.everywhere || node.manager) && levelOf(node) < feature.level);
+}
+
+/** Throws `managers_outdated` or `nodes_outdated` with the names of the nodes to upgrade, if one of the features needs that. */
+export function requireFeatures(features: Feature[], nodes: Node[]): void {
+  for (const feature of features) {
+    const names = nodesWithout(feature, nodes).map(({ id, description }) => description?.hostname || id);
+    if (names.length === 0) continue;
+    const code = feature.everywhere ? "nodes_outdated" : "managers_outdated";
+    throw new CreelError(code, { what: feature.what, nodes: names.sort().join(", ") });
+  }
 }

@@ -7,6 +7,7 @@ import {
   Semaphore,
   sleep,
 } from "@creel/shared";
+import { requireFeatures } from "@creel/shared/features";
 import {
   type ControlReply,
   type ControlRequest,
@@ -18,7 +19,9 @@ import { leaderOf, type NodeConnector } from "@creel/shared/tls";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import type { Replica } from "../replica/replica.ts";
 import { CONFIGS, isSameServiceSpec, SECRETS } from "../secrets-and-configs.ts";
+import type { StoreView } from "../store/mod.ts";
 import { updateCluster } from "./cluster.ts";
+import { featuresOfRequest } from "./features.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
@@ -105,6 +108,8 @@ export class Control {
     const { replica, peers } = this.#options;
     const leader = replica.leaderAddr();
     if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
+    // an older leader would drop what it does not know
+    checkFeatures(request, replica.view());
     const role = NodeRole.NODE_ROLE_MANAGER;
     const peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
     try {
@@ -154,6 +159,7 @@ export class Control {
     replica.requireLeader();
     const context: RequestContext = { view: replica.view(), raft: replica.status(), clock, random };
     const { kind } = request;
+    if (kind?.$case === "updateCluster") checkFeatures(request, context.view);
     const {
       actions,
       id,
@@ -170,7 +176,9 @@ export class Control {
 }
 
 /** Checks a request against the current state and returns the actions that carry it out. */
-export function proposalFor({ kind }: ControlRequest, context: RequestContext): Proposal {
+export function proposalFor(request: ControlRequest, context: RequestContext): Proposal {
+  checkFeatures(request, context.view);
+  const { kind } = request;
   switch (kind?.$case) {
     case "updateCluster":
       throw new CreelError("unsupported", {
@@ -208,11 +216,18 @@ export function proposalFor({ kind }: ControlRequest, context: RequestContext): 
       return rotateSecretOrConfig(CONFIGS, kind.value, context);
     case "adoptVolume":
       return adoptVolume(kind.value, context);
+    case "writeObjects":
+      return { actions: [{ kind }], id: "", warnings: [] };
     case "rebalance":
       return startRebalance(kind.value, context);
     case undefined:
       throw new CreelError("unsupported", { message: "this request was added in a newer release" });
   }
+}
+
+function checkFeatures(request: ControlRequest, view: StoreView): void {
+  const features = featuresOfRequest(request, view);
+  if (features.length > 0) requireFeatures(features, view.nodes());
 }
 
 /** Whether the request may publish ports; a rollback may restore those of the previous spec. */

@@ -1,6 +1,8 @@
 import { CreelError } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
 import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { requireLevelOfManager } from "../membership/feature-level.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { invalid } from "./validation.ts";
 import { forgetVolumesOn } from "./volumes.ts";
@@ -15,6 +17,8 @@ export function updateNode(request: UpdateNode, context: RequestContext): Propos
   if (!Object.values(Availability).includes(spec.availability)) throw invalid("invalid availability");
   if (!Object.values(NodeRole).includes(spec.role)) throw invalid("invalid role");
   if (isManager(existing) && spec.role === NodeRole.NODE_ROLE_WORKER) checkDemotion(existing, context);
+  if (!isManager(existing) && spec.role === NodeRole.NODE_ROLE_MANAGER)
+    requireLevelOfManager(existing, levelOf(existing), context.view);
   return {
     actions: [
       { kind: { $case: "putNode", value: { node: { ...existing, spec }, ifVersion: request.version } } },

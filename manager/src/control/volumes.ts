@@ -1,5 +1,4 @@
 import { CreelError } from "@creel/shared";
-import { managersWithout } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -24,9 +23,6 @@ import type { Proposal, RequestContext } from "./proposal.ts";
 export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
-  const outdated = managersWithout("volumeRecords", view.nodes());
-  if (outdated.length > 0)
-    throw new CreelError("managers_outdated", { what: "adopting a volume", nodes: hostnames(outdated) });
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name);
   if (copies.length === 0 && locations.servicesOf(name).length === 0 && createdOn(node, name) === undefined)

@@ -1,4 +1,5 @@
 import { CreelError, type Logger, type Random } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
 import type {
   JoinReply,
   JoinRequest,
@@ -15,6 +16,7 @@ import type { RaftServer } from "node-raft-server";
 import { peerHost } from "../grpc/addresses.ts";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import type { Replica } from "../replica/replica.ts";
+import { requireLevelOfManager } from "./feature-level.ts";
 import { effectiveRole } from "./roles.ts";
 
 /** Attempts to update a node that others change at the same time. */
@@ -87,6 +89,9 @@ export class Membership {
     if (node.spec?.role !== NodeRole.NODE_ROLE_MANAGER) {
       throw new CreelError("permission_denied", { role: "demoted manager", method: "Membership/Join" });
     }
+    // managers below level 2 do not tell theirs, and a new node has no description yet
+    const level = request.featureLevel || (node.description ? levelOf(node) : 1);
+    requireLevelOfManager(node, level, replica.view());
     const id = newRaftId(random, raft);
     this.joining.add(id);
     this.rejoining.add(nodeId);

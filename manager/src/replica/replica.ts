@@ -1,7 +1,9 @@
 import { type Clock, CreelError, type Logger, type Millis, messageOf, Semaphore } from "@creel/shared";
+import { requireFeatures } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Committed, LogIndex, RaftServer, RaftStatus } from "node-raft-server";
 import { type ChangeSet, type Refusal, type Store, type StoreView, snapshotSlices } from "../store/mod.ts";
+import { featureLevelOf, featuresOfActions } from "./features.ts";
 import { withTimeout } from "./with-timeout.ts";
 
 const MAX_IN_FLIGHT = 6;
@@ -114,11 +116,17 @@ export class Replica {
     return this.#raft.status();
   }
 
-  /** Proposes one entry and resolves once it has been applied here. */
+  /** Proposes one entry and resolves once it has been applied here. Refuses actions that a manager does not know. */
   propose(actions: Action[]): Promise<ProposalResult> {
     return this.#proposals.run(async () => {
       const start = this.#clock.now();
-      const entry = Entry.encode({ time: start, actions }).finish();
+      const features = featuresOfActions(actions);
+      if (features.length > 0) requireFeatures(features, this.view().nodes());
+      const entry = Entry.encode({
+        time: start,
+        actions,
+        featureLevel: featureLevelOf(actions) || undefined,
+      }).finish();
       const index = await withTimeout(
         this.#clock,
         PROPOSE_TIMEOUT_MS,

@@ -1,3 +1,4 @@
+import { levelOf } from "@creel/shared/features";
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt } from "@creel/shared/network-encryption";
 import { acceptsTasks } from "../store/mod.ts";
@@ -26,6 +27,15 @@ const ready: Filter = {
   passes: (_, { node }) => acceptsTasks(node),
   short: (n) => `${n} ${n === 1 ? "node" : "nodes"} not available for new tasks`,
   detail: () => "down, paused or drained",
+};
+
+const release: Filter = {
+  name: "release",
+  stable: true,
+  passes: ({ features }, { node }) => features.every(({ level }) => level <= levelOf(node)),
+  short: onNodes("older release of Creel"),
+  detail: ({ features }) =>
+    `needs a release of Creel that has: ${features.map(({ what }) => what).join(", ")}`,
 };
 
 const plugin: Filter = {
@@ -111,6 +121,7 @@ const maxReplicas: Filter = {
  */
 export const filters: readonly Filter[] = [
   ready,
+  release,
   plugin,
   encryption,
   ipv6,

@@ -1,3 +1,4 @@
+import { type Feature, featuresOfTask } from "@creel/shared/features";
 import type { PortConfig, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
 import { type Constraint, parseConstraint } from "./constraints.ts";
@@ -33,6 +34,8 @@ export interface Requirements extends Reservation {
   constraints: Constraint[] | undefined;
   /** Plugins that the node's engine needs, such as `Volume/nfs`, `Log/local` or `Network/overlay`. */
   plugins: string[];
+  /** What older releases would not run as it is meant. */
+  features: Feature[];
   /** Whether one of its networks is encrypted. */
   encrypted: boolean;
   /** Whether one of its networks has IPv6, including the ingress network. */
@@ -55,6 +58,7 @@ export function requirementsOf(view: StoreView, template: TaskTemplate): Require
     spec,
     constraints: constraintsOf(spec),
     plugins: pluginsOf(view, spec),
+    features: featuresOfTask(spec),
     encrypted: spec.networks.some(({ target }) => view.network(target)?.encrypted),
     ipv6:
       spec.networks.some(({ target }) => view.network(target)?.spec?.ipv6) ||

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { CreelError, messageOf } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type JoinReply, type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { callLeader } from "@creel/shared/tls";
@@ -96,7 +97,7 @@ async function requestJoin(options: ManagerOptions, managers: string[], raftId: 
   return await callLeader(retry, async (manager) => {
     const peer = peers.open<MembershipServer>(MembershipService, manager, { role }, CALL_TIMEOUT_MS);
     try {
-      return await peer.calls.join({ addr, raftId });
+      return await peer.calls.join({ addr, raftId, featureLevel: FEATURE_LEVEL });
     } finally {
       peer.close();
     }

@@ -1,4 +1,5 @@
 import type { ErrorCode, Millis } from "@creel/shared";
+import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
   Config,
   Network,
@@ -41,6 +42,8 @@ export interface ChangeSet {
   readonly secrets: ReadonlyMap<string, Change<Secret>>;
   readonly configs: ReadonlyMap<string, Change<Config>>;
   readonly volumes: ReadonlyMap<string, Change<VolumeRecord>>;
+  /** Of the kinds that `defineKind` makes; read them with `changesOf`. */
+  readonly objects: ReadonlyMap<string, Change<StoredObject>>;
   readonly tasks: ReadonlyMap<string, Change<TaskRecord>>;
   readonly refusals: readonly Refusal[];
 }
@@ -61,6 +64,7 @@ export function noChange(index: number, time: Millis): ChangeSet {
     secrets: NONE,
     configs: NONE,
     volumes: NONE,
+    objects: NONE,
     tasks: NONE,
     refusals: [],
   };
@@ -81,6 +85,7 @@ export function isEmpty(c: ChangeSet): boolean {
     c.secrets.size === 0 &&
     c.configs.size === 0 &&
     c.volumes.size === 0 &&
+    c.objects.size === 0 &&
     c.tasks.size === 0
   );
 }
@@ -103,6 +108,7 @@ export function mergeChanges(first: ChangeSet, then: ChangeSet): ChangeSet {
     secrets: mergeMaps(first.secrets, then.secrets),
     configs: mergeMaps(first.configs, then.configs),
     volumes: mergeMaps(first.volumes, then.volumes),
+    objects: mergeMaps(first.objects, then.objects),
     tasks: mergeMaps(first.tasks, then.tasks),
     refusals: [],
   };

@@ -11,6 +11,7 @@ export {
 } from "./changes.ts";
 export { listenersOn, portName } from "./host-listeners.ts";
 export { type Cidr, contains, formatCidr, formatIp, overlaps, parseCidr, parseIp } from "./ip.ts";
+export { changesOf } from "./kinds.ts";
 export {
   acceptsTasks,
   hasLeft,

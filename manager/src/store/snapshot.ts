@@ -23,6 +23,7 @@ export function* snapshotSlices(view: StoreView): Generator<Uint8Array> {
   for (const secret of view.secrets()) yield encode({ secrets: [secret] });
   for (const config of view.configs()) yield encode({ configs: [config] });
   for (const volumes of batches(view.volumes())) yield encode({ volumes });
+  for (const object of view.storedObjects()) yield encode({ objects: [object] });
 
   const numbers = new Map<TaskGroup, number>();
   let sets = new Map<TaskGroup, TaskSet>();
@@ -69,6 +70,10 @@ export function readSnapshot(bytes: Uint8Array): { tables: Tables; index: number
   for (const secret of snapshot.secrets) tables.secrets.put(freeze(secret));
   for (const config of snapshot.configs) tables.configs.put(freeze(config));
   for (const volume of snapshot.volumes) tables.volumes.put(freeze(volume));
+  for (const object of snapshot.objects) {
+    // a copy, so that the object does not keep the whole snapshot in memory
+    tables.tableOf(object.kind).put(freeze({ ...object, value: Buffer.from(object.value) }));
+  }
   const groups = new Map<number, TaskGroup>();
   for (const set of snapshot.taskSets) {
     const group = groups.get(set.group) ?? readGroup(set);

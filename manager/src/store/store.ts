@@ -1,6 +1,8 @@
-import type { Millis } from "@creel/shared";
+import { CreelError, type Millis } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import type { Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import * as attachments from "./apply-attachments.ts";
+import { writeObjects } from "./apply-kinds.ts";
 import * as objects from "./apply-objects.ts";
 import * as data from "./apply-secrets.ts";
 import * as tasks from "./apply-tasks.ts";
@@ -8,12 +10,12 @@ import { putVolume } from "./apply-volumes.ts";
 import { type ChangeSet, fullChange } from "./changes.ts";
 import { readSnapshot } from "./snapshot.ts";
 import { Tables } from "./tables.ts";
-import { deny, type Outcome, Transaction } from "./transaction.ts";
+import { type Outcome, Transaction } from "./transaction.ts";
 import type { StoreView } from "./view.ts";
 
 /**
- * The cluster's state. `apply` is its only writer; it is deterministic and never throws for a decoded entry, so that
- * the same log results in the same state on every manager.
+ * The cluster's state. `apply` is its only writer; it is deterministic, so that the same log results in the same state
+ * on every manager.
  */
 export class Store {
   private tables = new Tables();
@@ -21,12 +23,17 @@ export class Store {
   private time: Millis = 0;
   private current: StoreView | undefined;
 
-  /** Applies the actions in order. Refused actions are skipped and listed in `refusals`. */
+  /**
+   * Applies the actions in order. Refused actions are skipped and listed in `refusals`. Throws, before it changes anything, only
+   * for an entry of a newer release: other managers would get another state from it.
+   */
   apply(entry: Entry, index: number): ChangeSet {
+    if ((entry.featureLevel ?? 0) > FEATURE_LEVEL || entry.actions.some(({ kind }) => !kind))
+      throw new CreelError("entry_too_new", { index });
     const tx = new Transaction(this.tables, this.index, index, Math.max(entry.time, this.time));
-    entry.actions.forEach((action, position) => {
+    entry.actions.forEach(({ kind }, position) => {
       tx.action = position;
-      tx.record(applyAction(tx, action));
+      tx.record(applyAction(tx, kind!));
     });
     this.index = index;
     this.time = tx.time;
@@ -60,8 +67,8 @@ export class Store {
   }
 }
 
-function applyAction(tx: Transaction, { kind }: Action): Outcome {
-  switch (kind?.$case) {
+function applyAction(tx: Transaction, kind: NonNullable<Action["kind"]>): Outcome {
+  switch (kind.$case) {
     case "putCluster":
       return objects.putCluster(tx, kind.value);
     case "setRebalance":
@@ -104,6 +111,8 @@ function applyAction(tx: Transaction, { kind }: Action): Outcome {
       return data.setRevision(tx, kind.value);
     case "putVolume":
       return putVolume(tx, kind.value);
+    case "writeObjects":
+      return writeObjects(tx, kind.value);
     case "createTasks":
       return tasks.createTasks(tx, kind.value);
     case "allocateTasks":
@@ -123,7 +132,5 @@ function applyAction(tx: Transaction, { kind }: Action): Outcome {
     case "removeTasks":
       tasks.removeTasks(tx, kind.value);
       return undefined;
-    case undefined:
-      return deny("unsupported", { message: "this action was added in a newer release" });
   }
 }

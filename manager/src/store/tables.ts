@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   type Cause,
   type Cluster,
@@ -29,6 +30,8 @@ export class Tables {
   readonly configs = new CowTable<Config>();
   readonly volumes = new CowTable<VolumeRecord>();
   readonly tasks = new CowTable<TaskRow>();
+  /** The tables of the kinds that `defineKind` makes, by name. */
+  readonly kinds = new Map<string, CowTable<StoredObject>>();
   private readonly byService = new HandleIndex();
   private readonly byNode = new HandleIndex();
   private readonly byState = new HandleIndex();
@@ -46,8 +49,14 @@ export class Tables {
       if (part instanceof CowTable || part instanceof HandleIndex) parts[name] = part.fork();
     }
     copy.cluster = this.cluster;
+    for (const [name, table] of this.kinds) copy.kinds.set(name, table.fork());
     for (const [id, group] of this.groups) copy.groups.set(id, group);
     return copy;
+  }
+
+  tableOf(kind: string): CowTable<StoredObject> {
+    if (!this.kinds.has(kind)) this.kinds.set(kind, new CowTable());
+    return this.kinds.get(kind)!;
   }
 
   /** The group of tasks created from the current service: the same object until the service changes. */
@@ -130,6 +139,7 @@ export class Tables {
       secrets: this.secrets.view(),
       configs: this.configs.view(),
       volumes: this.volumes.view(),
+      kinds: new Map(Array.from(this.kinds, ([name, table]) => [name, table.view()])),
       tasks: this.tasks.view(),
       byService: this.byService.view(),
       byNode: this.byNode.view(),

@@ -1,4 +1,5 @@
 import type { ErrorCode, Millis } from "@creel/shared";
+import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
   Cause,
   Cluster,
@@ -36,6 +37,7 @@ export class Transaction {
   private readonly secrets = new Map<string, Change<Secret>>();
   private readonly configs = new Map<string, Change<Config>>();
   private readonly volumes = new Map<string, Change<VolumeRecord>>();
+  private readonly objects = new Map<string, Change<StoredObject>>();
   private readonly tasks = new Map<string, Change<TaskRecord>>();
   private readonly refusals: Refusal[] = [];
 
@@ -115,6 +117,14 @@ export class Transaction {
     this.tables.volumes.remove(name);
   }
 
+  /** Stores the object, or removes it. */
+  setObject(kind: string, id: string, object: StoredObject | undefined): void {
+    const table = this.tables.tableOf(kind);
+    noteChange(this.objects, `${kind}/${id}`, table.get(id), object);
+    if (object) table.put(object);
+    else table.remove(id);
+  }
+
   /** Stores a new row; the caller must not change it afterwards. */
   putTask(row: TaskRow): void {
     row.version = this.index;
@@ -140,6 +150,7 @@ export class Transaction {
       secrets: this.secrets,
       configs: this.configs,
       volumes: this.volumes,
+      objects: this.objects,
       tasks: this.tasks,
       refusals: this.refusals,
     };

@@ -1,4 +1,5 @@
 import type { Millis } from "@creel/shared";
+import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   Cluster,
   type Config,
@@ -10,8 +11,10 @@ import {
   type TaskState,
   type VolumeRecord,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Kind, Objects, Stored } from "@creel/shared/kind";
 import type { CowTableView } from "./cow-table.ts";
 import type { HandleIndexView } from "./handle-index.ts";
+import { objectsIn } from "./kinds.ts";
 import type { TaskRecord, TaskRow } from "./task-row.ts";
 
 /** The views that {@link StoreView} combines. */
@@ -25,6 +28,7 @@ export interface ViewParts {
   secrets: CowTableView<Secret>;
   configs: CowTableView<Config>;
   volumes: CowTableView<VolumeRecord>;
+  kinds: ReadonlyMap<string, CowTableView<StoredObject>>;
   tasks: CowTableView<TaskRow>;
   byService: HandleIndexView;
   byNode: HandleIndexView;
@@ -111,6 +115,19 @@ export class StoreView {
   }
   volume(name: string): VolumeRecord | undefined {
     return this.parts.volumes.get(name);
+  }
+
+  /** The objects of a kind that `defineKind` has made. */
+  of<T extends Stored>(kind: Kind<T>): Objects<T> {
+    return objectsIn(kind, this.parts.kinds.get(kind.name));
+  }
+  /** The names of those kinds that have objects. */
+  storedKinds(): string[] {
+    return [...this.parts.kinds].filter(([, table]) => table.size > 0).map(([name]) => name);
+  }
+  /** The objects of all those kinds, as they are stored. */
+  storedObjects(): StoredObject[] {
+    return [...this.parts.kinds.values()].flatMap((table) => [...table]);
   }
 
   /** The number of objects of each kind. */

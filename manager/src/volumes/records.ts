@@ -1,11 +1,11 @@
-import { managersWithout } from "@creel/shared/features";
+import { nodesWithout, VOLUME_RECORDS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StoreView } from "../store/mod.ts";
 
 /** Whether all managers store records of volumes. Until then, {@link Locations} has only the tasks to go by. */
 export function canRecordVolumes(view: StoreView): boolean {
-  return managersWithout("volumeRecords", view.nodes()).length === 0;
+  return nodesWithout(VOLUME_RECORDS, view.nodes()).length === 0;
 }
 
 /** The action that records where a volume's data is. */

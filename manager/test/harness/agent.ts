@@ -1,4 +1,5 @@
 import { fromGrpc } from "@creel/shared";
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import type { TaskStatusUpdate } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   type AgentMessage,
@@ -113,7 +114,7 @@ export class TestAgent {
           engineLabels: {},
           listeners: [],
           routedSubnets: [],
-          featureLevel: 0,
+          featureLevel: FEATURE_LEVEL,
           engineId: "",
           volumesCreatedAt: [],
           ipv6: true,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
-import { isolateLoops } from "../../src/loops/isolation.ts";
+import { Failures, isolateLoops } from "../../src/loops/isolation.ts";
 import { createLoops, type NamedLoop } from "../../src/loops/mod.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";
@@ -19,7 +19,7 @@ describe("a loop that throws", () => {
       },
     });
     const create = () => createLoops().map((loop) => (loop.name === name ? broken(loop) : loop));
-    const sim = new Sim(1, () => isolateLoops(create, createLogger("fatal")));
+    const sim = new Sim(1, () => isolateLoops(create, new Failures(createLogger("fatal"))));
     sim.cluster();
     sim.nodes("a");
     sim.service("web", aServiceSpec("web", 2));

@@ -167,7 +167,8 @@ describe("the record of a volume", () => {
 
   it("is not stored while a manager of an older release would skip it; the last task shows the node then", () => {
     const sim = new Sim();
-    sim.apply(putNode(aNode("n1", { manager: { raftId: 1, addr: "n1:2377" } })));
+    const old = aNode("n1", { manager: { raftId: 1, addr: "n1:2377" } });
+    sim.apply(putNode({ ...old, description: { ...old.description!, featureLevel: 0 } }));
     sim.service("db", withVolume(1));
     sim.run(10_000);
     sim.nodes("n2", "n3");

@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   Availability,
@@ -27,6 +28,7 @@ export function aNode(id: string, change: Partial<Node> = {}): Node {
       plugins: ["Log/json-file", "Network/overlay", "Volume/local"],
       tunnelKey: Buffer.alloc(32, 1),
       ipv6: true,
+      featureLevel: FEATURE_LEVEL,
       engineId: `disk-${id}`,
     },
     status: { state: NodeState.NODE_STATE_READY, addr: "10.9.0.1" },

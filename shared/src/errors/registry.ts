@@ -405,6 +405,16 @@ export const registry = {
     grpc: PRECONDITION,
     text: "{what} needs a newer release of Creel on these managers: {nodes}",
   },
+  nodes_outdated: {
+    status: 409,
+    grpc: PRECONDITION,
+    text: "{what} needs a newer release of Creel on these nodes: {nodes}",
+  },
+  entry_too_new: {
+    status: 503,
+    grpc: PRECONDITION,
+    text: "entry {index} of the Raft log was written by a newer release of Creel and cannot be applied: upgrade this manager",
+  },
   rotation_under_way: {
     status: 409,
     grpc: PRECONDITION,

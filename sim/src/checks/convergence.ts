@@ -134,6 +134,7 @@ function stateOf(view: StoreView) {
     services: byId(view.services()),
     networks: byId(view.networks()),
     volumes: byId(view.volumes()),
+    objects: byId(view.storedObjects().map((object) => ({ ...object, id: `${object.kind}/${object.id}` }))),
     tasks: byId(view.tasks()),
   };
 }

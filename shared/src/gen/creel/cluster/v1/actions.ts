@@ -6,11 +6,13 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { WriteObjects } from "./control.ts";
 import {
   Cause,
   Cluster,
   Config,
   GenericResource,
+  Meta,
   Network,
   Node,
   NodeAttachment,
@@ -46,6 +48,8 @@ export interface Entry {
   /** set by the proposer, ms since the epoch */
   time: number;
   actions: Action[];
+  /** that a manager needs to apply it (shared/src/features.ts) */
+  featureLevel?: number | undefined;
 }
 
 export interface Action {
@@ -78,6 +82,7 @@ export interface Action {
     | { $case: "setAttachments"; value: SetAttachments }
     | { $case: "allocateAttachments"; value: AllocateAttachments }
     | { $case: "putVolume"; value: PutVolume }
+    | { $case: "writeObjects"; value: WriteObjects }
     | undefined;
 }
 
@@ -291,6 +296,15 @@ export interface Snapshot {
   secrets: Secret[];
   configs: Config[];
   volumes: VolumeRecord[];
+  objects: StoredObject[];
+}
+
+/** An object of a kind that `defineKind` has made. */
+export interface StoredObject {
+  kind: string;
+  id: string;
+  meta: Meta | undefined;
+  value: Buffer;
 }
 
 /** Tasks created from the same version of a service. The fields they share are stored once. */
@@ -306,7 +320,7 @@ export interface TaskSet {
 }
 
 function createBaseEntry(): Entry {
-  return { time: 0, actions: [] };
+  return { time: 0, actions: [], featureLevel: undefined };
 }
 
 export const Entry: MessageFns<Entry> = {
@@ -316,6 +330,9 @@ export const Entry: MessageFns<Entry> = {
     }
     for (const v of message.actions) {
       Action.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.featureLevel !== undefined) {
+      writer.uint32(24).uint32(message.featureLevel);
     }
     return writer;
   },
@@ -349,6 +366,14 @@ export const Entry: MessageFns<Entry> = {
             message.actions.push(Action.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.featureLevel = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -365,6 +390,11 @@ export const Entry: MessageFns<Entry> = {
     return {
       time: isSet(object.time) ? globalThis.Number(object.time) : 0,
       actions: globalThis.Array.isArray(object?.actions) ? object.actions.map((e: any) => Action.fromJSON(e)) : [],
+      featureLevel: isSet(object.featureLevel)
+        ? globalThis.Number(object.featureLevel)
+        : isSet(object.feature_level)
+        ? globalThis.Number(object.feature_level)
+        : undefined,
     };
   },
 
@@ -376,6 +406,9 @@ export const Entry: MessageFns<Entry> = {
     if (message.actions?.length) {
       obj.actions = message.actions.map((e) => Action.toJSON(e));
     }
+    if (message.featureLevel !== undefined) {
+      obj.featureLevel = Math.round(message.featureLevel);
+    }
     return obj;
   },
 
@@ -386,6 +419,7 @@ export const Entry: MessageFns<Entry> = {
     const message = createBaseEntry();
     message.time = object.time ?? 0;
     message.actions = object.actions?.map((e) => Action.fromPartial(e)) || [];
+    message.featureLevel = object.featureLevel ?? undefined;
     return message;
   },
 };
@@ -480,6 +514,9 @@ export const Action: MessageFns<Action> = {
         break;
       case "putVolume":
         PutVolume.encode(message.kind.value, writer.uint32(226).fork()).join();
+        break;
+      case "writeObjects":
+        WriteObjects.encode(message.kind.value, writer.uint32(234).fork()).join();
         break;
     }
     return writer;
@@ -722,6 +759,14 @@ export const Action: MessageFns<Action> = {
             message.kind = { $case: "putVolume", value: PutVolume.decode(reader, reader.uint32()) };
             continue;
           }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.kind = { $case: "writeObjects", value: WriteObjects.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -848,6 +893,10 @@ export const Action: MessageFns<Action> = {
         ? { $case: "putVolume", value: PutVolume.fromJSON(object.putVolume) }
         : isSet(object.put_volume)
         ? { $case: "putVolume", value: PutVolume.fromJSON(object.put_volume) }
+        : isSet(object.writeObjects)
+        ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.writeObjects) }
+        : isSet(object.write_objects)
+        ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.write_objects) }
         : undefined,
     };
   },
@@ -910,6 +959,8 @@ export const Action: MessageFns<Action> = {
       obj.allocateAttachments = AllocateAttachments.toJSON(message.kind.value);
     } else if (message.kind?.$case === "putVolume") {
       obj.putVolume = PutVolume.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "writeObjects") {
+      obj.writeObjects = WriteObjects.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -1085,6 +1136,12 @@ export const Action: MessageFns<Action> = {
       case "putVolume": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "putVolume", value: PutVolume.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "writeObjects": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "writeObjects", value: WriteObjects.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -3973,6 +4030,7 @@ function createBaseSnapshot(): Snapshot {
     secrets: [],
     configs: [],
     volumes: [],
+    objects: [],
   };
 }
 
@@ -4010,6 +4068,9 @@ export const Snapshot: MessageFns<Snapshot> = {
     }
     for (const v of message.volumes) {
       VolumeRecord.encode(v!, writer.uint32(90).fork()).join();
+    }
+    for (const v of message.objects) {
+      StoredObject.encode(v!, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -4115,6 +4176,14 @@ export const Snapshot: MessageFns<Snapshot> = {
             message.volumes.push(VolumeRecord.decode(reader, reader.uint32()));
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.objects.push(StoredObject.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4145,6 +4214,9 @@ export const Snapshot: MessageFns<Snapshot> = {
       configs: globalThis.Array.isArray(object?.configs) ? object.configs.map((e: any) => Config.fromJSON(e)) : [],
       volumes: globalThis.Array.isArray(object?.volumes)
         ? object.volumes.map((e: any) => VolumeRecord.fromJSON(e))
+        : [],
+      objects: globalThis.Array.isArray(object?.objects)
+        ? object.objects.map((e: any) => StoredObject.fromJSON(e))
         : [],
     };
   },
@@ -4184,6 +4256,9 @@ export const Snapshot: MessageFns<Snapshot> = {
     if (message.volumes?.length) {
       obj.volumes = message.volumes.map((e) => VolumeRecord.toJSON(e));
     }
+    if (message.objects?.length) {
+      obj.objects = message.objects.map((e) => StoredObject.toJSON(e));
+    }
     return obj;
   },
 
@@ -4205,6 +4280,124 @@ export const Snapshot: MessageFns<Snapshot> = {
     message.secrets = object.secrets?.map((e) => Secret.fromPartial(e)) || [];
     message.configs = object.configs?.map((e) => Config.fromPartial(e)) || [];
     message.volumes = object.volumes?.map((e) => VolumeRecord.fromPartial(e)) || [];
+    message.objects = object.objects?.map((e) => StoredObject.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStoredObject(): StoredObject {
+  return { kind: "", id: "", meta: undefined, value: Buffer.alloc(0) };
+}
+
+export const StoredObject: MessageFns<StoredObject> = {
+  encode(message: StoredObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.id !== "") {
+      writer.uint32(18).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(26).fork()).join();
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(34).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredObject {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredObject();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): StoredObject {
+    return {
+      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      value: isSet(object.value) ? Buffer.from(bytesFromBase64(object.value)) : Buffer.alloc(0),
+    };
+  },
+
+  toJSON(message: StoredObject): unknown {
+    const obj: any = {};
+    if (message.kind !== "") {
+      obj.kind = message.kind;
+    }
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.value.length !== 0) {
+      obj.value = base64FromBytes(message.value);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<StoredObject>): StoredObject {
+    return StoredObject.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StoredObject>): StoredObject {
+    const message = createBaseStoredObject();
+    message.kind = object.kind ?? "";
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.value = object.value ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -4311,6 +4504,14 @@ export const TaskSet: MessageFns<TaskSet> = {
     return message;
   },
 };
+
+function bytesFromBase64(b64: string): Uint8Array {
+  return Uint8Array.from(globalThis.Buffer.from(b64, "base64"));
+}
+
+function base64FromBytes(arr: Uint8Array): string {
+  return globalThis.Buffer.from(arr).toString("base64");
+}
 
 type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
 

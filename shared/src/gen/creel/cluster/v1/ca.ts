@@ -77,6 +77,8 @@ export interface JoinRequest {
   addr: string;
   /** of a member whose address changed; 0: a new member */
   raftId: number;
+  /** shared/src/features.ts; not reported before level 2 */
+  featureLevel: number;
 }
 
 export interface JoinReply {
@@ -620,7 +622,7 @@ export const IssueReply: MessageFns<IssueReply> = {
 };
 
 function createBaseJoinRequest(): JoinRequest {
-  return { addr: "", raftId: 0 };
+  return { addr: "", raftId: 0, featureLevel: 0 };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -630,6 +632,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
     if (message.raftId !== 0) {
       writer.uint32(16).uint64(message.raftId);
+    }
+    if (message.featureLevel !== 0) {
+      writer.uint32(24).uint32(message.featureLevel);
     }
     return writer;
   },
@@ -663,6 +668,14 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             message.raftId = longToNumber(reader.uint64());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.featureLevel = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -683,6 +696,11 @@ export const JoinRequest: MessageFns<JoinRequest> = {
         : isSet(object.raft_id)
         ? globalThis.Number(object.raft_id)
         : 0,
+      featureLevel: isSet(object.featureLevel)
+        ? globalThis.Number(object.featureLevel)
+        : isSet(object.feature_level)
+        ? globalThis.Number(object.feature_level)
+        : 0,
     };
   },
 
@@ -694,6 +712,9 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     if (message.raftId !== 0) {
       obj.raftId = Math.round(message.raftId);
     }
+    if (message.featureLevel !== 0) {
+      obj.featureLevel = Math.round(message.featureLevel);
+    }
     return obj;
   },
 
@@ -704,6 +725,7 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     const message = createBaseJoinRequest();
     message.addr = object.addr ?? "";
     message.raftId = object.raftId ?? 0;
+    message.featureLevel = object.featureLevel ?? 0;
     return message;
   },
 };

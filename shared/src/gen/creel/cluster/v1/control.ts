@@ -60,6 +60,7 @@ export interface ControlRequest {
     | { $case: "rotateConfig"; value: Rotate }
     | { $case: "rebalance"; value: StartRebalance }
     | { $case: "adoptVolume"; value: AdoptVolume }
+    | { $case: "writeObjects"; value: WriteObjects }
     | undefined;
 }
 
@@ -144,6 +145,22 @@ export interface Rotate {
 export interface AdoptVolume {
   name: string;
   nodeId: string;
+}
+
+/** Objects of the kinds that `defineKind` makes (shared/src/kind.ts). All writes are made, or none. */
+export interface WriteObjects {
+  writes: ObjectWrite[];
+}
+
+export interface ObjectWrite {
+  kind: string;
+  id: string;
+  /** the kind's message; absent: the object is removed */
+  value?:
+    | Buffer
+    | undefined;
+  /** 0: any; -1: the object must not exist */
+  ifVersion: number;
 }
 
 export interface StartRebalance {
@@ -261,6 +278,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         break;
       case "adoptVolume":
         AdoptVolume.encode(message.kind.value, writer.uint32(146).fork()).join();
+        break;
+      case "writeObjects":
+        WriteObjects.encode(message.kind.value, writer.uint32(154).fork()).join();
         break;
     }
     return writer;
@@ -423,6 +443,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             message.kind = { $case: "adoptVolume", value: AdoptVolume.decode(reader, reader.uint32()) };
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.kind = { $case: "writeObjects", value: WriteObjects.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -507,6 +535,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "adoptVolume", value: AdoptVolume.fromJSON(object.adoptVolume) }
         : isSet(object.adopt_volume)
         ? { $case: "adoptVolume", value: AdoptVolume.fromJSON(object.adopt_volume) }
+        : isSet(object.writeObjects)
+        ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.writeObjects) }
+        : isSet(object.write_objects)
+        ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.write_objects) }
         : undefined,
     };
   },
@@ -549,6 +581,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.rebalance = StartRebalance.toJSON(message.kind.value);
     } else if (message.kind?.$case === "adoptVolume") {
       obj.adoptVolume = AdoptVolume.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "writeObjects") {
+      obj.writeObjects = WriteObjects.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -664,6 +698,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "adoptVolume": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "adoptVolume", value: AdoptVolume.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "writeObjects": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "writeObjects", value: WriteObjects.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -1913,6 +1953,196 @@ export const AdoptVolume: MessageFns<AdoptVolume> = {
     const message = createBaseAdoptVolume();
     message.name = object.name ?? "";
     message.nodeId = object.nodeId ?? "";
+    return message;
+  },
+};
+
+function createBaseWriteObjects(): WriteObjects {
+  return { writes: [] };
+}
+
+export const WriteObjects: MessageFns<WriteObjects> = {
+  encode(message: WriteObjects, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.writes) {
+      ObjectWrite.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WriteObjects {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWriteObjects();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.writes.push(ObjectWrite.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): WriteObjects {
+    return {
+      writes: globalThis.Array.isArray(object?.writes) ? object.writes.map((e: any) => ObjectWrite.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: WriteObjects): unknown {
+    const obj: any = {};
+    if (message.writes?.length) {
+      obj.writes = message.writes.map((e) => ObjectWrite.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<WriteObjects>): WriteObjects {
+    return WriteObjects.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WriteObjects>): WriteObjects {
+    const message = createBaseWriteObjects();
+    message.writes = object.writes?.map((e) => ObjectWrite.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseObjectWrite(): ObjectWrite {
+  return { kind: "", id: "", value: undefined, ifVersion: 0 };
+}
+
+export const ObjectWrite: MessageFns<ObjectWrite> = {
+  encode(message: ObjectWrite, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.id !== "") {
+      writer.uint32(18).string(message.id);
+    }
+    if (message.value !== undefined) {
+      writer.uint32(26).bytes(message.value);
+    }
+    if (message.ifVersion !== 0) {
+      writer.uint32(32).int64(message.ifVersion);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ObjectWrite {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseObjectWrite();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.ifVersion = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ObjectWrite {
+    return {
+      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      value: isSet(object.value) ? Buffer.from(bytesFromBase64(object.value)) : undefined,
+      ifVersion: isSet(object.ifVersion)
+        ? globalThis.Number(object.ifVersion)
+        : isSet(object.if_version)
+        ? globalThis.Number(object.if_version)
+        : 0,
+    };
+  },
+
+  toJSON(message: ObjectWrite): unknown {
+    const obj: any = {};
+    if (message.kind !== "") {
+      obj.kind = message.kind;
+    }
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.value !== undefined) {
+      obj.value = base64FromBytes(message.value);
+    }
+    if (message.ifVersion !== 0) {
+      obj.ifVersion = Math.round(message.ifVersion);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ObjectWrite>): ObjectWrite {
+    return ObjectWrite.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ObjectWrite>): ObjectWrite {
+    const message = createBaseObjectWrite();
+    message.kind = object.kind ?? "";
+    message.id = object.id ?? "";
+    message.value = object.value ?? undefined;
+    message.ifVersion = object.ifVersion ?? 0;
     return message;
   },
 };

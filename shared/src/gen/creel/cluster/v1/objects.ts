@@ -450,7 +450,7 @@ export interface Cluster {
   failingLoops: LoopFailure[];
 }
 
-/** One of the leader's loops throws. */
+/** One of the leader's loops or controllers throws. */
 export interface LoopFailure {
   loop: string;
   /** the first one */

@@ -1,0 +1,34 @@
+import {
+  type Feature,
+  featuresOfCluster,
+  featuresOfNetwork,
+  featuresOfService,
+  STORED_KINDS,
+  VOLUME_RECORDS,
+} from "@creel/shared/features";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { StoreView } from "../store/mod.ts";
+
+/** The features that a request begins to use. */
+export function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
+  const added = (after: Feature[], before: Feature[]) => after.filter((each) => !before.includes(each));
+  switch (kind?.$case) {
+    case "createService":
+      return featuresOfService(kind.value.spec);
+    case "updateService": {
+      const existing = view.service(kind.value.id);
+      const spec = kind.value.rollback ? existing?.previousSpec : kind.value.spec;
+      return added(featuresOfService(spec), featuresOfService(existing?.spec));
+    }
+    case "createNetwork":
+      return featuresOfNetwork(kind.value.spec);
+    case "updateCluster":
+      return added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec));
+    case "adoptVolume":
+      return [VOLUME_RECORDS];
+    case "writeObjects":
+      return [STORED_KINDS];
+    default:
+      return [];
+  }
+}

@@ -1,0 +1,22 @@
+import { CreelError } from "@creel/shared";
+import {
+  featuresOfCluster,
+  featuresOfNetwork,
+  featuresOfService,
+  STORED_KINDS,
+} from "@creel/shared/features";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StoreView } from "../store/mod.ts";
+
+/** Throws if the node, which is to become a manager, would lose something of the stored state at its feature level. */
+export function requireLevelOfManager(node: Node, level: number, view: StoreView): void {
+  const kinds = view.storedKinds();
+  const lost = [
+    ...(kinds.length > 0 ? [{ ...STORED_KINDS, what: `the cluster's data (${kinds.join(", ")})` }] : []),
+    ...featuresOfCluster(view.cluster().spec),
+    ...view.networks().flatMap(({ spec }) => featuresOfNetwork(spec)),
+    ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
+  ].find((feature) => feature.level > level);
+  const nodes = node.description?.hostname || node.id;
+  if (lost) throw new CreelError("managers_outdated", { what: lost.what, nodes });
+}

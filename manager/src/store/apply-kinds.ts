@@ -1,0 +1,17 @@
+import type { WriteObjects } from "@creel/shared/gen/cluster/v1/control.ts";
+import { freeze } from "./freeze.ts";
+import { hasVersion } from "./kinds.ts";
+import { deny, metaOf, type Outcome, type Transaction } from "./transaction.ts";
+
+/** Makes all of the writes, or none if one is based on another version. */
+export function writeObjects(tx: Transaction, { writes }: WriteObjects): Outcome {
+  for (const { kind, id, ifVersion } of writes) {
+    if (!kind || !id) return deny("invalid_parameter", { message: "an object needs a kind and an id" });
+    if (!hasVersion(tx.tables.kinds.get(kind)?.get(id), ifVersion)) return deny("out_of_sequence");
+  }
+  for (const { kind, id, value } of writes) {
+    const meta = metaOf(tx, tx.tables.kinds.get(kind)?.get(id));
+    // a copy, so that the object does not keep its whole entry in memory
+    tx.setObject(kind, id, value && freeze({ kind, id, meta, value: Buffer.from(value) }));
+  }
+}
