@@ -1,0 +1,35 @@
+/** How a run of a job has ended. `skipped`: the previous run had not ended. `missed`: the managers were away at its time. */
+export type JobResult = "running" | "succeeded" | "failed" | "timed out" | "replaced" | "skipped" | "missed";
+
+/** One run of a job. Times are RFC 3339. */
+export interface JobRun {
+  /** The `JobIteration` of its tasks; 0 if it was skipped or missed. */
+  Iteration: number;
+  /** The time of the schedule that it is for; absent if it was started by a user or a deployment. */
+  ScheduledAt?: string;
+  StartedAt: string;
+  EndedAt?: string;
+  Result: JobResult;
+  /** The cause, unless it runs or has succeeded. */
+  Message: string;
+}
+
+/** An item of `GET /creel/jobs`, and the answer of `GET /creel/jobs/{id}`. */
+export interface Job {
+  /** Of the service. */
+  ID: string;
+  Name: string;
+  /** Empty if it belongs to none. */
+  Stack: string;
+  /** Empty for a job that runs when it is deployed. */
+  Schedule: string;
+  TimeZone: string;
+  NextRun?: string;
+  /** The last ones, newest first. */
+  Runs: JobRun[];
+}
+
+/** The answer of `POST /creel/jobs/{id}/run`. */
+export interface JobStarted {
+  Iteration: number;
+}
