@@ -2,6 +2,7 @@ import type { Builder } from "@creel/builder";
 import type { Clock, Logger } from "@creel/shared";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { Guard } from "./access.ts";
 import type { ClusterBackend, EngineBackend, MetricsBackend } from "./backend.ts";
 import type { EventHub } from "./events.ts";
 
@@ -30,6 +31,8 @@ export interface ApiContext {
   metrics: MetricsBackend;
   clock: Clock;
   logger: Logger;
+  /** What checks each call besides the caller's role, in this order. */
+  guards?: readonly Guard[];
   /** The current host name. */
   hostname(): string;
   /** Problems of the daemon that GET /info reports with the engine's. */

@@ -1,3 +1,4 @@
+export { type Call, type Caller, type Guard, type Identify, LOCAL_ADMIN, type Route } from "./access.ts";
 export type {
   ClusterBackend,
   ClusterEvent,

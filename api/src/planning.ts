@@ -1,8 +1,11 @@
 import { CreelError } from "@creel/shared";
 import Fastify, { type FastifyInstance } from "fastify";
+import type { Caller } from "./access.ts";
 import type { EngineBackend, PlannedCluster } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
+import { RouteTable } from "./http/route-table.ts";
+import { serveRoutes } from "./http/serve-routes.ts";
 import { stripVersion } from "./http/version.ts";
 
 /** One request to this API that a plan includes. */
@@ -13,15 +16,16 @@ export interface PlannedRequest {
   Body?: unknown;
 }
 
-/** Runs requests through the regular routes, but on a copy of the cluster. So a plan fails with the same errors. */
+/** Runs requests through the regular routes and their check, but on a copy of the cluster. So a plan fails with the same errors. */
 export class PlanningApi {
   readonly #app: FastifyInstance;
   #error: unknown;
 
   constructor(
     context: ApiContext,
+    caller: Caller,
     planned: PlannedCluster,
-    routes: readonly ((app: FastifyInstance, context: ApiContext) => void)[],
+    routes: readonly ((table: RouteTable, context: ApiContext) => void)[],
   ) {
     const app = Fastify({ logger: false, exposeHeadRoutes: false, rewriteUrl: stripVersion });
     parseJsonBodies(app);
@@ -33,7 +37,9 @@ export class PlanningApi {
       throw new CreelError("not_plannable", { what: `${method} ${url.split("?")[0]}` });
     });
     const cluster = override(context.cluster, planned);
-    for (const register of routes) register(app, { ...context, cluster, engine: readOnly(context.engine) });
+    const table = new RouteTable();
+    for (const register of routes) register(table, { ...context, cluster, engine: readOnly(context.engine) });
+    serveRoutes(app, table, { identify: () => caller, guards: context.guards ?? [], planned: true });
     this.#app = app;
   }
 

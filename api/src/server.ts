@@ -2,22 +2,25 @@ import { createServer, type IncomingMessage, type RequestListener, type Server }
 import { createServer as createTlsServer, type ServerOptions as TlsOptions } from "node:https";
 import { CreelError, messageOf } from "@creel/shared";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
+import { type Identify, LOCAL_ADMIN, type Route } from "./access.ts";
 import type { ApiContext } from "./context.ts";
 import { answerClientError } from "./http/client-error.ts";
 import { findDockerRoute } from "./http/docker-routes.ts";
-import { forwardedRequests } from "./http/forwarded.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { adaptOldVersions } from "./http/old-versions.ts";
 import {
   errorText,
   newRequestId,
+  onceAnswered,
   pathOf,
   recordRequest,
   serverHeaders,
   toCreelError,
 } from "./http/response.ts";
+import { RouteTable } from "./http/route-table.ts";
+import { serveRoutes } from "./http/serve-routes.ts";
 import { PendingResponses } from "./http/shutdown.ts";
-import { UpgradeRoutes } from "./http/upgrade.ts";
+import { Upgrades } from "./http/upgrade.ts";
 import { checkVersion, stripVersion, versionOf } from "./http/version.ts";
 import { registerRoutes } from "./routes/mod.ts";
 
@@ -34,11 +37,13 @@ const MAX_PARAM_LENGTH = 16 << 10;
 
 /** The REST API of one node, to be served on any number of listeners. */
 export interface Api {
+  /** Every route with what it needs. */
+  readonly routes: readonly Route[];
   /**
-   * A server for one listener, not yet listening; with `tls` it serves HTTPS. With `allows`, it serves requests that other
-   * nodes forward, and only those that `allows` accepts.
+   * A server for one listener, not yet listening; with `tls` it serves HTTPS. Without `identify`, whoever can connect is an
+   * administrator.
    */
-  server(tls?: TlsOptions, allows?: (request: IncomingMessage) => boolean): Server;
+  server(options?: { tls?: TlsOptions; identify?: Identify }): Server;
   /** Stops accepting requests, gives pending ones `graceMs` to complete, then ends all streams. */
   close(graceMs?: number): Promise<void>;
 }
@@ -54,24 +59,30 @@ export async function createApi(context: ApiContext): Promise<Api> {
     // never listens: `server` creates one for each listener
     serverFactory: (handler) => createServer(handler),
   });
-  const upgrades = new UpgradeRoutes();
   parseJsonBodies(app);
   addHeaders(app, context);
   plainJsonType(app);
   addErrorHandlers(app, context);
   addRequestLog(app, context);
   adaptOldVersions(app);
-  registerRoutes(app, context, upgrades);
+  const table = new RouteTable();
+  registerRoutes(table, context);
+  const identifiers = new WeakMap<IncomingMessage, Identify>();
+  serveRoutes(app, table, {
+    identify: (request) => identifiers.get(request)!(request),
+    guards: context.guards ?? [],
+    planned: false,
+  });
+  const upgrades = new Upgrades(context, table.entries);
   await app.ready();
 
   const servers = new Set<Server>();
   const pending = new PendingResponses();
   return {
-    server(tls, allows) {
-      const isForwarded = allows !== undefined;
+    routes: table.entries.map(({ route }) => route),
+    server({ tls, identify = () => LOCAL_ADMIN } = {}) {
       const listener: RequestListener = (request, response) => {
-        if (allows?.(request) === false) return void response.writeHead(403).end();
-        if (isForwarded) forwardedRequests.add(request);
+        identifiers.set(request, identify);
         pending.add(response);
         correctContentType(request);
         app.routing(request, response);
@@ -85,15 +96,14 @@ export async function createApi(context: ApiContext): Promise<Api> {
         // TCP probes detect clients that vanished, even while a stream to them is silent
         keepAlive: true,
         keepAliveInitialDelay: TCP_KEEP_ALIVE_MS,
-        shouldUpgradeCallback: (request: IncomingMessage) =>
-          allows?.(request) !== false && upgrades.accepts(request),
+        shouldUpgradeCallback: (request: IncomingMessage) => upgrades.accepts(request),
       };
       const server = tls
         ? createTlsServer({ ...tls, ...options }, listener)
         : createServer(options, listener);
       server.maxConnections = MAX_CONNECTIONS;
       server.on("clientError", answerClientError);
-      upgrades.serve(server, context);
+      server.on("upgrade", (request, socket, head) => void upgrades.serve(identify, request, socket, head));
       // Attached clients close their side and read on. Node allows that by itself only without TLS.
       server.on("secureConnection", (socket: { allowHalfOpen: boolean }) => {
         socket.allowHalfOpen = true;
@@ -139,14 +149,8 @@ function addHeaders(app: FastifyInstance, context: ApiContext): void {
 function addRequestLog(app: FastifyInstance, context: ApiContext): void {
   app.addHook("onRequest", ({ id, method, url, routeOptions }, { raw }, done) => {
     const startedAt = performance.now();
-    const record = () => {
-      raw.off("finish", record);
-      raw.off("close", record);
-      const status = raw.headersSent ? raw.statusCode : 0;
-      recordRequest(context, { id, method, url, route: routeOptions.url ?? "unknown", status, startedAt });
-    };
-    raw.once("finish", record);
-    raw.once("close", record);
+    const route = routeOptions.url ?? "unknown";
+    onceAnswered(raw, (status) => recordRequest(context, { id, method, url, route, status, startedAt }));
     done();
   });
 }

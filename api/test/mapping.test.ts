@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { CreateContainerSchema } from "@creel/shared/api/container-config";
+import { ServiceSpecSchema } from "@creel/shared/api/service-spec";
+import { SwarmSpecSchema } from "@creel/shared/api/swarm";
 import { Network, Node, Service, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { parseJson } from "../src/http/json-body.ts";
@@ -11,9 +14,6 @@ import { fromServiceBody } from "../src/map/service-spec.ts";
 import { fromSwarmSpec } from "../src/map/swarm.ts";
 import { toTask } from "../src/map/task.ts";
 import { bodyOf } from "../src/schema/body.ts";
-import { CreateContainerSchema } from "../src/schema/container.ts";
-import { ServiceSpecSchema } from "../src/schema/service.ts";
-import { SwarmSpecSchema } from "../src/schema/swarm.ts";
 
 const create = (body: unknown) => toContainerSpec(bodyOf(CreateContainerSchema)(body), []);
 const service = (body: unknown) => fromServiceBody(bodyOf(ServiceSpecSchema)(body));

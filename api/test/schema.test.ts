@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
-import { bodyOf, maybe, StringMap } from "../src/schema/body.ts";
-import { HostConfigSchema } from "../src/schema/container.ts";
-import { type Static, Type } from "../src/schema/type.ts";
+import { HostConfigSchema } from "@creel/shared/api/container-config";
+import { maybe, type Static, StringMap, Type } from "@creel/shared/api/schema";
+import { bodyOf } from "../src/schema/body.ts";
 
 describe("schemas", () => {
   const Port = Type.Object({ Name: Type.String({ maxLength: 4 }), Port: Type.Integer({ minimum: 1 }) });

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { DataSpecSchema } from "@creel/shared/api/secrets";
+import { ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import { Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../src/backend.ts";
 import { toSecretRotation } from "../src/map/secret-rotation.ts";
@@ -6,8 +8,6 @@ import { fromBase64, fromSecretOrConfigBody, toSecretOrConfig } from "../src/map
 import { toService } from "../src/map/service.ts";
 import { fromServiceBody } from "../src/map/service-spec.ts";
 import { bodyOf } from "../src/schema/body.ts";
-import { DataSpecSchema } from "../src/schema/secrets-and-configs.ts";
-import { ServiceSpecSchema } from "../src/schema/service.ts";
 
 const read = bodyOf(DataSpecSchema);
 const readService = bodyOf(ServiceSpecSchema);

@@ -5,7 +5,15 @@ import { join } from "node:path";
 import { type Builder, createBuilder } from "@creel/builder";
 import { CreelError, createLogger, systemClock } from "@creel/shared";
 import { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import { type ClusterBackend, createApi, type EngineBackend, EventHub } from "../src/mod.ts";
+import {
+  type ClusterBackend,
+  createApi,
+  type EngineBackend,
+  EventHub,
+  type Guard,
+  type Identify,
+  type Route,
+} from "../src/mod.ts";
 
 const STREAMS = new Set([
   "events",
@@ -42,7 +50,7 @@ export const unavailableEngine = new Proxy(
 ) as EngineBackend;
 
 /** The backend of a node that is not in a cluster. */
-const noCluster: ClusterBackend = {
+export const noCluster: ClusterBackend = {
   localState: () => "inactive",
   nodeId: () => "",
   nodeAddr: () => "",
@@ -85,6 +93,7 @@ export interface Answer {
 
 export interface TestApi {
   socket: string;
+  routes: readonly Route[];
   events: EventHub;
   call(
     method: string,
@@ -100,6 +109,7 @@ export async function startApi(
   engine: EngineBackend = unavailableEngine,
   builder?: Builder,
   cluster = noCluster,
+  { guards, identify }: { guards?: Guard[]; identify?: Identify } = {},
 ): Promise<TestApi> {
   const dir = mkdtempSync(join(tmpdir(), "creel-api-"));
   const socket = join(dir, "api.sock");
@@ -126,11 +136,13 @@ export async function startApi(
     hostname: () => "test",
     registry,
     warnings: () => [],
+    guards,
   });
-  const server = api.server();
+  const server = api.server({ identify });
   await new Promise<void>((resolve) => server.listen(socket, resolve));
   return {
     socket,
+    routes: api.routes,
     events,
     call: (method, path, body, headers) => call(socket, method, path, body, headers),
     async close(graceMs) {

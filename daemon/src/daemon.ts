@@ -138,7 +138,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     await useBus(config.bus);
     cleanups.push(() => useBus(undefined));
     cleanups.push(await listenAll(api, config));
-    await taskApi.listen(api.server(undefined, (request) => taskApi.allows(request)));
+    await taskApi.listen(api);
     if (config.metricsAddr !== "") cleanups.push(await serveMetrics(metrics, config.metricsAddr));
     let stopImageGc = () => {};
     const useImageGc = (policy: DaemonConfig["imageGc"]) => {

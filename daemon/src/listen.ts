@@ -3,7 +3,7 @@ import type { Server } from "node:http";
 import type { ServerOptions as TlsOptions } from "node:https";
 import { connect } from "node:net";
 import { dirname } from "node:path";
-import type { Api } from "@creel/api";
+import { type Api, LOCAL_ADMIN } from "@creel/api";
 import { CreelError, messageOf } from "@creel/shared";
 import { pemOf } from "@creel/shared/text";
 import type { DaemonConfig } from "./config.ts";
@@ -49,7 +49,10 @@ export async function listenAll(api: Api, config: DaemonConfig): Promise<() => v
         await listenUnix(api.server(), host.path, config.group);
         paths.push(host.path);
       } else if (host.scheme === "tcp") {
-        const server = api.server(config.tls ? readTls(config) : undefined);
+        const server = api.server({
+          tls: config.tls ? readTls(config) : undefined,
+          identify: () => ({ ...LOCAL_ADMIN, via: "tcp" }),
+        });
         await listen(server, { host: host.host, port: host.port }, host.name);
       } else await listenFds(api);
     }

@@ -1,14 +1,13 @@
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
-import { CreelError } from "@creel/shared";
 import { ControlService } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
 import { LLBBridgeService } from "@creel/shared/gen/moby/buildkit/v1/frontend/gateway.ts";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { clientSocket } from "../http/client-socket.ts";
 import { proxy } from "../http/proxy.ts";
-import type { UpgradeRoutes } from "../http/upgrade.ts";
+import type { RouteTable } from "../http/route-table.ts";
+import { toHttp2 } from "../http/upgrade.ts";
 import { AwaitableMap } from "./awaitable-map.ts";
 import { bridgeService } from "./bridge.ts";
 import { controlService, type Shared } from "./control.ts";
@@ -24,12 +23,7 @@ const MAX_MESSAGE = 16 << 20;
  * BuildKit's API, with which docker build, buildx, bake and compose build images. Each connection of `POST /grpc` becomes
  * one of a gRPC server. On those of `POST /session`, the client is the server, and the engine its client.
  */
-export function buildkitRoutes(
-  app: FastifyInstance,
-  context: ApiContext,
-  upgrades: UpgradeRoutes,
-  sessions: Sessions,
-): void {
+export function buildkitRoutes(routes: RouteTable, context: ApiContext, sessions: Sessions): void {
   const shared: Shared = {
     context,
     sessions,
@@ -44,32 +38,33 @@ export function buildkitRoutes(
   server.addService(ControlService, controlService(shared));
   server.addService(LLBBridgeService, bridgeService(shared));
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  app.addHook("onClose", async () => server.forceShutdown());
+  routes.cleanups.push(() => server.forceShutdown());
 
-  upgrades.h2c("/grpc", async () => async (client, head) => {
-    await flushed(client);
-    if (client.destroyed) return;
-    if (head.length > 0) client.unshift(head);
-    // HTTP/1 servers leave their half of a connection open, on which HTTP/2 would go on
-    client.once("end", () => client.destroy());
-    // with TLS, Node takes the protocol from the handshake, which was before the upgrade
-    if (client instanceof TLSSocket) client.alpnProtocol = "h2";
-    injector.injectConnection(client);
-  });
-  upgrades.h2c("/session", async ({ headers, socket }) => {
-    const { engine, taken } = await sessions.open({
-      ...readSessionHeaders(headers),
-      client: clientSocket(socket),
-    });
-    return (client, head) => (taken ? handOver(client, engine, head) : proxy(client, engine, { head }));
-  });
-  for (const path of ["/grpc", "/session"]) {
-    app.post(path, () => {
-      throw new CreelError("invalid_parameter", {
-        message: `POST ${path} is for BuildKit's clients: the request needs the headers Connection: Upgrade and Upgrade: h2c`,
+  routes.upgrade(
+    "POST /grpc",
+    "deploy:build",
+    toHttp2(async () => async (client, head) => {
+      await flushed(client);
+      if (client.destroyed) return;
+      if (head.length > 0) client.unshift(head);
+      // HTTP/1 servers leave their half of a connection open, on which HTTP/2 would go on
+      client.once("end", () => client.destroy());
+      // with TLS, Node takes the protocol from the handshake, which was before the upgrade
+      if (client instanceof TLSSocket) client.alpnProtocol = "h2";
+      injector.injectConnection(client);
+    }),
+  );
+  routes.upgrade(
+    "POST /session",
+    { access: "deploy:build", changes: false },
+    toHttp2(async ({ headers, socket }) => {
+      const { engine, taken } = await sessions.open({
+        ...readSessionHeaders(headers),
+        client: clientSocket(socket),
       });
-    });
-  }
+      return (client, head) => (taken ? handOver(client, engine, head) : proxy(client, engine, { head }));
+    }),
+  );
 }
 
 /** Leaves a connection to the engine, which has a descriptor of it too. It gets what has been read here. */

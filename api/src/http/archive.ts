@@ -2,18 +2,9 @@ import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { CreelError } from "@creel/shared";
 import type { Progress } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import type { FastifyReply } from "fastify";
 import { connectStreamSocket, sendBody } from "./proxy.ts";
 import { disconnectSignal, openStream } from "./stream.ts";
-
-/** Registers routes whose request bodies are archives, which their handlers read as streams. */
-export function withArchiveBodies(app: FastifyInstance, register: (scope: FastifyInstance) => void): void {
-  app.register(async (scope) => {
-    scope.removeAllContentTypeParsers();
-    scope.addContentTypeParser("*", (_request, payload, done) => done(null, payload));
-    register(scope);
-  });
-}
 
 /**
  * Sends an archive from the engine. An error before the first byte becomes an error response; a later one aborts the

@@ -1,6 +1,6 @@
+import { CreateContainerSchema, type HostConfig } from "@creel/shared/api/container-config";
+import { Wrong } from "@creel/shared/api/schema";
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { CreateContainerSchema, type HostConfig } from "../schema/container.ts";
-import { Wrong } from "../schema/type.ts";
 import type { Query } from "./query.ts";
 import { isBefore, versionOf } from "./version.ts";
 

@@ -1,7 +1,6 @@
 import { CreelError } from "@creel/shared";
+import { maybe, Type, Wrong } from "@creel/shared/api/schema";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import { maybe } from "../schema/body.ts";
-import { Type, Wrong } from "../schema/type.ts";
 
 /** The header with the client's credentials for the image registry. */
 export const AUTH_HEADER = "x-registry-auth";

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import type { ServerResponse } from "node:http";
 import { CreelError, isCreelError, messageOf } from "@creel/shared";
 import type { FastifyError } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -37,6 +38,16 @@ export function recordRequest(
   const ms = performance.now() - startedAt;
   metrics.request(method, route, status, ms / 1000);
   logger.debug({ request: id, method, path: pathOf(url), status, ms: Math.round(ms) }, "request");
+}
+
+/** Calls `listener` once, when a response is complete or its client has left. The status is 0 if none was sent. */
+export function onceAnswered(response: ServerResponse, listener: (status: number) => void): void {
+  const answered = () => {
+    response.off("finish", answered).off("close", answered);
+    listener(response.headersSent ? response.statusCode : 0);
+  };
+  response.once("finish", answered).once("close", answered);
+  if (response.destroyed) answered();
 }
 
 /** The path for the log, without the query, which may contain secrets. */

@@ -1,13 +1,13 @@
-import { type IncomingHttpHeaders, type IncomingMessage, type Server, STATUS_CODES } from "node:http";
+import { type IncomingMessage, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { CreelError } from "@creel/shared";
 import { createWebSocketStream, WebSocketServer } from "ws";
+import { type Call, checkCall, type Identify, type Route } from "../access.ts";
 import type { ApiContext } from "../context.ts";
 import { headerRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";
 import { readJson } from "./json-body.ts";
-import type { Query } from "./query.ts";
 import { errorText, newRequestId, recordRequest, serverHeaders, toCreelError } from "./response.ts";
 import { MULTIPLEXED_STREAM, RAW_STREAM } from "./stream.ts";
 import { checkVersion, isBefore, stripVersion, versionOf } from "./version.ts";
@@ -15,150 +15,149 @@ import { checkVersion, isBefore, stripVersion, versionOf } from "./version.ts";
 /** The largest message that is read from a WebSocket. */
 const MAX_MESSAGE = 16 << 20;
 
-/** A request with an `Upgrade` header, as its route receives it. */
-export interface UpgradeRequest {
-  id: string;
-  query: Query;
-  headers: IncomingHttpHeaders;
-  socket: Socket;
-  readBody(): Promise<unknown>;
-}
-
-/** Prepares the stream; what it throws becomes an error response. */
-export type UpgradeHandler = (request: UpgradeRequest) => Promise<Hijack>;
+/** A request with an `Upgrade` header that has passed the check. */
+export type UpgradeRequest<Params> = Omit<Call, "params"> & { params: Params; socket: Socket };
 
 /** Serves a connection from the end of the response's headers on; `head` is what the client has already sent. */
 export type ServeConnection = (client: Duplex, head: Buffer, headerRead?: Promise<void>) => Promise<void>;
 
-interface UpgradeRoute {
-  method: "GET" | "POST";
-  url: string;
-  pattern: RegExp;
-  protocol: "tcp" | "h2c" | "websocket";
-  /** Returns the response's status line and additional headers, and who serves the connection after it. */
-  prepare(request: UpgradeRequest, version: string): Promise<Upgraded>;
+/** How a route turns a connection into something else than HTTP/1.1. */
+export interface Upgrade<Params = Call["params"]> {
+  protocol: NonNullable<Route["protocol"]>;
+  /** Whether a JSON body precedes the stream. */
+  hasBody?: boolean;
+  /** What it throws becomes an error response. */
+  prepare(request: UpgradeRequest<Params>, version: string): Promise<Upgraded>;
 }
+
+/** The response's status line and additional headers, and who serves the connection after it. */
 interface Upgraded {
-  status: string;
-  headers: Record<string, string>;
+  status?: string;
+  headers?: Record<string, string>;
   serve: ServeConnection;
 }
 
-/** The routes that turn a connection into something else than HTTP/1.1. Fastify does not serve these requests. */
-export class UpgradeRoutes {
-  readonly #routes: UpgradeRoute[] = [];
+/** The connection becomes a stream of bytes, such as a container's. */
+export function toStream<Params>(
+  open: (request: UpgradeRequest<Params>) => Promise<Hijack>,
+  { hasBody = false } = {},
+): Upgrade<Params> {
+  const prepare: Upgrade<Params>["prepare"] = async (request, version) => {
+    const hijack = await open(request);
+    const type = !hijack.raw && !isBefore(version, "1.42") ? MULTIPLEXED_STREAM : RAW_STREAM;
+    const serve: ServeConnection = (client, head, read) => serveHijack(client, hijack, read, head);
+    return { status: "101 UPGRADED", headers: { "content-type": type }, serve };
+  };
+  return { protocol: "tcp", hasBody, prepare };
+}
+
+/** The connection becomes a WebSocket with the stream in binary messages. */
+export function toWebSocket<Params>(
+  open: (request: UpgradeRequest<Params>) => Promise<Hijack>,
+): Upgrade<Params> {
+  return { ...toStream(open), protocol: "websocket" };
+}
+
+/** The connection then speaks HTTP/2 without TLS. */
+export function toHttp2<Params>(
+  open: (request: UpgradeRequest<Params>) => Promise<ServeConnection>,
+): Upgrade<Params> {
+  return { protocol: "h2c", prepare: async (request) => ({ serve: await open(request) }) };
+}
+
+/** Serves the requests that upgrade their connection, which Fastify does not get. */
+export class Upgrades {
+  readonly #context: ApiContext;
+  readonly #routes: { route: Route; upgrade: Upgrade; pattern: RegExp }[];
   readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: MAX_MESSAGE });
 
-  /** Serves POST requests to `url`, a pattern with one `:id`: the connection becomes a container's stream. */
-  post(url: string, handler: UpgradeHandler): void {
-    const pattern = new RegExp(`^${url.replace(":id", "([^/]+)")}$`);
-    const prepare: UpgradeRoute["prepare"] = async (request, version) => {
-      const hijack = await handler(request);
-      const type = !hijack.raw && !isBefore(version, "1.42") ? MULTIPLEXED_STREAM : RAW_STREAM;
-      const serve: ServeConnection = (client, head, read) => serveHijack(client, hijack, read, head);
-      return { status: "101 UPGRADED", headers: { "content-type": type }, serve };
-    };
-    this.#routes.push({ method: "POST", url, pattern, protocol: "tcp", prepare });
-  }
-
-  /** Serves GET requests to `url`, a pattern with one `:id`, as WebSockets with the container's stream in binary messages. */
-  webSocket(url: string, handler: UpgradeHandler): void {
-    const pattern = new RegExp(`^${url.replace(":id", "([^/]+)")}$`);
-    const prepare: UpgradeRoute["prepare"] = async (request) => {
-      const hijack = await handler(request);
-      return {
-        status: "",
-        headers: {},
-        serve: (client, head) => serveHijack(client, hijack, undefined, head),
-      };
-    };
-    this.#routes.push({ method: "GET", url, pattern, protocol: "websocket", prepare });
-  }
-
-  /** Serves POST requests to `url` with `Upgrade: h2c`: the connection then speaks HTTP/2 without TLS. */
-  h2c(url: string, handler: (request: UpgradeRequest) => Promise<ServeConnection>): void {
-    const prepare: UpgradeRoute["prepare"] = async (request) => {
-      const serve = await handler(request);
-      return { status: "101 Switching Protocols", headers: {}, serve };
-    };
-    this.#routes.push({ method: "POST", url, pattern: new RegExp(`^${url}$`), protocol: "h2c", prepare });
+  constructor(context: ApiContext, entries: { route: Route; upgrade?: Upgrade }[]) {
+    this.#context = context;
+    this.#routes = entries.flatMap(({ route, upgrade }) =>
+      upgrade
+        ? { route, upgrade, pattern: new RegExp(`^${route.path.replace(/:(\w+)/g, "(?<$1>[^/]+)")}$`) }
+        : [],
+    );
   }
 
   /** Whether a request is upgraded; all others are served as if they had not asked for it. */
   accepts(request: IncomingMessage): boolean {
-    const route = this.#find(request, urlOf(request));
-    if (route === undefined || route.protocol === "tcp") return route !== undefined;
-    return request.headers.upgrade?.toLowerCase() === route.protocol;
+    const protocol = this.#find(request, urlOf(request))?.upgrade.protocol;
+    return protocol !== undefined && ["tcp", request.headers.upgrade?.toLowerCase()].includes(protocol);
   }
 
-  /** Serves the upgrades of one listener. */
-  serve(server: Server, context: ApiContext): void {
-    server.on("upgrade", (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      request.socket.setTimeout(0);
-      socket.on("error", () => socket.destroy());
-      const url = urlOf(request);
-      void upgrade(context, this.#find(request, url)!, url, request, socket, head, this.#webSockets);
-    });
+  /** Serves a request that {@link accepts} has accepted. */
+  async serve(identify: Identify, request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    request.socket.setTimeout(0);
+    socket.on("error", () => socket.destroy());
+    const context = this.#context;
+    const { guards = [] } = context;
+    const url = urlOf(request);
+    const { route, upgrade, pattern } = this.#find(request, url)!;
+    const { method, path } = route;
+    const id = newRequestId();
+    const startedAt = performance.now();
+    const headers = { ...serverHeaders(context), "x-request-id": id };
+    let call: Call | undefined;
+    const record = (status: number, error?: CreelError) => {
+      recordRequest(context, { id, method, url: url.pathname, route: path, status, startedAt });
+      if (call) for (const guard of guards) guard.finished?.(call, status, error);
+      call = undefined;
+    };
+    try {
+      checkVersion(versionOf(request));
+      call = {
+        id,
+        caller: await identify(request),
+        route,
+        url: request.url!,
+        params: decodeAll(pattern.exec(url.pathname)!.groups),
+        query: Object.fromEntries(url.searchParams),
+        headers: request.headers,
+        body: upgrade.hasBody ? await readJson(request, request, socket) : undefined,
+        planned: false,
+      };
+      await checkCall(guards, call);
+      const upgraded = await upgrade.prepare({ ...call, socket: request.socket }, versionOf(request));
+      const { protocol } = upgrade;
+      if (protocol === "websocket") {
+        this.#webSockets.handleUpgrade(request, socket, head, (client) => {
+          record(101);
+          void upgraded.serve(createWebSocketStream(client), Buffer.alloc(0));
+        });
+        return;
+      }
+      writeHead(socket, upgraded.status ?? "101 Switching Protocols", {
+        ...headers,
+        ...upgraded.headers,
+        connection: "Upgrade",
+        upgrade: protocol,
+      });
+      record(101);
+      await upgraded.serve(socket, head, protocol === "tcp" ? headerRead(context, request) : undefined);
+    } catch (thrown) {
+      const error = toCreelError(thrown);
+      record(error.status, error);
+      refuse(socket, error, headers);
+    }
   }
 
-  #find(request: IncomingMessage, { pathname }: URL): UpgradeRoute | undefined {
-    return this.#routes.find(({ method, pattern }) => method === request.method && pattern.test(pathname));
+  #find(request: IncomingMessage, { pathname }: URL) {
+    return this.#routes.find(
+      ({ route, pattern }) => route.method === request.method && pattern.test(pathname),
+    );
   }
 }
 
-async function upgrade(
-  context: ApiContext,
-  { method, url: route, pattern, protocol, prepare }: UpgradeRoute,
-  url: URL,
-  request: IncomingMessage,
-  socket: Duplex,
-  head: Buffer,
-  webSockets: WebSocketServer,
-): Promise<void> {
-  const id = newRequestId();
-  const startedAt = performance.now();
-  const headers = { ...serverHeaders(context), "x-request-id": id };
-  const record = (status: number) =>
-    recordRequest(context, { id, method, url: url.pathname, route, status, startedAt });
-  try {
-    checkVersion(versionOf(request));
-    const upgraded = await prepare(
-      {
-        id: decode(pattern.exec(url.pathname)![1] ?? ""),
-        query: Object.fromEntries(url.searchParams),
-        headers: request.headers,
-        readBody: () => readJson(request, request, socket),
-        socket: request.socket,
-      },
-      versionOf(request),
-    );
-    if (protocol === "websocket") {
-      webSockets.handleUpgrade(request, socket, head, (client) => {
-        record(101);
-        void upgraded.serve(createWebSocketStream(client), Buffer.alloc(0));
-      });
-      return;
-    }
-    writeHead(socket, upgraded.status, {
-      ...headers,
-      ...upgraded.headers,
-      connection: "Upgrade",
-      upgrade: protocol,
-    });
-    record(101);
-    await upgraded.serve(socket, head, protocol === "tcp" ? headerRead(context, request) : undefined);
-  } catch (thrown) {
-    const error = toCreelError(thrown);
-    const body = JSON.stringify({ message: errorText(error) });
-    record(error.status);
-    writeHead(socket, `${error.status} ${STATUS_CODES[error.status] ?? "Error"}`, {
-      ...headers,
-      "content-type": "application/json",
-      "content-length": String(Buffer.byteLength(body)),
-      connection: "close",
-    });
-    socket.end(body, () => socket.destroy());
-  }
+function refuse(socket: Duplex, error: CreelError, headers: Record<string, string>): void {
+  const body = JSON.stringify({ message: errorText(error) });
+  writeHead(socket, `${error.status} ${STATUS_CODES[error.status] ?? "Error"}`, {
+    ...headers,
+    "content-type": "application/json",
+    "content-length": String(Buffer.byteLength(body)),
+    connection: "close",
+  });
+  socket.end(body, () => socket.destroy());
 }
 
 function urlOf(request: IncomingMessage): URL {
@@ -166,6 +165,10 @@ function urlOf(request: IncomingMessage): URL {
   return (
     URL.parse(`http://localhost${target.startsWith("/") ? "" : "/"}${target}`) ?? new URL("http://localhost")
   );
+}
+
+function decodeAll(params: Record<string, string> = {}): Record<string, string> {
+  return Object.fromEntries(Object.entries(params).map(([name, value]) => [name, decode(value)]));
 }
 
 function decode(part: string): string {

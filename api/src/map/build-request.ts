@@ -1,9 +1,9 @@
 import type { BuildRequest } from "@creel/builder";
 import { CreelError } from "@creel/shared";
+import { type Static, Wrong } from "@creel/shared/api/schema";
 import { newImageName } from "@creel/shared/image-reference";
 import { checkPath, firstText, flag, integer, type Query, texts } from "../http/query.ts";
 import { BuildParameters } from "../schema/build.ts";
-import { type Static, Wrong } from "../schema/type.ts";
 import { toResources } from "./resources.ts";
 
 /** Where the result of a build goes. */

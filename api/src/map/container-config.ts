@@ -1,5 +1,5 @@
+import type { HostConfig } from "@creel/shared/api/container-config";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
-import type { HostConfig } from "../schema/container.ts";
 import { isAddress } from "./addresses.ts";
 import { CONFIG_ANNOTATION } from "./container-spec.ts";
 import { toDockerMount } from "./mounts.ts";

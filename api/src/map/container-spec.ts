@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
 import type {
   ConsoleSize,
   ContainerSpec,
@@ -7,7 +8,6 @@ import type {
   RestartPolicy,
 } from "@creel/shared/gen/engine/v1/container.ts";
 import { booleanOf } from "../http/filters.ts";
-import type { CreateContainer, HostConfig } from "../schema/container.ts";
 import { checkCapabilities } from "./capabilities.ts";
 import { validateCreate } from "./container-validation.ts";
 import { fromBind, fromMount, fromTmpfs } from "./mounts.ts";

@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import type { CreateContainer, HostConfig } from "../schema/container.ts";
+import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
 
 const DEVICE_RULE = /^[abc] (\d+|\*):(\d+|\*) [rwm]{1,3}$/;
 const MAX_OOM_SCORE = 1000;

@@ -1,5 +1,5 @@
-import type { CreateContainer, UpdateContainerSchema } from "../schema/container.ts";
-import type { Static } from "../schema/type.ts";
+import type { CreateContainer, UpdateContainerSchema } from "@creel/shared/api/container-config";
+import type { Static } from "@creel/shared/api/schema";
 
 type Update = Static<typeof UpdateContainerSchema>;
 

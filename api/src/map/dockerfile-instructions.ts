@@ -1,4 +1,4 @@
-import type { CreateContainer } from "../schema/container.ts";
+import type { CreateContainer } from "@creel/shared/api/container-config";
 
 const quoted = (text: string) => `"${text.replace(/["\\$]/g, "\\$&")}"`;
 

@@ -1,6 +1,6 @@
 import { CreelError } from "@creel/shared";
+import type { ReservedResource } from "@creel/shared/api/service-spec";
 import type { GenericResource, NodeResources, Reservations } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ReservedResource } from "../schema/service.ts";
 
 type Json = Record<string, unknown>;
 

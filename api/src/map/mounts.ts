@@ -1,9 +1,9 @@
 import { posix } from "node:path";
 import { CreelError } from "@creel/shared";
+import type { MountSchema } from "@creel/shared/api/container-config";
+import type { Static } from "@creel/shared/api/schema";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { sizeInBytes } from "@creel/shared/text";
-import type { MountSchema } from "../schema/container.ts";
-import type { Static } from "../schema/type.ts";
 
 type DockerMount = Static<typeof MountSchema>;
 

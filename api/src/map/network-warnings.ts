@@ -1,5 +1,5 @@
+import type { NetworkCreate } from "@creel/shared/api/swarm";
 import { withoutHostBits } from "@creel/shared/overlay-addresses";
-import type { NetworkCreate } from "../schema/swarm.ts";
 
 const PREFIX = "com.docker.network.";
 const BOOLEAN = /^([01tTfF]|true|True|TRUE|false|False|FALSE)$/;

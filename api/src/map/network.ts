@@ -1,10 +1,10 @@
 import { CreelError } from "@creel/shared";
+import type { NetworkCreate } from "@creel/shared/api/swarm";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
-import type { NetworkCreate } from "../schema/swarm.ts";
 
 interface Subnet {
   Subnet: string;

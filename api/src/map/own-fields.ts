@@ -1,5 +1,5 @@
+import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ServiceBody } from "../schema/service.ts";
 
 /** Creel's own fields of a container spec: in the API, and as they are stored. */
 const CONTAINER_FIELDS = {

@@ -1,7 +1,7 @@
 import { CreelError } from "@creel/shared";
+import { maybe, Type } from "@creel/shared/api/schema";
 import { parseJson } from "../http/json-body.ts";
-import { bodyOf, maybe } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 
 const readPlatform = bodyOf(
   Type.Object({ os: Type.String(), architecture: Type.String(), variant: maybe(Type.String()) }),

@@ -1,7 +1,12 @@
 import { CreelError } from "@creel/shared";
+import type {
+  DeviceSchema,
+  HealthcheckSchema,
+  ResourcesSchema,
+  UlimitSchema,
+} from "@creel/shared/api/container-config";
+import type { Static } from "@creel/shared/api/schema";
 import type { Device, Healthcheck, Resources, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
-import type { DeviceSchema, HealthcheckSchema, ResourcesSchema, UlimitSchema } from "../schema/container.ts";
-import type { Static } from "../schema/type.ts";
 
 /** Converts a device of `HostConfig.Devices`. */
 export function toDevice(device: Static<typeof DeviceSchema>): Device {

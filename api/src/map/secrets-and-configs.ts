@@ -1,4 +1,6 @@
 import { CreelError } from "@creel/shared";
+import type { DataBody } from "@creel/shared/api/secrets";
+import type { ServiceContainer } from "@creel/shared/api/service-spec";
 import type {
   ConfigReference,
   FileTarget,
@@ -8,8 +10,6 @@ import type {
   SecretSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
-import type { DataBody } from "../schema/secrets-and-configs.ts";
-import type { ServiceContainer } from "../schema/service.ts";
 
 type Json = Record<string, unknown>;
 type SecretBody = NonNullable<ServiceContainer["Secrets"]>[number];

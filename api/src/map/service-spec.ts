@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { ServiceBody, ServiceContainer, TaskTemplate, UpdateBody } from "@creel/shared/api/service-spec";
 import type {
   ContainerSpec,
   EndpointSpec,
@@ -7,7 +8,6 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import type { ServiceBody, ServiceContainer, TaskTemplate, UpdateBody } from "../schema/service.ts";
 import { checkCapabilities } from "./capabilities.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
 import { fromMount } from "./mounts.ts";

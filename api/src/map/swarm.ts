@@ -1,6 +1,6 @@
+import type { SwarmSpec } from "@creel/shared/api/swarm";
 import type { Cluster, ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
-import type { SwarmSpec } from "../schema/swarm.ts";
 import { restOfMillis, toMillis, toNanos } from "./nanoseconds.ts";
 import { clusterTls } from "./tls-info.ts";
 

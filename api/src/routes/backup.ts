@@ -1,32 +1,29 @@
 import type { Readable } from "node:stream";
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { withArchiveBodies } from "../http/archive.ts";
-import { type Query, text } from "../http/query.ts";
+import { text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 
 /** Far more than the state of the largest clusters. */
 const MAX_BACKUP = 1 << 30;
 
 /** `GET /creel/backup` returns the cluster's state as a file; `POST /creel/restore` makes this node its only manager. */
-export function backupRoutes(app: FastifyInstance, { cluster }: ApiContext): void {
-  app.get("/creel/backup", async (_request, reply) =>
+export function backupRoutes(routes: RouteTable, { cluster }: ApiContext): void {
+  routes.add("GET /creel/backup", "admin:cluster", async (_request, reply) =>
     reply.type("application/octet-stream").send(Buffer.from(await cluster.backup())),
   );
 
-  withArchiveBodies(app, (scope) => {
-    scope.post<{ Querystring: Query; Body: Readable | undefined }>("/creel/restore", async (request) => {
-      const { query, headers, body } = request;
-      const key = headers["x-unlock-key"];
-      const id = await cluster.restore({
-        backup: body ? await readAll(body) : Buffer.alloc(0),
-        unlockKey: typeof key === "string" ? key : "",
-        listenAddr: text(query, "listenAddr"),
-        advertiseAddr: text(query, "advertiseAddr"),
-        dataPathAddr: text(query, "dataPathAddr"),
-      });
-      return { NodeID: id };
+  routes.add("POST /creel/restore", { access: "admin:cluster", streamsBody: true }, async (request) => {
+    const { query, headers, body } = request;
+    const key = headers["x-unlock-key"];
+    const id = await cluster.restore({
+      backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
+      unlockKey: typeof key === "string" ? key : "",
+      listenAddr: text(query, "listenAddr"),
+      advertiseAddr: text(query, "advertiseAddr"),
+      dataPathAddr: text(query, "dataPathAddr"),
     });
+    return { NodeID: id };
   });
 }
 

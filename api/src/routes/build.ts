@@ -2,17 +2,17 @@ import type { IncomingMessage } from "node:http";
 import type { Build, BuildRequest } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyReply, FastifyRequest } from "fastify";
 import { bytesToKeep } from "../build-cache-limit.ts";
 import type { Sessions } from "../buildkit/sessions.ts";
 import { BuildkitOutput } from "../buildkit/trace-output.ts";
 import type { ApiContext } from "../context.ts";
-import { withArchiveBodies } from "../http/archive.ts";
 import { BuildIds } from "../http/build-ids.ts";
 import { EventLines } from "../http/event-lines.ts";
 import { firstText, type Query } from "../http/query.ts";
 import { CONFIG_HEADER, readRegistryConfig, registryKey } from "../http/registry-auth.ts";
 import { closableBody, discardBody } from "../http/request-body.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { toCacheLimits, toPruneRequest } from "../map/build-cache.ts";
 import {
@@ -32,34 +32,32 @@ const HUB_IN_SESSIONS = "registry-1.docker.io";
 type BuildCall = FastifyRequest<{ Querystring: Query }>;
 
 /** `POST /build`, which SDKs use, and the build cache. BuildKit's API is in ../buildkit. */
-export function buildRoutes(app: FastifyInstance, context: ApiContext, sessions: Sessions): void {
+export function buildRoutes(routes: RouteTable, context: ApiContext, sessions: Sessions): void {
   const state = { ids: new BuildIds(), images: new RecentImages(), sessions };
   const { ids } = state;
 
-  withArchiveBodies(app, (scope) => {
-    scope.post<{ Querystring: Query }>("/build", async (request, reply) => {
-      const id = firstText(request.query, "buildid");
-      if (id.startsWith(UPLOAD_PREFIX)) {
-        await ids.giveUpload(id.slice(UPLOAD_PREFIX.length), request.raw);
-        return "";
-      }
-      try {
-        await serveBuild(context, state, request, reply);
-      } catch (error) {
-        await discardBody(request.raw);
-        throw error;
-      }
-    });
+  routes.add("POST /build", { access: "deploy:build", streamsBody: true }, async (request, reply) => {
+    const id = firstText(request.query, "buildid");
+    if (id.startsWith(UPLOAD_PREFIX)) {
+      await ids.giveUpload(id.slice(UPLOAD_PREFIX.length), request.raw);
+      return "";
+    }
+    try {
+      await serveBuild(context, state, request, reply);
+    } catch (error) {
+      await discardBody(request.raw);
+      throw error;
+    }
   });
 
-  app.post<{ Querystring: Query }>("/build/cancel", ({ query }, reply) => {
+  routes.add("POST /build/cancel", "deploy:build", ({ query }, reply) => {
     const id = firstText(query, "id");
     if (id === "") throw new CreelError("invalid_parameter", { message: "build ID not provided" });
     ids.cancel(id);
     reply.code(200).send();
   });
 
-  app.post<{ Querystring: Query }>("/build/prune", async ({ query }) => {
+  routes.add("POST /build/prune", "admin:build", async ({ query }) => {
     const request = toPruneRequest(query);
     if (!request) return { CachesDeleted: [], SpaceReclaimed: 0 };
     const keepBytes = await bytesToKeep(context.engine, toCacheLimits(query));

@@ -1,17 +1,17 @@
 import { CreelError } from "@creel/shared";
+import { maybe, StringMap, Type } from "@creel/shared/api/schema";
 import { withoutTag } from "@creel/shared/image-reference";
-import type { FastifyInstance } from "fastify";
 import type { ImageDistributionProgress } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, errorMessageLine, openStream, writeLine } from "../http/stream.ts";
-import { bodyOf, maybe, StringMap } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 
 const readPush = bodyOf(Type.Object({ Name: Type.String(), NodeLabels: maybe(StringMap) }));
 
 /** `POST /creel/images/push` distributes an image of this node to other nodes, and reports progress in lines of JSON. */
-export function clusterImageRoutes(app: FastifyInstance, { cluster, engine }: ApiContext): void {
-  app.post("/creel/images/push", async (request, reply) => {
+export function clusterImageRoutes(routes: RouteTable, { cluster, engine }: ApiContext): void {
+  routes.add("POST /creel/images/push", "deploy:image", async (request, reply) => {
     const { Name, NodeLabels } = readPush(request.body);
     if (Name.includes("@")) {
       throw new CreelError("invalid_parameter", {

@@ -1,14 +1,15 @@
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import { CreateContainerSchema } from "@creel/shared/api/container-config";
+import { Type } from "@creel/shared/api/schema";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { receiveArchive, sendArchive, withArchiveBodies } from "../http/archive.ts";
-import { checkPath, flag, type Query, text, texts } from "../http/query.ts";
+import { receiveArchive, sendArchive } from "../http/archive.ts";
+import { checkPath, flag, text, texts } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { toDockerfileInstructions } from "../map/dockerfile-instructions.ts";
 import { toPathStat } from "../map/path-stat.ts";
 import { bodyOf } from "../schema/body.ts";
-import { CreateContainerSchema } from "../schema/container.ts";
-import { Type } from "../schema/type.ts";
 
 const readConfig = bodyOf(
   Type.Object({
@@ -17,18 +18,21 @@ const readConfig = bodyOf(
   }),
 );
 const COMMIT_TIMEOUT_MS = 30 * 60_000;
-type WithId = { Params: { id: string }; Querystring: Query };
 
 /** A container's files: changes, export, `docker cp` and commit. */
-export function containerFileRoutes(app: FastifyInstance, context: ApiContext): void {
+export function containerFileRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
 
-  app.get<WithId>("/containers/:id/changes", async (request) => {
-    const { changes } = await containers.changes({ id: request.params.id });
-    return changes.length === 0 ? null : changes.map(({ path, kind }) => ({ Path: path, Kind: kind }));
-  });
+  routes.add(
+    "GET /containers/:id/changes",
+    { access: "deploy:container", forwarded: true },
+    async (request) => {
+      const { changes } = await containers.changes({ id: request.params.id });
+      return changes.length === 0 ? null : changes.map(({ path, kind }) => ({ Path: path, Kind: kind }));
+    },
+  );
 
-  app.get<WithId>("/containers/:id/export", (request, reply) =>
+  routes.add("GET /containers/:id/export", "admin:container", (request, reply) =>
     sendArchive(reply, (options) => containers.export({ id: request.params.id }, options)),
   );
 
@@ -38,19 +42,29 @@ export function containerFileRoutes(app: FastifyInstance, context: ApiContext): 
     reply.header("X-Docker-Container-Path-Stat", toPathStat(await containers.statPath(path)));
   };
 
-  app.head<WithId>("/containers/:id/archive", async ({ params, query }, reply) => {
-    await stat({ id: params.id, path: checkPath("path", text(query, "path")) }, reply);
-    return reply.code(200).send();
-  });
+  routes.add(
+    "HEAD /containers/:id/archive",
+    { access: "deploy:container", forwarded: true },
+    async ({ params, query }, reply) => {
+      await stat({ id: params.id, path: checkPath("path", text(query, "path")) }, reply);
+      return reply.code(200).send();
+    },
+  );
 
-  app.get<WithId>("/containers/:id/archive", async ({ params, query }, reply) => {
-    const path = { id: params.id, path: checkPath("path", text(query, "path")) };
-    await stat(path, reply);
-    await sendArchive(reply, (options) => containers.readArchive(path, options));
-  });
+  routes.add(
+    "GET /containers/:id/archive",
+    { access: "deploy:container", forwarded: true },
+    async ({ params, query }, reply) => {
+      const path = { id: params.id, path: checkPath("path", text(query, "path")) };
+      await stat(path, reply);
+      await sendArchive(reply, (options) => containers.readArchive(path, options));
+    },
+  );
 
-  withArchiveBodies(app, (scope) => {
-    scope.put<WithId>("/containers/:id/archive", async ({ params, query, raw }, reply) => {
+  routes.add(
+    "PUT /containers/:id/archive",
+    { access: "deploy:container", forwarded: true, streamsBody: true },
+    async ({ params, query, raw }, reply) => {
       const progress = containers.writeArchive(
         {
           id: params.id,
@@ -62,10 +76,10 @@ export function containerFileRoutes(app: FastifyInstance, context: ApiContext): 
       );
       for await (const _line of receiveArchive(progress, raw));
       return reply.code(200).send();
-    });
-  });
+    },
+  );
 
-  app.post<{ Querystring: Query }>("/commit", async ({ body, query }, reply) => {
+  routes.add("POST /commit", "admin:image", async ({ body, query }, reply) => {
     const instructions = body ? toDockerfileInstructions(readConfig(body)) : [];
     const request = {
       id: text(query, "container"),

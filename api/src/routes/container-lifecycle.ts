@@ -1,58 +1,58 @@
 import { CreelError, isCreelError } from "@creel/shared";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import { UpdateContainerSchema } from "@creel/shared/api/container-config";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { integer, type Query, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { toRestartPolicy } from "../map/container-spec.ts";
 import { splitUpdate } from "../map/container-warnings.ts";
 import { limitWarnings, toResources } from "../map/resources.ts";
 import { bodyOf } from "../schema/body.ts";
-import { UpdateContainerSchema } from "../schema/container.ts";
 import { waitForExit } from "./container-wait.ts";
 import { checkStartOfTask } from "./task-containers.ts";
 
 const readUpdate = bodyOf(UpdateContainerSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 const CONDITIONS = ["not-running", "next-exit", "removed"];
 
 /** Start, stop, kill, pause, update, rename, resize and wait. */
-export function containerLifecycleRoutes(app: FastifyInstance, context: ApiContext): void {
+export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
   const done = (reply: FastifyReply) => reply.code(204).send();
 
-  app.post<WithId>("/containers/:id/start", async (request, reply) => {
+  routes.add("POST /containers/:id/start", "admin:container", async (request, reply) => {
     await checkStartOfTask(context, request.params.id);
     await containers.start({ id: request.params.id });
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/stop", async (request, reply) => {
+  routes.add("POST /containers/:id/stop", "admin:container", async (request, reply) => {
     await containers.stop(stopRequest(request.params.id, request.query));
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/restart", async (request, reply) => {
+  routes.add("POST /containers/:id/restart", "admin:container", async (request, reply) => {
     await checkStartOfTask(context, request.params.id);
     await containers.restart(stopRequest(request.params.id, request.query));
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/kill", async (request, reply) => {
+  routes.add("POST /containers/:id/kill", "admin:container", async (request, reply) => {
     await containers.kill({ id: request.params.id, signal: text(request.query, "signal") });
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/pause", async (request, reply) => {
+  routes.add("POST /containers/:id/pause", "admin:container", async (request, reply) => {
     await containers.pause({ id: request.params.id });
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/unpause", async (request, reply) => {
+  routes.add("POST /containers/:id/unpause", "admin:container", async (request, reply) => {
     await containers.unpause({ id: request.params.id });
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/update", async (request) => {
+  routes.add("POST /containers/:id/update", "admin:container", async (request) => {
     const { changes, warnings: ignored } = splitUpdate(readUpdate(request.body));
     const { RestartPolicy: policy, ...resources } = changes;
     const update = await containers
@@ -70,7 +70,7 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
     return { Warnings: warnings.length > 0 ? warnings : null };
   });
 
-  app.post<WithId>("/containers/:id/rename", async (request, reply) => {
+  routes.add("POST /containers/:id/rename", "admin:container", async (request, reply) => {
     const name = text(request.query, "name").replace(/^\//, "");
     if (name === "")
       throw new CreelError("invalid_parameter", { message: "Neither old nor new names may be empty" });
@@ -78,32 +78,36 @@ export function containerLifecycleRoutes(app: FastifyInstance, context: ApiConte
     return done(reply);
   });
 
-  app.post<WithId>("/containers/:id/resize", async (request, reply) => {
+  routes.add("POST /containers/:id/resize", "admin:container", async (request, reply) => {
     const { params, query } = request;
     await containers.resize({ id: params.id, height: integer(query, "h", 0), width: integer(query, "w", 0) });
     return reply.code(200).send();
   });
 
-  app.post<WithId>("/containers/:id/wait", async (request, reply) => {
-    const condition = text(request.query, "condition") || "not-running";
-    if (!CONDITIONS.includes(condition)) {
-      throw new CreelError("invalid_parameter", {
-        message: `invalid condition: "${condition}"; use one of ${CONDITIONS.join(", ")}`,
-      });
-    }
-    const signal = disconnectSignal(reply.raw);
-    // the client takes the headers as a sign that no exit from now on is missed
-    const onWaiting = () => openStream(reply, "application/json");
-    const result = await waitForExit(context, request.params.id, condition, signal, onWaiting);
-    if (!reply.sent) openStream(reply, "application/json");
-    if (result) {
-      // the error of a removed container is not reported
-      const failure =
-        result.error === "" || condition === "removed" ? {} : { Error: { Message: result.error } };
-      await writeLine(reply.raw, { StatusCode: result.exitCode, ...failure });
-    }
-    reply.raw.end();
-  });
+  routes.add(
+    "POST /containers/:id/wait",
+    { access: "admin:container", changes: false },
+    async (request, reply) => {
+      const condition = text(request.query, "condition") || "not-running";
+      if (!CONDITIONS.includes(condition)) {
+        throw new CreelError("invalid_parameter", {
+          message: `invalid condition: "${condition}"; use one of ${CONDITIONS.join(", ")}`,
+        });
+      }
+      const signal = disconnectSignal(reply.raw);
+      // the client takes the headers as a sign that no exit from now on is missed
+      const onWaiting = () => openStream(reply, "application/json");
+      const result = await waitForExit(context, request.params.id, condition, signal, onWaiting);
+      if (!reply.sent) openStream(reply, "application/json");
+      if (result) {
+        // the error of a removed container is not reported
+        const failure =
+          result.error === "" || condition === "removed" ? {} : { Error: { Message: result.error } };
+        await writeLine(reply.raw, { StatusCode: result.exitCode, ...failure });
+      }
+      reply.raw.end();
+    },
+  );
 }
 
 function stopRequest(id: string, query: Query) {

@@ -1,50 +1,53 @@
 import { isCreelError, messageOf } from "@creel/shared";
 import type { ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { flag, type Query, text } from "../http/query.ts";
+import { flag, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { toStats } from "../map/stats.ts";
 
 const INTERVAL_MS = 1_000;
-type WithId = { Params: { id: string }; Querystring: Query };
 
 /** Resource usage: once, or every second until the client disconnects or the container is removed. */
-export function containerStatsRoutes(app: FastifyInstance, context: ApiContext): void {
+export function containerStatsRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
 
-  app.get<WithId>("/containers/:id/stats", async (request, reply) => {
-    const { query } = request;
-    const signal = disconnectSignal(reply.raw);
-    const pause = () =>
-      new Promise<void>((resolve) => {
-        const timer = context.clock.after(INTERVAL_MS, done);
-        signal.addEventListener("abort", done, { once: true });
-        function done() {
-          timer.cancel();
-          signal.removeEventListener("abort", done);
-          resolve();
-        }
-      });
-    const first = await containers.stats({ id: request.params.id });
-    const { id } = first;
-    if (text(query, "stream") !== "" && !flag(query, "stream")) {
-      if (flag(query, "one-shot") || !first.running) return toStats(first, undefined);
-      await pause();
-      return toStats(await containers.stats({ id }), first);
-    }
-    const raw = openStream(reply, "application/json");
-    let before: ContainerStats | undefined;
-    let now = first;
-    try {
-      while (!signal.aborted && (await writeLine(raw, toStats(now, before)))) {
+  routes.add(
+    "GET /containers/:id/stats",
+    { access: "read:container", forwarded: true },
+    async (request, reply) => {
+      const { query } = request;
+      const signal = disconnectSignal(reply.raw);
+      const pause = () =>
+        new Promise<void>((resolve) => {
+          const timer = context.clock.after(INTERVAL_MS, done);
+          signal.addEventListener("abort", done, { once: true });
+          function done() {
+            timer.cancel();
+            signal.removeEventListener("abort", done);
+            resolve();
+          }
+        });
+      const first = await containers.stats({ id: request.params.id });
+      const { id } = first;
+      if (text(query, "stream") !== "" && !flag(query, "stream")) {
+        if (flag(query, "one-shot") || !first.running) return toStats(first, undefined);
         await pause();
-        [before, now] = [now, await containers.stats({ id })];
+        return toStats(await containers.stats({ id }), first);
       }
-    } catch (error) {
-      if (!isCreelError(error, "no_such_container"))
-        context.logger.warn({ error: messageOf(error), container: id }, "cannot read a container's stats");
-    }
-    raw.end();
-  });
+      const raw = openStream(reply, "application/json");
+      let before: ContainerStats | undefined;
+      let now = first;
+      try {
+        while (!signal.aborted && (await writeLine(raw, toStats(now, before)))) {
+          await pause();
+          [before, now] = [now, await containers.stats({ id })];
+        }
+      } catch (error) {
+        if (!isCreelError(error, "no_such_container"))
+          context.logger.warn({ error: messageOf(error), container: id }, "cannot read a container's stats");
+      }
+      raw.end();
+    },
+  );
 }

@@ -1,10 +1,12 @@
 import { CreelError, isCreelError } from "@creel/shared";
+import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
 import { flag, integer, type Query, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { MULTIPLEXED_STREAM, RAW_STREAM, sendStream } from "../http/stream.ts";
 import { isLater } from "../http/time.ts";
 import { isBefore, versionOf } from "../http/version.ts";
@@ -18,19 +20,17 @@ import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
 import { withNetworkAttachments } from "../network-attachments.ts";
 import { bodyOf } from "../schema/body.ts";
-import { CreateContainerSchema } from "../schema/container.ts";
 
 const readCreate = bodyOf(CreateContainerSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 
-export function containerRoutes(app: FastifyInstance, context: ApiContext): void {
+export function containerRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
   const sizeOf = async ({ id }: Container) => {
     const { own, rootFs } = await containers.size({ id });
     return { SizeRw: own, SizeRootFs: rootFs };
   };
 
-  app.get<{ Querystring: Query }>("/containers/json", async (request) => {
+  routes.add("GET /containers/json", "read:container", async (request) => {
     const { query } = request;
     const filters = parseFilters(text(query, "filters"), CONTAINER_FILTERS);
     const limit = integer(query, "limit", -1);
@@ -47,7 +47,7 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
     return shown.map((container, i) => ({ ...toListEntry(container, now), ...sizes[i] }));
   });
 
-  app.post<{ Querystring: Query }>("/containers/create", async (request, reply) => {
+  routes.add("POST /containers/create", "admin:container", async (request, reply) => {
     const body = readCreate(request.body);
     const inherited = await inheritedMounts(context, body.HostConfig?.VolumesFrom ?? []);
     const spec = toContainerSpec(body, inherited);
@@ -64,18 +64,18 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
     return reply.code(201).send({ Id: id, Warnings });
   });
 
-  app.get<WithId>("/containers/:id/json", async (request) => {
+  routes.add("GET /containers/:id/json", { access: "read:container", forwarded: true }, async (request) => {
     const container = await containers.inspect({ id: request.params.id });
     return { ...toInspect(container), ...(flag(request.query, "size") && (await sizeOf(container))) };
   });
 
-  app.get<WithId>("/containers/:id/logs", async (request, reply) => {
+  routes.add("GET /containers/:id/logs", "read:container", async (request, reply) => {
     const { socket, raw } = await containers.logs(logsRequest(request.params.id, request.query));
     const type = raw || isBefore(versionOf(request.raw), "1.42") ? RAW_STREAM : MULTIPLEXED_STREAM;
     await sendStream(reply, type, await connectStreamSocket(socket));
   });
 
-  app.get<WithId>("/containers/:id/top", async (request) => {
+  routes.add("GET /containers/:id/top", { access: "deploy:container", forwarded: true }, async (request) => {
     const psArgs = text(request.query, "ps_args");
     const { titles, processes } = await containers.top({ id: request.params.id, psArgs });
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };
@@ -90,14 +90,15 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
     });
     return reply.code(204).send();
   };
-  app.delete<WithId>("/containers/:id", ({ params, query }, reply) => remove(params.id, query, reply));
+  routes.add("DELETE /containers/:id", "admin:container", ({ params, query }, reply) =>
+    remove(params.id, query, reply),
+  );
   // a container as another one that links to it calls it
-  app.delete<{ Params: { id: string; alias: string }; Querystring: Query }>(
-    "/containers/:id/:alias",
-    ({ params, query }, reply) => remove(`${params.id}/${params.alias}`, query, reply),
+  routes.add("DELETE /containers/:id/:alias", "admin:container", ({ params, query }, reply) =>
+    remove(`${params.id}/${params.alias}`, query, reply),
   );
 
-  app.post<{ Querystring: Query }>("/containers/prune", async (request) => {
+  routes.add("POST /containers/prune", "admin:container", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), PRUNE_FILTERS);
     const isWanted = pruneTest(filters, context.clock.now());
     const { containers: all } = await containers.list({ all: true, labels: {} });

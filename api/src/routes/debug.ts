@@ -1,16 +1,16 @@
 import { Session } from "node:inspector/promises";
 import { getHeapSnapshot } from "node:v8";
 import { CreelError, sleep } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { integer, type Query } from "../http/query.ts";
+import { integer } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, openStream, sendStream } from "../http/stream.ts";
 
 const DEFAULT_SECONDS = 30;
 const MAX_SECONDS = 300;
 
 /** Metrics, CPU profiles and heap snapshots. */
-export function debugRoutes(app: FastifyInstance, { clock, metrics }: ApiContext): void {
+export function debugRoutes(routes: RouteTable, { clock, metrics }: ApiContext): void {
   let busy = false;
   const exclusive = async (work: () => Promise<void>) => {
     if (busy)
@@ -25,12 +25,12 @@ export function debugRoutes(app: FastifyInstance, { clock, metrics }: ApiContext
     }
   };
 
-  app.get("/metrics", async (_request, reply) => {
+  routes.add("GET /metrics", "read:system", async (_request, reply) => {
     const { contentType, text } = await metrics.render();
     return reply.type(contentType).send(text);
   });
 
-  app.get<{ Querystring: Query }>("/debug/profile", (request, reply) => {
+  routes.add("GET /debug/profile", "admin:system", (request, reply) => {
     const seconds = integer(request.query, "seconds", DEFAULT_SECONDS);
     if (!(seconds >= 1 && seconds <= MAX_SECONDS)) {
       throw new CreelError("invalid_parameter", { message: `seconds must be 1 to ${MAX_SECONDS}` });
@@ -51,7 +51,7 @@ export function debugRoutes(app: FastifyInstance, { clock, metrics }: ApiContext
     });
   });
 
-  app.get("/debug/heap", (_request, reply) =>
+  routes.add("GET /debug/heap", "admin:system", (_request, reply) =>
     exclusive(() => sendStream(reply, "application/json", getHeapSnapshot())),
   );
 }

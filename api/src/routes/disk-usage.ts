@@ -1,7 +1,7 @@
 import { CreelError, isCreelError } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { type Query, texts } from "../http/query.ts";
+import { texts } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { fromNanos } from "../http/time.ts";
 import { toBuildCacheEntry } from "../map/build-cache.ts";
 import { toListEntry } from "../map/container-json.ts";
@@ -11,10 +11,10 @@ import { refCountOf } from "./volumes.ts";
 const TYPES = ["container", "image", "volume", "build-cache"];
 
 /** `docker system df`: what images, containers, volumes and the build cache take on disk. */
-export function diskUsageRoutes(app: FastifyInstance, context: ApiContext): void {
+export function diskUsageRoutes(routes: RouteTable, context: ApiContext): void {
   const { engine } = context;
 
-  app.get<{ Querystring: Query }>("/system/df", async (request) => {
+  routes.add("GET /system/df", "read:system", async (request) => {
     const types = texts(request.query, "type");
     const unknown = types.find((type) => !TYPES.includes(type));
     if (unknown !== undefined) {

@@ -1,22 +1,21 @@
 import { CreelError } from "@creel/shared";
+import { ExecCreateSchema, ExecStartSchema } from "@creel/shared/api/container-config";
+import type { Static } from "@creel/shared/api/schema";
 import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
-import type { FastifyInstance } from "fastify";
+import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
-import { forwardedRequests } from "../http/forwarded.ts";
 import { headerRead } from "../http/header-read.ts";
 import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
-import { integer, type Query } from "../http/query.ts";
+import { integer } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { RAW_STREAM } from "../http/stream.ts";
-import type { UpgradeRoutes } from "../http/upgrade.ts";
+import { toStream } from "../http/upgrade.ts";
 import { toCommand, toConsoleSize } from "../map/container-spec.ts";
 import { bodyOf } from "../schema/body.ts";
-import { ExecCreateSchema, ExecStartSchema } from "../schema/container.ts";
-import type { Static } from "../schema/type.ts";
 
 const readCreate = bodyOf(ExecCreateSchema);
 const readStart = bodyOf(ExecStartSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 
 /**
  * Checks the exec instance, but starts it only after the response's headers are sent, as clients expect: if it cannot
@@ -45,58 +44,70 @@ function startRequest(id: string, { ConsoleSize }: Static<typeof ExecStartSchema
 /** Whether there was no attempt to start it yet. */
 const isNew = ({ pid, exitCode }: Exec) => pid === 0 && exitCode === 0;
 
-export function execRoutes(app: FastifyInstance, context: ApiContext, upgrades: UpgradeRoutes): void {
+export function execRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
-  const startUrl = "/exec/:id/start";
-  upgrades.post(startUrl, async ({ id, readBody }) => prepareExec(context, id, await readBody()));
 
-  app.post<WithId>("/containers/:id/exec", async (request, reply) => {
-    const body = readCreate(request.body);
-    const cmd = toCommand(body.Cmd) ?? [];
-    if (cmd.length === 0) throw new CreelError("invalid_parameter", { message: "No exec command specified" });
-    if (body.Privileged && forwardedRequests.has(request.raw)) {
-      throw new CreelError("unsupported", {
-        message: "privileged commands are only possible on the node of the container",
+  routes.add(
+    "POST /containers/:id/exec",
+    { access: "deploy:container", forwarded: true },
+    async (request, reply) => {
+      const body = readCreate(request.body);
+      const cmd = toCommand(body.Cmd) ?? [];
+      if (cmd.length === 0)
+        throw new CreelError("invalid_parameter", { message: "No exec command specified" });
+      if (body.Privileged && callerOf(request).via === "task") {
+        throw new CreelError("unsupported", {
+          message: "privileged commands are only possible on the node of the container",
+        });
+      }
+      const { id } = await containers.execCreate({
+        containerId: request.params.id,
+        cmd,
+        env: body.Env ?? [],
+        workingDir: body.WorkingDir ?? "",
+        user: body.User ?? "",
+        tty: body.Tty ?? false,
+        stdin: body.AttachStdin ?? false,
+        stdout: body.AttachStdout ?? false,
+        stderr: body.AttachStderr ?? false,
+        privileged: body.Privileged ?? false,
+        detachKeys: body.DetachKeys ?? "",
+        consoleSize: toConsoleSize(body.ConsoleSize),
       });
-    }
-    const { id } = await containers.execCreate({
-      containerId: request.params.id,
-      cmd,
-      env: body.Env ?? [],
-      workingDir: body.WorkingDir ?? "",
-      user: body.User ?? "",
-      tty: body.Tty ?? false,
-      stdin: body.AttachStdin ?? false,
-      stdout: body.AttachStdout ?? false,
-      stderr: body.AttachStderr ?? false,
-      privileged: body.Privileged ?? false,
-      detachKeys: body.DetachKeys ?? "",
-      consoleSize: toConsoleSize(body.ConsoleSize),
-    });
-    return reply.code(201).send({ Id: id });
-  });
+      return reply.code(201).send({ Id: id });
+    },
+  );
 
-  app.post<WithId>(startUrl, async (request, reply) => {
-    const start = readStart(request.body);
-    if (start.Detach) {
-      await containers.execStart(startRequest(request.params.id, start, true));
+  routes.upgrade(
+    "POST /exec/:id/start",
+    { access: "deploy:exec", forwarded: true },
+    toStream(({ params, body }) => prepareExec(context, params.id, body), { hasBody: true }),
+    async (request, reply) => {
+      const start = readStart(request.body);
+      if (start.Detach) {
+        await containers.execStart(startRequest(request.params.id, start, true));
+        return reply.code(200).send();
+      }
+      const hijack = await prepareExec(context, request.params.id, request.body);
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
+    },
+  );
+
+  routes.add(
+    "POST /exec/:id/resize",
+    { access: "deploy:exec", forwarded: true, changes: false },
+    async (request, reply) => {
+      const { params, query } = request;
+      await containers.execResize({
+        id: params.id,
+        height: integer(query, "h", 0),
+        width: integer(query, "w", 0),
+      });
       return reply.code(200).send();
-    }
-    const hijack = await prepareExec(context, request.params.id, request.body);
-    await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
-  });
+    },
+  );
 
-  app.post<WithId>("/exec/:id/resize", async (request, reply) => {
-    const { params, query } = request;
-    await containers.execResize({
-      id: params.id,
-      height: integer(query, "h", 0),
-      width: integer(query, "w", 0),
-    });
-    return reply.code(200).send();
-  });
-
-  app.get<WithId>("/exec/:id/json", async (request) => {
+  routes.add("GET /exec/:id/json", { access: "deploy:exec", forwarded: true }, async (request) => {
     const exec = await containers.execInspect({ id: request.params.id });
     const { spec } = exec;
     return {

@@ -1,54 +1,53 @@
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { receiveArchive, sendArchive, withArchiveBodies } from "../http/archive.ts";
+import { receiveArchive, sendArchive } from "../http/archive.ts";
 import { download } from "../http/download.ts";
 import { sendProgress } from "../http/progress.ts";
-import { flag, type Query, text, texts } from "../http/query.ts";
+import { flag, text, texts } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { checkImagePlatform, checkNodePlatform } from "../image-platform.ts";
 import { toImportMessages, toProgressMessages } from "../map/progress.ts";
 import { pullImage } from "./pull-push.ts";
 
 /** Image load, import and save. The archives are streamed between the client and the engine. */
-export function imageArchiveRoutes(app: FastifyInstance, context: ApiContext): void {
+export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): void {
   const { images } = context.engine;
 
-  withArchiveBodies(app, (scope) => {
-    scope.post<{ Querystring: Query }>("/images/load", async (request, reply) => {
-      const quiet = flag(request.query, "quiet");
-      await checkNodePlatform(context, text(request.query, "platform"));
-      const signal = disconnectSignal(reply.raw);
-      await sendProgress(
-        toProgressMessages(receiveArchive(images.load({ quiet }, { signal }), request.raw)),
-        reply,
-      );
-    });
-
-    scope.post<{ Querystring: Query }>("/images/create", async (request, reply) => {
-      const { query } = request;
-      const source = text(query, "fromSrc");
-      if (text(query, "fromImage") !== "") return pullImage(context, request, reply);
-      if (source === "")
-        throw new CreelError("invalid_parameter", { message: "either fromImage or fromSrc must be given" });
-      const signal = disconnectSignal(reply.raw);
-      const body = source === "-" ? request.raw : await download(context, source, signal);
-      const { repo, tag } = splitRepo(text(query, "repo"), text(query, "tag"));
-      const progress = images.import(
-        {
-          repo,
-          tag,
-          message: text(query, "message"),
-          changes: texts(query, "changes"),
-          platform: text(query, "platform"),
-        },
-        { signal },
-      );
-      await sendProgress(toImportMessages(receiveArchive(progress, body)), reply);
-    });
+  routes.add("POST /images/load", { access: "admin:image", streamsBody: true }, async (request, reply) => {
+    const quiet = flag(request.query, "quiet");
+    await checkNodePlatform(context, text(request.query, "platform"));
+    const signal = disconnectSignal(reply.raw);
+    await sendProgress(
+      toProgressMessages(receiveArchive(images.load({ quiet }, { signal }), request.raw)),
+      reply,
+    );
   });
 
-  app.get<{ Querystring: Query }>("/images/get", async (request, reply) => {
+  routes.add("POST /images/create", { access: "admin:image", streamsBody: true }, async (request, reply) => {
+    const { query } = request;
+    const source = text(query, "fromSrc");
+    if (text(query, "fromImage") !== "") return pullImage(context, request, reply);
+    if (source === "")
+      throw new CreelError("invalid_parameter", { message: "either fromImage or fromSrc must be given" });
+    const signal = disconnectSignal(reply.raw);
+    const body = source === "-" ? request.raw : await download(context, source, signal);
+    const { repo, tag } = splitRepo(text(query, "repo"), text(query, "tag"));
+    const progress = images.import(
+      {
+        repo,
+        tag,
+        message: text(query, "message"),
+        changes: texts(query, "changes"),
+        platform: text(query, "platform"),
+      },
+      { signal },
+    );
+    await sendProgress(toImportMessages(receiveArchive(progress, body)), reply);
+  });
+
+  routes.add("GET /images/get", "admin:image", async (request, reply) => {
     const names = texts(request.query, "names").flatMap((name) => name.split(","));
     for (const name of names) await checkImagePlatform(context, name, text(request.query, "platform"));
     await saveImages(context, names, reply);

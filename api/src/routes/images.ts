@@ -1,12 +1,12 @@
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
+import { maybe, Type } from "@creel/shared/api/schema";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { checkImagePlatform } from "../image-platform.ts";
 import { toHistory, toImageInspect, toImageListEntry } from "../map/image.ts";
-import { bodyOf, maybe } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 import { saveImages } from "./image-archives.ts";
 import { pushImage } from "./pull-push.ts";
 
@@ -14,12 +14,11 @@ const LIST_FILTERS = ["before", "dangling", "label", "reference", "since", "unti
 const readVerify = bodyOf(
   Type.Object({ Names: maybe(Type.Array(Type.String())), Repair: maybe(Type.Boolean()) }),
 );
-type Wild = { Params: { "*": string }; Querystring: Query };
 
-export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
+export function imageRoutes(routes: RouteTable, context: ApiContext): void {
   const { images, engine } = context.engine;
 
-  app.get<{ Querystring: Query }>("/images/json", async (request) => {
+  routes.add("GET /images/json", "read:image", async (request) => {
     const { query } = request;
     const parsed = parseFilters(text(query, "filters"), LIST_FILTERS);
     booleanFilter(parsed, "dangling");
@@ -33,7 +32,7 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
       .map((image) => ({ ...toImageListEntry(image), ...(sizes && { SharedSize: image.sharedSize }) }));
   });
 
-  app.post<{ Querystring: Query }>("/images/prune", async (request) => {
+  routes.add("POST /images/prune", "admin:image", async (request) => {
     const parsed = parseFilters(text(request.query, "filters"), ["dangling", "until", "label", "label!"]);
     const all = booleanFilter(parsed, "dangling") === false;
     parsed.delete("dangling");
@@ -41,7 +40,7 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
     return { ImagesDeleted: removed(reply), SpaceReclaimed: reply.freedBytes };
   });
 
-  app.post<{ Body: unknown }>("/creel/images/verify", async (request) => {
+  routes.add("POST /creel/images/verify", "admin:image", async (request) => {
     const { Names, Repair } = readVerify(request.body);
     const verified = await images.verify({ refs: Names ?? [], repair: Repair ?? false });
     return {
@@ -55,46 +54,45 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
     };
   });
 
-  // names contain slashes, so the action after the name is split off here
-  app.get<Wild>("/images/*", async (request, reply) => {
-    const { name, action } = splitAction(request.params["*"], ["json", "history", "get"]);
-    if (action !== "") await checkImagePlatform(context, name, text(request.query, "platform"));
-    if (action === "json") {
-      const [image, info] = await Promise.all([images.inspect({ ref: name }), engine.info({})]);
-      return toImageInspect(image, info.storageDriver);
-    }
-    if (action === "history") return toHistory(await images.inspect({ ref: name }));
-    if (action === "get") return saveImages(context, [name], reply);
-    return reply.callNotFound();
+  const inspect = async (name: string, query: Query) => {
+    await checkImagePlatform(context, name, text(query, "platform"));
+    return images.inspect({ ref: name });
+  };
+
+  routes.add("GET /images/*name/json", "read:image", async ({ params, query }) => {
+    const [image, info] = await Promise.all([inspect(params.name, query), engine.info({})]);
+    return toImageInspect(image, info.storageDriver);
   });
 
-  app.post<Wild>("/images/*", async (request, reply) => {
-    const { name, action } = splitAction(request.params["*"], ["tag", "push"]);
-    if (action === "push") return pushImage(context, name, request, reply);
-    if (action !== "tag") return reply.callNotFound();
+  routes.add("GET /images/*name/history", "read:image", async ({ params, query }) =>
+    toHistory(await inspect(params.name, query)),
+  );
+
+  routes.add("GET /images/*name/get", "admin:image", async ({ params, query }, reply) => {
+    await checkImagePlatform(context, params.name, text(query, "platform"));
+    await saveImages(context, [params.name], reply);
+  });
+
+  routes.add("POST /images/*name/push", "admin:image", (request, reply) =>
+    pushImage(context, request.params.name, request, reply),
+  );
+
+  routes.add("POST /images/*name/tag", "admin:image", async (request, reply) => {
     const repo = text(request.query, "repo");
     if (repo === "") throw new CreelError("invalid_reference", { ref: repo });
     const tag = text(request.query, "tag");
-    await images.tag({ source: name, target: tag === "" ? repo : `${repo}:${tag}` });
+    await images.tag({ source: request.params.name, target: tag === "" ? repo : `${repo}:${tag}` });
     return reply.code(201).send();
   });
 
-  app.delete<Wild>("/images/*", async (request) => {
+  routes.add("DELETE /images/*name", "admin:image", async (request) => {
     const { query } = request;
-    const ref = request.params["*"];
+    const ref = request.params.name;
     for (const platform of texts(query, "platforms")) await checkImagePlatform(context, ref, platform);
     return removed(
       await images.remove({ ref, force: flag(query, "force"), noPrune: flag(query, "noprune") }),
     );
   });
-}
-
-function splitAction(path: string, actions: string[]): { name: string; action: string } {
-  const at = path.lastIndexOf("/");
-  const action = path.slice(at + 1);
-  return at > 0 && actions.includes(action)
-    ? { name: path.slice(0, at), action }
-    : { name: path, action: "" };
 }
 
 function removed(reply: { untagged: string[]; deleted: string[] }) {

@@ -1,12 +1,15 @@
 import { CreelError, isCreelError } from "@creel/shared";
+import { EndpointSchema } from "@creel/shared/api/container-config";
+import { maybe, Type } from "@creel/shared/api/schema";
+import { NetworkCreateSchema } from "@creel/shared/api/swarm";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { isRetryable } from "@creel/shared/tls";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
-import { flag, type Query, text } from "../http/query.ts";
+import { flag, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { endpointWarnings } from "../map/container-warnings.ts";
 import { findOne } from "../map/find.ts";
 import {
@@ -20,10 +23,7 @@ import { toNetworkServices } from "../map/network-services.ts";
 import { networkWarnings } from "../map/network-warnings.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { retryWhileAttached, withNetworkAttachments } from "../network-attachments.ts";
-import { bodyOf, maybe } from "../schema/body.ts";
-import { EndpointSchema } from "../schema/container.ts";
-import { NetworkCreateSchema } from "../schema/swarm.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 import { taskInterfaces } from "../task-interfaces.ts";
 
 const readCreate = bodyOf(NetworkCreateSchema);
@@ -38,7 +38,6 @@ const BUILTIN = ["bridge", "host", "none"];
 /** The errors of networks that are in use, or already removed. */
 const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
 const NO_MANAGER = ["not_a_manager", "worker_not_manager"] as const;
-type WithId = { Params: { id: string }; Querystring: Query };
 
 /** The networks of this node and, on a manager, those of the cluster. */
 async function allNetworks({ engine, cluster }: ApiContext): Promise<DockerNetwork[]> {
@@ -110,11 +109,11 @@ async function prunableNetworks(context: ApiContext): Promise<PrunableNetwork[]>
   ];
 }
 
-export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
+export function networkRoutes(routes: RouteTable, context: ApiContext): void {
   const { engine, cluster } = context;
   const { containers } = engine;
 
-  app.get<{ Querystring: Query }>("/networks", async (request) => {
+  routes.add("GET /networks", "read:network", async (request) => {
     const known = ["dangling", "driver", "id", "label", "name", "scope", "type"];
     const filters = parseFilters(text(request.query, "filters"), known);
     const dangling = booleanFilter(filters, "dangling");
@@ -133,7 +132,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     });
   });
 
-  app.post("/networks/create", async (request, reply) => {
+  routes.add("POST /networks/create", "deploy:network", async (request, reply) => {
     const body = readCreate(request.body);
     const isOverlay = body.Driver === "overlay" || body.Scope === "swarm";
     if (isOverlay && body.Driver && body.Driver !== "overlay") {
@@ -158,7 +157,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(201).send({ Id: id, Warning: networkWarnings(body).join("; ") });
   });
 
-  app.get<WithId>("/networks/:id", async ({ params, query }) => {
+  routes.add("GET /networks/:id", "read:network", async ({ params, query }) => {
     const network = await findNetwork(context, params.id, text(query, "scope"));
     if (!flag(query, "verbose") || network.Scope !== "swarm" || !cluster.isManager()) return network;
     const view = await cluster.view();
@@ -169,14 +168,14 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     return { ...network, Services: toNetworkServices(view, found, interfaces) };
   });
 
-  app.delete<WithId>("/networks/:id", async (request, reply) => {
+  routes.add("DELETE /networks/:id", "deploy:network", async (request, reply) => {
     const { Id, Scope } = await findNetwork(context, request.params.id);
     if (Scope === "swarm") await retryWhileAttached(context, () => removeOverlay(context, Id));
     else await engine.networks.remove({ id: Id });
     return reply.code(204).send();
   });
 
-  app.post<WithId>("/networks/:id/connect", async (request, reply) => {
+  routes.add("POST /networks/:id/connect", "admin:network", async (request, reply) => {
     const body = readConnect(request.body);
     const endpoint = body.EndpointConfig ?? {};
     const attachment = NetworkAttachment.fromPartial({
@@ -200,7 +199,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(200).send();
   });
 
-  app.post<WithId>("/networks/:id/disconnect", async (request, reply) => {
+  routes.add("POST /networks/:id/disconnect", "admin:network", async (request, reply) => {
     const body = readConnect(request.body);
     const { Id } = await findNetwork(context, request.params.id);
     await engine.networks.disconnect({
@@ -211,7 +210,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(200).send();
   });
 
-  app.post<{ Querystring: Query }>("/networks/prune", async (request) => {
+  routes.add("POST /networks/prune", "admin:network", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), PRUNE_FILTERS);
     const isWanted = pruneTest(filters, context.clock.now());
     const NetworksDeleted: string[] = [];

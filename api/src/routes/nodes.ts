@@ -1,26 +1,27 @@
+import { NodeSpecSchema } from "@creel/shared/api/swarm";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
-import { flag, integer, type Query, text } from "../http/query.ts";
+import { flag, integer, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { findNode } from "../map/find.ts";
 import { availabilityName, fromNodeSpec, roleName, toNode } from "../map/node.ts";
 import { bodyOf } from "../schema/body.ts";
-import { NodeSpecSchema } from "../schema/swarm.ts";
 
 const FILTERS = ["id", "name", "label", "node.label", "engine.label", "role", "membership", "availability"];
 const readSpec = bodyOf(NodeSpecSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 
-export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
+export function nodeRoutes(routes: RouteTable, context: ApiContext): void {
   const { cluster } = context;
   const currentView = () => cluster.view({ linearizable: true });
 
-  app.post("/creel/paths", async () => ({ Nodes: await cluster.tryPaths() }));
+  routes.add("POST /creel/paths", { access: "admin:node", changes: false }, async () => ({
+    Nodes: await cluster.tryPaths(),
+  }));
 
-  app.get<{ Querystring: Query }>("/nodes", async (request) => {
+  routes.add("GET /nodes", "read:node", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), FILTERS);
     const view = await currentView();
     return view
@@ -43,13 +44,13 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
       .map((node) => toNode(node, cluster.managerStatus(node.id)));
   });
 
-  app.get<WithId>("/nodes/:id", async (request) => {
+  routes.add("GET /nodes/:id", "read:node", async (request) => {
     const view = await currentView();
     const node = findNode(view, request.params.id, cluster.nodeId());
     return toNode(node, cluster.managerStatus(node.id));
   });
 
-  app.post<WithId>("/nodes/:id/update", async (request, reply) => {
+  routes.add("POST /nodes/:id/update", "admin:node", async (request, reply) => {
     const spec = fromNodeSpec(readSpec(request.body));
     const { id } = findNode(await currentView(), request.params.id, cluster.nodeId());
     const version = integer(request.query, "version", 0);
@@ -59,7 +60,7 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(200).send();
   });
 
-  app.delete<WithId>("/nodes/:id", async (request, reply) => {
+  routes.add("DELETE /nodes/:id", "admin:node", async (request, reply) => {
     const { id } = findNode(await currentView(), request.params.id, cluster.nodeId());
     const force = flag(request.query, "force");
     await cluster.control(

@@ -1,11 +1,12 @@
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
+import { maybe, StringMap, Type } from "@creel/shared/api/schema";
+import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { toPlan } from "../map/plan.ts";
 import { PlanningApi } from "../planning.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
-import { bodyOf, maybe, StringMap } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 import { networkRoutes } from "./networks.ts";
 import { nodeRoutes } from "./nodes.ts";
 import { serviceRoutes } from "./services.ts";
@@ -27,8 +28,8 @@ const readPlan = bodyOf(
 );
 
 /** `POST /creel/plan`: what requests to this API would do to the cluster's services, computed on a copy of its state. */
-export function planRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
-  app.post("/creel/plan", async (request) => {
+export function planRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {
+  routes.add("POST /creel/plan", { access: "deploy:cluster", changes: false }, async (request) => {
     const { Requests } = readPlan(request.body);
     if (Requests.length > MAX_REQUESTS) {
       throw new CreelError("invalid_parameter", {
@@ -36,7 +37,7 @@ export function planRoutes(app: FastifyInstance, context: ApiContext, lookups: R
       });
     }
     const plan = await context.cluster.plan(async (cluster) => {
-      const api = new PlanningApi(context, cluster, [
+      const api = new PlanningApi(context, callerOf(request), cluster, [
         networkRoutes,
         nodeRoutes,
         (planned, plannedContext) => serviceRoutes(planned, plannedContext, lookups),

@@ -1,18 +1,18 @@
+import { maybe, Type } from "@creel/shared/api/schema";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { FastifyInstance } from "fastify";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { fromMillis } from "../http/time.ts";
-import { bodyOf, maybe } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 
 const readRebalance = bodyOf(
   Type.Object({ Max: Type.Integer({ minimum: 1 }), DryRun: maybe(Type.Boolean()) }),
 );
 
 /** `POST /creel/rebalance` starts moving tasks to nodes with fewer tasks; `GET` lists the tasks yet to move. */
-export function rebalanceRoutes(app: FastifyInstance, { cluster }: ApiContext): void {
-  app.post("/creel/rebalance", async (request) => {
+export function rebalanceRoutes(routes: RouteTable, { cluster }: ApiContext): void {
+  routes.add("POST /creel/rebalance", "admin:cluster", async (request) => {
     const { Max, DryRun } = readRebalance(request.body);
     const before = await cluster.view();
     const value = { max: Max, dryRun: DryRun ?? false };
@@ -20,7 +20,7 @@ export function rebalanceRoutes(app: FastifyInstance, { cluster }: ApiContext): 
     return { Moves: toMoves(before, moves) };
   });
 
-  app.get("/creel/rebalance", async () => {
+  routes.add("GET /creel/rebalance", "read:cluster", async () => {
     const view = await cluster.view({ linearizable: true });
     const { rebalance } = view.cluster();
     return {

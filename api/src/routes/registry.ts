@@ -1,11 +1,11 @@
 import { CreelError } from "@creel/shared";
 import type { Filters } from "@creel/shared/filters";
 import type { SearchResult } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
-import { flag, integer, type Query, text } from "../http/query.ts";
+import { flag, integer, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth, toRegistryAuth } from "../http/registry-auth.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { resolveImage } from "../image-digest.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 
@@ -14,10 +14,10 @@ const DEFAULT_RESULTS = 25;
 const REGISTRY_TIMEOUT_MS = 60_000;
 
 /** Login, search and manifest lookup. Pull and push are in pull-push.ts. */
-export function registryRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
+export function registryRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {
   const { images } = context.engine;
 
-  app.post("/auth", async (request) => {
+  routes.add("POST /auth", { access: "admin:image", changes: false }, async (request) => {
     const auth = toRegistryAuth(request.body ?? {});
     const { status, identityToken } = await images.login(
       { auth, registry: context.registry() },
@@ -26,7 +26,7 @@ export function registryRoutes(app: FastifyInstance, context: ApiContext, lookup
     return { Status: status, IdentityToken: identityToken };
   });
 
-  app.get<{ Querystring: Query }>("/images/search", async ({ query, headers }) => {
+  routes.add("GET /images/search", "admin:image", async ({ query, headers }) => {
     const term = text(query, "term");
     if (term === "") throw invalid("the search term is missing: set the parameter term");
     const limit = integer(query, "limit", DEFAULT_RESULTS);
@@ -46,9 +46,8 @@ export function registryRoutes(app: FastifyInstance, context: ApiContext, lookup
     }));
   });
 
-  app.get<{ Params: { "*": string }; Querystring: Query }>("/distribution/*", async (request, reply) => {
-    const [, name] = /^(.+)\/json$/.exec(request.params["*"]) ?? [];
-    if (name === undefined) return reply.callNotFound();
+  routes.add("GET /distribution/*name/json", "deploy:image", async (request) => {
+    const { name } = request.params;
     const result = await resolveImage(context, name, readRegistryAuth(request.headers[AUTH_HEADER])).catch(
       (error: unknown) => {
         lookups.note(name, undefined);

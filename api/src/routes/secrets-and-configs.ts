@@ -1,21 +1,20 @@
 import { CreelError } from "@creel/shared";
+import { DataSpecSchema, RotateSchema } from "@creel/shared/api/secrets";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Secret, SecretSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { FastifyInstance } from "fastify";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
-import { integer, type Query, text } from "../http/query.ts";
+import { integer, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { findOne } from "../map/find.ts";
 import { toSecretRotation } from "../map/secret-rotation.ts";
 import { fromBase64, fromSecretOrConfigBody, toSecretOrConfig } from "../map/secrets-and-configs.ts";
 import { bodyOf } from "../schema/body.ts";
-import { DataSpecSchema, RotateSchema } from "../schema/secrets-and-configs.ts";
 
 const readSpec = bodyOf(DataSpecSchema);
 const readRotate = bodyOf(RotateSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 type Kind = NonNullable<ControlRequest["kind"]>;
 type Spec = { spec: SecretSpec; data: Buffer };
 
@@ -51,18 +50,17 @@ const CONFIGS: Resource = {
   rotate: (value) => ({ $case: "rotateConfig", value }),
 };
 
-export function secretAndConfigRoutes(app: FastifyInstance, context: ApiContext): void {
-  for (const resource of [SECRETS, CONFIGS]) registerResource(resource, app, context);
+export function secretAndConfigRoutes(routes: RouteTable, context: ApiContext): void {
+  for (const resource of [SECRETS, CONFIGS]) registerResource(resource, routes, context);
 }
 
-function registerResource(resource: Resource, app: FastifyInstance, { cluster }: ApiContext): void {
+function registerResource(resource: Resource, routes: RouteTable, { cluster }: ApiContext): void {
   const { kind, readable, list } = resource;
-  const path = `/${kind}s`;
   const currentView = () => cluster.view({ linearizable: true });
   const find = (view: ClusterView, id: string) =>
     findOne(list(view), id, (object) => object.spec?.name ?? "", `no_such_${kind}`);
 
-  app.get<{ Querystring: Query }>(path, async (request) => {
+  routes.add(`GET /${kind}s`, `read:${kind}`, async (request) => {
     const filters = parseFilters(text(request.query, "filters"), ["id", "label", "name", "names"]);
     return list(await currentView())
       .filter(
@@ -75,18 +73,18 @@ function registerResource(resource: Resource, app: FastifyInstance, { cluster }:
       .map((object) => toSecretOrConfig(object, readable));
   });
 
-  app.post(`${path}/create`, async (request, reply) => {
+  routes.add(`POST /${kind}s/create`, `deploy:${kind}`, async (request, reply) => {
     const { id } = await cluster.control({
       kind: resource.create(fromSecretOrConfigBody(readSpec(request.body))),
     });
     return reply.code(201).send({ ID: id });
   });
 
-  app.get<WithId>(`${path}/:id`, async (request) =>
+  routes.add(`GET /${kind}s/:id`, `read:${kind}`, async (request) =>
     toSecretOrConfig(find(await currentView(), request.params.id), readable),
   );
 
-  app.post<WithId>(`${path}/:id/update`, async (request, reply) => {
+  routes.add(`POST /${kind}s/:id/update`, `deploy:${kind}`, async (request, reply) => {
     if (text(request.query, "version") === "") {
       throw new CreelError("invalid_parameter", {
         message: `invalid ${kind} version '': the version of the ${kind} must be given`,
@@ -99,20 +97,20 @@ function registerResource(resource: Resource, app: FastifyInstance, { cluster }:
     return reply.code(200).send();
   });
 
-  app.delete<WithId>(`${path}/:id`, async (request, reply) => {
+  routes.add(`DELETE /${kind}s/:id`, `deploy:${kind}`, async (request, reply) => {
     const { id } = find(await currentView(), request.params.id);
     await cluster.control({ kind: resource.remove(id) });
     return reply.code(204).send();
   });
 
-  app.post<WithId>(`/creel${path}/:id/rotate`, async (request) => {
+  routes.add(`POST /creel/${kind}s/:id/rotate`, `deploy:${kind}`, async (request) => {
     const data = fromBase64(readRotate(request.body).Data);
     const { id } = find(await currentView(), request.params.id);
     await cluster.control({ kind: resource.rotate({ id, data }) });
     return rotationOf(id);
   });
 
-  app.get<WithId>(`/creel${path}/:id/rotation`, async (request) =>
+  routes.add(`GET /creel/${kind}s/:id/rotation`, `read:${kind}`, async (request) =>
     rotationOf(find(await currentView(), request.params.id).id),
   );
 

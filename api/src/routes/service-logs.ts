@@ -2,9 +2,9 @@ import { messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
-import type { Query } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, MULTIPLEXED_STREAM, openStream, RAW_STREAM, write } from "../http/stream.ts";
 import { isBefore, versionOf } from "../http/version.ts";
 import { findService, findTask } from "../map/find.ts";
@@ -13,12 +13,11 @@ import { render } from "../service-logs/lines.ts";
 import { LogMerger } from "../service-logs/merge.ts";
 import { TaskLogs } from "../service-logs/read.ts";
 
-type WithId = { Params: { id: string }; Querystring: Query };
 /** How often new tasks are looked for while following. */
 const POLL_INTERVAL_MS = 1000;
 
-export function serviceLogRoutes(app: FastifyInstance, context: ApiContext): void {
-  app.get<WithId>("/services/:id/logs", async (request, reply) => {
+export function serviceLogRoutes(routes: RouteTable, context: ApiContext): void {
+  routes.add("GET /services/:id/logs", "read:service", async (request, reply) => {
     const options = logsRequest("", request.query);
     const view = await context.cluster.view({ linearizable: true });
     const service = findService(view, request.params.id);
@@ -29,7 +28,7 @@ export function serviceLogRoutes(app: FastifyInstance, context: ApiContext): voi
     await sendLogs(context, reply, options, service.spec?.task?.container?.tty ?? false, tasks);
   });
 
-  app.get<WithId>("/tasks/:id/logs", async (request, reply) => {
+  routes.add("GET /tasks/:id/logs", "read:task", async (request, reply) => {
     const options = logsRequest("", request.query);
     const view = await context.cluster.view({ linearizable: true });
     const task = findTask(view, request.params.id);

@@ -1,13 +1,15 @@
 import { CreelError } from "@creel/shared";
+import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { FastifyInstance, FastifyRequest } from "fastify";
+import type { FastifyRequest } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { flag, integer, type Query, text } from "../http/query.ts";
 import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { findService } from "../map/find.ts";
 import { keepOwnFields } from "../map/own-fields.ts";
 import { randomName } from "../map/random-name.ts";
@@ -15,11 +17,9 @@ import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
 import { fromServiceBody } from "../map/service-spec.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
-import { type ServiceBody, ServiceSpecSchema } from "../schema/service.ts";
 import { type PinOptions, type PinResult, pinImage } from "../service-image.ts";
 
 const readSpec = bodyOf(ServiceSpecSchema);
-type WithId = { Params: { id: string }; Querystring: Query };
 const MODES: Record<string, string> = {
   replicated: "replicated",
   global: "global",
@@ -27,7 +27,7 @@ const MODES: Record<string, string> = {
   globalJob: "global-job",
 };
 
-export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups: RecentLookups): void {
+export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {
   const { cluster } = context;
   const currentView = () => cluster.view({ linearizable: true });
   const specOf = async (body: ServiceBody) => {
@@ -47,7 +47,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups
   };
   const mode = (service: Service) => MODES[service.spec?.mode?.$case ?? "replicated"];
 
-  app.get<{ Querystring: Query }>("/services", async (request) => {
+  routes.add("GET /services", "read:service", async (request) => {
     const { query } = request;
     const filters = parseFilters(text(query, "filters"), ["id", "name", "label", "mode", "runtime"]);
     const view = await currentView();
@@ -71,7 +71,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups
       }));
   });
 
-  app.post("/services/create", async (request, reply) => {
+  routes.add("POST /services/create", "deploy:service", async (request, reply) => {
     const spec = await specOf(readSpec(request.body));
     spec.name ||= randomName();
     const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
@@ -83,14 +83,14 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups
     return reply.code(201).send({ ID: id, ...notes(request, image, warnings) });
   });
 
-  app.get<WithId>("/services/:id", async (request) => {
+  routes.add("GET /services/:id", "read:service", async (request) => {
     const view = await currentView();
     const service = findService(view, request.params.id);
     const json = toService(service, (id) => view.network(id), flag(request.query, "insertDefaults"));
     return withStuckStatus(json, service, cluster.stuck(service.id));
   });
 
-  app.post<WithId>("/services/:id/update", async (request) => {
+  routes.add("POST /services/:id/update", "deploy:service", async (request) => {
     const { query } = request;
     const rollbackTo = text(query, "rollback");
     if (!["", "none", "previous"].includes(rollbackTo)) {
@@ -126,7 +126,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext, lookups
     return notes(request, image, warnings);
   });
 
-  app.delete<WithId>("/services/:id", async (request, reply) => {
+  routes.add("DELETE /services/:id", "deploy:service", async (request, reply) => {
     const { id } = findService(await currentView(), request.params.id);
     await cluster.control(ControlRequest.fromPartial({ kind: { $case: "removeService", value: id } }));
     return reply.code(200).send();

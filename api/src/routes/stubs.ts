@@ -1,15 +1,13 @@
 import { CreelError } from "@creel/shared";
-import type { FastifyInstance } from "fastify";
+import type { RouteTable } from "../http/route-table.ts";
 
 /**
  * Plugins, which Creel does not have: lists are empty and lookups fail with "not found", so that clients that search all
  * kinds of objects (`docker inspect NAME`) continue with the next.
  */
-export function stubRoutes(app: FastifyInstance): void {
-  app.get("/plugins", () => []);
-  app.get<{ Params: { "*": string } }>("/plugins/*", (request, reply) => {
-    const [, name] = /^(.+)\/json$/.exec(request.params["*"]) ?? [];
-    if (name === undefined) return reply.callNotFound();
+export function stubRoutes(routes: RouteTable): void {
+  routes.add("GET /plugins", "read:plugin", () => []);
+  routes.add("GET /plugins/*name/json", "read:plugin", ({ params: { name } }) => {
     throw new CreelError("no_such_plugin", { name });
   });
 }

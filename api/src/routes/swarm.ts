@@ -1,23 +1,30 @@
 import { CreelError } from "@creel/shared";
+import {
+  SwarmInitSchema,
+  SwarmJoinSchema,
+  SwarmSpecSchema,
+  SwarmUnlockSchema,
+} from "@creel/shared/api/swarm";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { flag, integer, type Query } from "../http/query.ts";
+import { flag, integer } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
 import { bodyOf } from "../schema/body.ts";
-import { SwarmInitSchema, SwarmJoinSchema, SwarmSpecSchema, SwarmUnlockSchema } from "../schema/swarm.ts";
 
 const readInit = bodyOf(SwarmInitSchema);
 const readJoin = bodyOf(SwarmJoinSchema);
 const readUnlock = bodyOf(SwarmUnlockSchema);
 const readSpec = bodyOf(SwarmSpecSchema);
 
-export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
+export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
   const { cluster } = context;
 
-  app.get("/swarm", async () => toSwarm((await cluster.view({ linearizable: true })).cluster()));
+  routes.add("GET /swarm", "admin:cluster", async () =>
+    toSwarm((await cluster.view({ linearizable: true })).cluster()),
+  );
 
-  app.post("/swarm/init", async (request, reply) => {
+  routes.add("POST /swarm/init", "admin:cluster", async (request, reply) => {
     const body = readInit(request.body);
     const spec = fromSwarmSpec({
       ...body.Spec,
@@ -39,7 +46,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.type("application/json").send(JSON.stringify(id));
   });
 
-  app.post("/swarm/join", async (request, reply) => {
+  routes.add("POST /swarm/join", "admin:cluster", async (request, reply) => {
     const body = readJoin(request.body);
     if (!body.RemoteAddrs?.length) {
       throw new CreelError("invalid_parameter", { message: "at least one RemoteAddr is required to join" });
@@ -55,12 +62,12 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(200).send();
   });
 
-  app.post<{ Querystring: Query }>("/swarm/leave", async (request, reply) => {
+  routes.add("POST /swarm/leave", "admin:cluster", async (request, reply) => {
     await cluster.leave(flag(request.query, "force"));
     return reply.code(200).send();
   });
 
-  app.post<{ Querystring: Query }>("/swarm/update", async (request, reply) => {
+  routes.add("POST /swarm/update", "admin:cluster", async (request, reply) => {
     const { query } = request;
     const body = readSpec(request.body);
     const before = (await cluster.view({ linearizable: true })).cluster();
@@ -84,11 +91,11 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(200).send();
   });
 
-  app.get("/swarm/unlockkey", async () => ({
+  routes.add("GET /swarm/unlockkey", "admin:cluster", async () => ({
     UnlockKey: (await cluster.view({ linearizable: true })).cluster().unlockKey,
   }));
 
-  app.post("/swarm/unlock", async (request, reply) => {
+  routes.add("POST /swarm/unlock", "admin:cluster", async (request, reply) => {
     await cluster.unlock(readUnlock(request.body).UnlockKey ?? "");
     return reply.code(200).send();
   });

@@ -1,10 +1,11 @@
 import { CreelError } from "@creel/shared";
 import { EVENT_FILTERS, eventMatches } from "@creel/shared/filters";
-import type { FastifyInstance, FastifyReply } from "fastify";
+import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { TASK } from "../events.ts";
 import { parseFilters } from "../http/filters.ts";
-import { type Query, text } from "../http/query.ts";
+import { text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { parseTimestamp } from "../http/time.ts";
 import { dockerVersion, MAX_VERSION, MIN_VERSION } from "../http/version.ts";
@@ -12,7 +13,7 @@ import { goArchitecture } from "../map/architecture.ts";
 import { toEvent } from "../map/event.ts";
 import { toInfo } from "../map/info.ts";
 
-export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
+export function systemRoutes(routes: RouteTable, context: ApiContext): void {
   const { cluster, engine, facts } = context;
 
   const ping = (reply: FastifyReply) => {
@@ -24,10 +25,12 @@ export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
       .header("swarm", state === "active" ? `active/${cluster.isManager() ? "manager" : "worker"}` : state)
       .type("text/plain; charset=utf-8");
   };
-  app.get("/_ping", (_request, reply) => ping(reply).send("OK"));
-  app.head("/_ping", (_request, reply) => ping(reply).header("content-length", "0").send(""));
+  routes.add("GET /_ping", "read:system", (_request, reply) => ping(reply).send("OK"));
+  routes.add("HEAD /_ping", "read:system", (_request, reply) =>
+    ping(reply).header("content-length", "0").send(""),
+  );
 
-  app.get("/version", async () => {
+  routes.add("GET /version", "read:system", async () => {
     const info = await engine.engine.info({});
     const architecture = goArchitecture(info.architecture);
     const common = {
@@ -62,9 +65,9 @@ export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
     };
   });
 
-  app.get("/info", () => toInfo(context));
+  routes.add("GET /info", "read:system", () => toInfo(context));
 
-  app.get<{ Querystring: Query }>("/events", async (request, reply) => {
+  routes.add("GET /events", "read:system", async (request, reply) => {
     const { query } = request;
     const filters = parseFilters(text(query, "filters"), EVENT_FILTERS);
     const since = parseTimestamp("since", text(query, "since"));

@@ -1,11 +1,11 @@
 import { CreelError } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { FastifyInstance } from "fastify";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
-import { type Query, text } from "../http/query.ts";
+import { text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { findTask, taskName } from "../map/find.ts";
 import { desiredState, toTask } from "../map/task.ts";
 
@@ -16,10 +16,10 @@ const DESIRED: Record<string, (state: number) => boolean> = {
   accepted: (state) => state === TaskState.TASK_STATE_ACCEPTED,
 };
 
-export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
+export function taskRoutes(routes: RouteTable, context: ApiContext): void {
   const { cluster } = context;
 
-  app.get<{ Querystring: Query }>("/tasks", async (request) => {
+  routes.add("GET /tasks", "read:task", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), FILTERS);
     const upToDate = booleanFilter(filters, "_up-to-date");
     for (const state of filters.get("desired-state") ?? []) {
@@ -50,7 +50,7 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
       .map((task) => toTask(task, (id) => view.network(id)));
   });
 
-  app.get<{ Params: { id: string } }>("/tasks/:id", async (request) => {
+  routes.add("GET /tasks/:id", "read:task", async (request) => {
     const view = await cluster.view({ linearizable: true });
     return toTask(findTask(view, request.params.id), (id) => view.network(id));
   });

@@ -1,17 +1,17 @@
 import { isCreelError } from "@creel/shared";
+import { maybe, StringMap, Type } from "@creel/shared/api/schema";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { FastifyInstance } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
-import { flag, type Query, text } from "../http/query.ts";
+import { flag, text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { fromNanos } from "../http/time.ts";
 import { nameOfVolume } from "../map/container-json.ts";
 import { findNode } from "../map/find.ts";
 import { pruneTest } from "../map/prune-filter.ts";
-import { bodyOf, maybe, StringMap } from "../schema/body.ts";
-import { Type } from "../schema/type.ts";
+import { bodyOf } from "../schema/body.ts";
 
 const readCreate = bodyOf(
   Type.Object({
@@ -27,14 +27,14 @@ const readCreate = bodyOf(
 const readAdopt = bodyOf(Type.Object({ Node: Type.String() }));
 const ANONYMOUS = "com.docker.volume.anonymous";
 
-export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
+export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
   const { volumes, containers } = context.engine;
   const usageTest = async () => {
     const all = (await containers.list({ all: true, labels: {} })).containers;
     return (volume: Volume) => refCountOf(volume, all) > 0;
   };
 
-  app.get<{ Querystring: Query }>("/volumes", async (request) => {
+  routes.add("GET /volumes", "read:volume", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), ["dangling", "driver", "label", "name"]);
     const dangling = booleanFilter(filters, "dangling");
     const isUsed = dangling === undefined ? () => false : await usageTest();
@@ -48,7 +48,7 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     return { Volumes: found.map(toVolume), Warnings: null };
   });
 
-  app.post("/volumes/create", async (request, reply) => {
+  routes.add("POST /volumes/create", "admin:volume", async (request, reply) => {
     const body = readCreate(request.body);
     const volume = await volumes.create({
       name: body.Name ?? "",
@@ -62,16 +62,16 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(201).send(toVolume(volume));
   });
 
-  app.get<{ Params: { name: string } }>("/volumes/:name", async (request) => {
+  routes.add("GET /volumes/:name", "read:volume", async (request) => {
     return toVolume(await volumes.inspect({ name: request.params.name }));
   });
 
-  app.delete<{ Params: { name: string }; Querystring: Query }>("/volumes/:name", async (request, reply) => {
+  routes.add("DELETE /volumes/:name", "admin:volume", async (request, reply) => {
     await volumes.remove({ name: request.params.name, force: flag(request.query, "force") });
     return reply.code(204).send();
   });
 
-  app.post<{ Params: { name: string } }>("/creel/volumes/:name/adopt", async (request, reply) => {
+  routes.add("POST /creel/volumes/:name/adopt", "admin:volume", async (request, reply) => {
     const { Node } = readAdopt(request.body);
     const { id: nodeId } = findNode(
       await context.cluster.view({ linearizable: true }),
@@ -84,7 +84,7 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     return reply.code(204).send();
   });
 
-  app.post<{ Querystring: Query }>("/volumes/prune", async (request) => {
+  routes.add("POST /volumes/prune", "admin:volume", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), ["all", "label", "label!"]);
     const all = booleanFilter(filters, "all") ?? false;
     const isWanted = pruneTest(filters, context.clock.now());

@@ -1,9 +1,9 @@
 import { CreelError, type Why } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { FastifyInstance } from "fastify";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
-import { type Query, text } from "../http/query.ts";
+import { text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
 import { fromMillis } from "../http/time.ts";
 import { findNode, findService, findTask } from "../map/find.ts";
 import { whyEndpoint } from "./why-endpoint.ts";
@@ -12,14 +12,14 @@ import { whyEndpoint } from "./why-endpoint.ts";
  * `GET /creel/why?service=NAME` (or `task`, `node`) explains the object's state, and `GET /creel/why?endpoint=NAME` where
  * connections to a name or address go.
  */
-export function whyRoutes(app: FastifyInstance, { cluster, clock }: ApiContext): void {
+export function whyRoutes(routes: RouteTable, { cluster, clock }: ApiContext): void {
   const finders: Record<Why["kind"], (view: ClusterView, name: string) => string> = {
     service: (view, name) => findService(view, name).id,
     task: (view, name) => (newestTask(view, name) ?? findTask(view, name)).id,
     node: (view, name) => findNode(view, name, cluster.nodeId()).id,
   };
 
-  app.get<{ Querystring: Query }>("/creel/why", async ({ query }) => {
+  routes.add("GET /creel/why", "read:cluster", async ({ query }) => {
     const endpoint = text(query, "endpoint");
     if (endpoint !== "") {
       const explained = await whyEndpoint(cluster, await cluster.view({ linearizable: true }), endpoint);

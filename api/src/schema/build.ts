@@ -1,6 +1,5 @@
-import { maybe } from "./body.ts";
-import { UlimitSchema } from "./container.ts";
-import { Type } from "./type.ts";
+import { UlimitSchema } from "@creel/shared/api/container-config";
+import { maybe, Type } from "@creel/shared/api/schema";
 
 /** The parameters of `POST /build` that are JSON. */
 export const BuildParameters = {

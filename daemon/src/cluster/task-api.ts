@@ -1,62 +1,58 @@
+import { once } from "node:events";
 import { rmSync } from "node:fs";
-import type { IncomingMessage, Server } from "node:http";
+import type { Server } from "node:http";
 import { connect, type Socket } from "node:net";
-import { messageOf } from "@creel/shared";
+import { type Api, LOCAL_ADMIN } from "@creel/api";
+import { messageOf, Semaphore } from "@creel/shared";
 import { CreelError } from "@creel/shared/errors";
 
-/** What managers may do with a task's container on behalf of their users. */
-const ACTIONS = "json|top|exec|archive|changes|stats";
-const CONTAINER_PATH = new RegExp(`^(?:/v[0-9.]+)?/containers/([0-9a-f]{64})/(?:${ACTIONS})$`);
-const EXEC_PATH = /^(?:\/v[0-9.]+)?\/exec\/[0-9a-f]{64}\/(?:start|resize|json)$/;
+const CONNECT_TIMEOUT_MS = 30_000;
 
 /**
  * This node's REST API for connections that managers forward: `creel exec`, `cp` and `top` with a service. It listens on a
- * socket of its own, and serves only requests about the containers that these connections are for.
+ * socket of its own, where each connection serves only requests about the container that it was opened for.
  */
 export class TaskApi {
   readonly #path: string;
-  /** The number of open connections for each container. */
-  readonly #containers = new Map<string, number>();
+  #server: Server | undefined;
+  /** By the server's end of the connection. */
+  readonly #containers = new WeakMap<Socket, string>();
+  /** With one connection under way at a time, the next one that the server accepts is that one. */
+  readonly #connecting = new Semaphore(1);
 
   constructor(path: string) {
     this.#path = path;
   }
 
-  /** Whether a forwarded request is served. */
-  allows({ url = "" }: IncomingMessage): boolean {
-    const path = url.split("?")[0]!;
-    const container = CONTAINER_PATH.exec(path)?.[1];
-    return container === undefined ? EXEC_PATH.test(path) : this.#containers.has(container);
-  }
-
-  async listen(server: Server): Promise<void> {
+  async listen(api: Api): Promise<void> {
+    const server = api.server({
+      identify: ({ socket }) => ({ ...LOCAL_ADMIN, via: "task", container: this.#containers.get(socket) }),
+    });
     rmSync(this.#path, { force: true });
     const umask = process.umask(0o177);
-    await new Promise<void>((resolve, reject) => {
-      server.once("error", reject);
-      server.listen(this.#path, resolve);
-      process.umask(umask);
-    });
+    server.listen(this.#path);
+    process.umask(umask);
+    await once(server, "listening");
+    this.#server = server;
   }
 
-  /** Opens a connection for the tasks's container. */
+  /** Opens a connection for the task's container. */
   open(container: string): Promise<Socket> {
-    return new Promise((resolve, reject) => {
+    return this.#connecting.run(async () => {
+      if (!this.#server) throw new CreelError("stopped", { what: "this node's API" });
       const socket = connect({ path: this.#path, allowHalfOpen: true });
-      socket.once("error", (error) =>
-        reject(
-          new CreelError("internal", { message: `cannot connect to this node's API: ${messageOf(error)}` }),
-        ),
-      );
-      socket.once("connect", () => {
-        this.#containers.set(container, (this.#containers.get(container) ?? 0) + 1);
-        socket.once("close", () => {
-          const rest = this.#containers.get(container)! - 1;
-          if (rest > 0) this.#containers.set(container, rest);
-          else this.#containers.delete(container);
-        });
-        resolve(socket);
-      });
+      const failed = new AbortController();
+      socket.once("error", (error) => failed.abort(error));
+      try {
+        const signal = AbortSignal.any([failed.signal, AbortSignal.timeout(CONNECT_TIMEOUT_MS)]);
+        const [accepted] = await once(this.#server, "connection", { signal });
+        this.#containers.set(accepted, container);
+        return socket;
+      } catch (error) {
+        socket.destroy();
+        const message = `cannot connect to this node's API: ${messageOf(failed.signal.reason ?? error)}`;
+        throw new CreelError("internal", { message });
+      }
     });
   }
 }

@@ -1,5 +1,4 @@
-import { maybe, StringMap } from "../../schema/body.ts";
-import { Type, Wrong } from "../../schema/type.ts";
+import { maybe, StringMap, Type, Wrong } from "@creel/shared/api/schema";
 import type { Job } from "../job.ts";
 import { OTHER_BUILDER } from "../other-builder.ts";
 import { invalid, listOption, type Options } from "./values.ts";

@@ -1,6 +1,5 @@
-import { maybe, Nanos, StringMap } from "./body.ts";
-import { DeviceSchema, HealthcheckSchema, MountSchema, UlimitSchema } from "./container.ts";
-import { type Static, Type } from "./type.ts";
+import { DeviceSchema, HealthcheckSchema, MountSchema, UlimitSchema } from "./container-config.ts";
+import { maybe, Nanos, type Static, StringMap, Type } from "./schema.ts";
 
 const Strings = maybe(Type.Array(Type.String()));
 const Text = maybe(Type.String());

@@ -1,5 +1,4 @@
-import { maybe, Nanos, StringMap } from "./body.ts";
-import { type Static, Type } from "./type.ts";
+import { maybe, Nanos, type Static, StringMap, Type } from "./schema.ts";
 
 const Count = maybe(Type.Integer({ minimum: 0 }));
 

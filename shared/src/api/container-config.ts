@@ -1,5 +1,4 @@
-import { maybe, StringMap } from "./body.ts";
-import { type Static, Type } from "./type.ts";
+import { maybe, type Static, StringMap, Type } from "./schema.ts";
 
 const Strings = Type.Array(Type.String());
 const Command = Type.Union([Type.String(), Strings]);

@@ -1,5 +1,4 @@
-import { maybe, StringMap } from "./body.ts";
-import { type Static, Type } from "./type.ts";
+import { maybe, type Static, StringMap, Type } from "./schema.ts";
 
 const Text = maybe(Type.String());
 const Driver = maybe(Type.Object({ Name: Text, Options: maybe(StringMap) }));

@@ -195,3 +195,20 @@ export const Type = {
   Unsupported: unsupported,
   Optional: <T>(schema: Schema<T>): OptionalSchema<T> => ({ read: schema.read, optional: true }),
 };
+
+/** An optional field that may also be null, as Go's clients send it. */
+export function maybe<T>(schema: Schema<T>) {
+  return Type.Optional(Type.Union([schema, Type.Null()]));
+}
+
+/** A duration in nanoseconds, of at most 292 years as in Go. */
+export const Nanos = maybe(Type.Integer({ minimum: 0, maximum: 2 ** 63 }));
+
+/** The maximum length of names and values of labels, driver options and log options. */
+const MAX_LABEL = 64 << 10;
+
+/** An object whose values are strings. */
+export const StringMap = Type.Record(
+  Type.String({ maxLength: MAX_LABEL }),
+  Type.String({ maxLength: MAX_LABEL }),
+);

@@ -1,0 +1,32 @@
+import type { UntypedRoutes } from "./untyped.ts";
+
+/**
+ * The contract of the REST API: each route by its method and path. In a path, `:id` stands for one segment, and `*name` for a
+ * name that may contain slashes. A route has those of these fields that apply:
+ * - `query`: its parameters
+ * - `body`: the request's JSON
+ * - `response`: the response's JSON, or `lines`: each line of a stream of JSON, or `media`: the type of a stream of bytes
+ * - `status`: that of success, unless it is 200
+ */
+export interface Routes extends UntypedRoutes {}
+
+/** Method and path of a route. */
+export type RouteKey = keyof Routes;
+
+type NamesIn<Path> = Path extends `${infer Segment}/${infer Rest}`
+  ? NamesIn<Segment> | NamesIn<Rest>
+  : Path extends `${":" | "*"}${infer Name}`
+    ? Name
+    : never;
+type Field<K extends RouteKey, Name extends string> = Routes[K] extends Record<Name, infer T> ? T : undefined;
+
+/** The parameters in a route's path. */
+export type ParamsOf<K extends RouteKey> = Record<NamesIn<K>, string>;
+/** The parameters in a route's query. */
+export type QueryOf<K extends RouteKey> = Field<K, "query">;
+/** The JSON that a route takes. */
+export type BodyOf<K extends RouteKey> = Field<K, "body">;
+/** The JSON that a route returns. */
+export type ResponseOf<K extends RouteKey> = Field<K, "response">;
+/** One line of a route's stream of JSON. */
+export type LineOf<K extends RouteKey> = Field<K, "lines">;
