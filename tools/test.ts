@@ -1,8 +1,10 @@
 // All checks and tests of the checkout, the fast ones first. The last line adds up all runners. `--long`: searches in full
 // (more simulated seeds and crash points, both cgroup versions, other projects' tests). `--reverse`: mocha's tests last to first.
 import { spawn } from "node:child_process";
-import { join } from "node:path";
-import { type Count, countTests, failedTargets, failuresIn } from "./src/results.ts";
+import { readFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import "./src/seed.cjs";
+import { type Count, countTests, failuresIn, timedOutFiles } from "./src/results.ts";
 import { root } from "./src/root.ts";
 
 const reverse = process.argv.includes("--reverse");
@@ -30,7 +32,7 @@ const BUILD_SUITES = "e2e/test/build/suites/*.test.ts";
 const IMAGES = ["images", "build"];
 const RUNTIME = ["oci", "security"];
 
-/** Of a stage's failed files or targets. Where more fail, the cause is not a busy machine. */
+/** Of a stage's files that have timed out. Where more do, the cause is not a busy machine. */
 const MOST_REPEATED = 4;
 
 const long = process.argv.includes("--long");
@@ -185,31 +187,22 @@ async function runLane(lane: Stage[], later: boolean): Promise<void> {
   }
 }
 
-/** The files and targets with a stage's failures, as stages of their own; none where more than a few failed. */
-function again({ stage, result }: { stage: Stage; result: Result }): Stage[] {
-  const targets = failedTargets(result.output) ?? [];
-  if (targets.length > MOST_REPEATED) return [];
-  return targets.map((target) => ({
-    ...stage,
-    name: `again, alone: ${target.replace(`${root}/`, "")}`,
-    command: target.startsWith("-p ")
-      ? ["cargo", "test", ...options.filter((option) => option !== "--workspace"), ...target.split(" ")]
-      : mocha(target),
-  }));
-}
-
 await Promise.all(left.map((lane, index) => runLane(lane, index > 0)));
 for (const { stage, result } of failed) console.log(`\n✗ ${stage.name}\n${failuresIn(result.output)}`);
-// The lanes compete for the processor, so a failure can be a missed time limit. It stays listed above.
-for (const failure of failed) {
-  const results: Result[] = [];
-  for (const stage of again(failure)) results.push(await run(stage, false));
-  if (results.length === 0 || results.some((result) => result.failed > 0)) continue;
-  total.failed -= failure.result.failed;
-  total.passed += failure.result.failed;
-  console.log(
-    `\n${failure.result.failed} of "${failure.stage.name}" failed at first and passed when run again, alone`,
-  );
+
+// The lanes compete for the processor, so a time-out may be the machine's fault.
+const repeated: string[] = [];
+for (const { result } of failed) {
+  const files = timedOutFiles(result.output, (file) => readFileSync(file, "utf8"));
+  if (files.length === 0 || files.length > MOST_REPEATED) continue;
+  const names = files.map((file) => relative(root, file));
+  const second = await run({ name: `again, alone: ${names.join(", ")}`, command: mocha(...files) }, false);
+  if (second.failed > 0) continue;
+  total.failed -= result.failed;
+  total.passed += result.failed;
+  repeated.push(...names);
 }
-console.log(`\n${total.passed} passed, ${total.failed} failed`);
+console.log(`\nCREEL_TEST_SEED=${process.env.CREEL_TEST_SEED}`);
+for (const name of repeated) console.log(`timed out, and passed only in its second try: ${name}`);
+console.log(`${total.passed} passed, ${total.failed} failed`);
 process.exit(total.failed === 0 && total.passed > 0 ? 0 : 1);

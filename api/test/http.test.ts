@@ -133,7 +133,7 @@ describe("the HTTP API", function () {
   });
 
   it("never returns 500 for random bodies", async () => {
-    const seed = Number(process.env.SEED ?? Date.now() % 100_000);
+    const seed = Number(process.env.CREEL_TEST_SEED);
     const random = seededRandom(seed);
     const pick = <T>(list: T[]): T => list[Math.floor(random.next() * list.length)]!;
     const names = [

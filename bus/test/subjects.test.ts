@@ -16,7 +16,7 @@ describe("subjects", () => {
   });
 
   it("never give two names the same token, nor one with a dot, wildcard or space", () => {
-    const seed = Number(process.env.CREEL_TEST_SEED ?? Date.now() % 1e9);
+    const seed = Number(process.env.CREEL_TEST_SEED);
     const random = seededRandom(seed);
     const alphabet = ["a", "A", "1", ".", "*", ">", " ", "%", "2", "E", "é", "😀", "\n", "$", "-", "_"];
     const pick = () => alphabet[Math.floor(random.next() * alphabet.length)]!;

@@ -89,7 +89,7 @@ describe("completion", function () {
     assert.deepEqual(await words("-H", "unix:///none.sock", "rm", ""), []);
   });
   for (const shell of ["bash", "zsh", "fish"]) {
-    it(`prints a script that ${shell} can read`, function () {
+    it(`prints a script that ${shell} can read`, () => {
       const { stdout, status } = spawnSync(creel, ["completion", shell], { encoding: "utf8" });
       assert.equal(status, 0);
       assert.match(stdout, /__complete/);
@@ -98,7 +98,7 @@ describe("completion", function () {
       writeFileSync(join(dir, "script"), stdout);
       const check = spawnSync(shell, ["-n", join(dir, "script")], { encoding: "utf8" });
       rmSync(dir, { recursive: true, force: true });
-      if (check.error !== undefined) return this.skip();
+      assert.ifError(check.error);
       assert.equal(check.status, 0, check.stderr);
     });
   }

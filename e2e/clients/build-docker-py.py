@@ -22,6 +22,9 @@ try:
     refusal = None
 except docker.errors.APIError as error:
     refusal = {"status": error.status_code, "message": error.explanation}
+output = client.containers.run("py:1", remove=True).decode()
+# The images' layers take space of the cache only once the images are gone.
+client.images.remove(image.id, force=True)
 
 print(
     json.dumps(
@@ -30,7 +33,7 @@ print(
             "same": image.id == again.id,
             "log": [line["stream"] for line in log if "stream" in line],
             "cached": [line["stream"] for line in cached if "stream" in line],
-            "output": client.containers.run("py:1", remove=True).decode(),
+            "output": output,
             "failure": failure,
             "refusal": refusal,
             "pruned": client.api.prune_builds(all=True)["SpaceReclaimed"],

@@ -155,12 +155,7 @@ function missingParts(lab: Lab, node: string, task: Task, containers: Container[
   return found;
 }
 
-function compare(
-  what: string,
-  found: Map<string, string[]> | undefined,
-  expected: Map<string, string[]>,
-): string[] {
-  if (found === undefined) return [];
+function compare(what: string, found: Map<string, string[]>, expected: Map<string, string[]>): string[] {
   const keys = new Set([...found.keys(), ...expected.keys()]);
   return [...keys].flatMap((key) => {
     const [is, should] = [found.get(key)?.join(" ") ?? "", expected.get(key)?.join(" ") ?? ""];

@@ -3,10 +3,7 @@ import type { Lab } from "../../tools/src/lab/lab.ts";
 
 const PROTOCOLS: Record<number, string> = { 6: "tcp", 17: "udp", 132: "sctp" };
 
-/**
- * The elements of a map in Creel's nftables table, as bytes. Undefined without the nft command; empty if the table does
- * not exist.
- */
+/** The elements of a map in Creel's nftables table, as bytes; empty if the table does not exist. */
 function elements(
   lab: Lab,
   node: string,
@@ -15,7 +12,7 @@ function elements(
   map: string,
   sizes: [number, number],
 ) {
-  if (!existsSync("/usr/sbin/nft")) return undefined;
+  if (!existsSync("/usr/sbin/nft")) throw new Error("the audit needs the program nft");
   const { code, stdout } = lab.exec(node, [...prefix, "nft", "-j", "list", "map", "ip", table, map]);
   if (code !== 0) return [];
   const { nftables } = JSON.parse(stdout) as { nftables: { map?: { elem?: [unknown, unknown][] } }[] };
@@ -38,17 +35,14 @@ function gather(pairs: [string, string][]): Map<string, string[]> {
 }
 
 /** The backends of published ports in a node's rules: `port/protocol` → `address:port`. */
-export function balancerOf(lab: Lab, node: string): Map<string, string[]> | undefined {
+export function balancerOf(lab: Lab, node: string): Map<string, string[]> {
   // (slot, protocol, port) → (address, port), each in four bytes
   const found = elements(lab, node, [], "creel", "slots", [12, 8]);
-  return (
-    found &&
-    gather(
-      found.map(([key, value]) => [
-        `${key.readUInt16BE(8)}/${PROTOCOLS[key[4]!]}`,
-        `${address(value)}:${value.readUInt16BE(4)}`,
-      ]),
-    )
+  return gather(
+    found.map(([key, value]) => [
+      `${key.readUInt16BE(8)}/${PROTOCOLS[key[4]!]}`,
+      `${address(value)}:${value.readUInt16BE(4)}`,
+    ]),
   );
 }
 
@@ -58,13 +52,12 @@ export function virtualAddressesOf(
   node: string,
   pid: number,
   networks: string[],
-): Map<string, string[]> | undefined {
+): Map<string, string[]> {
   const tables = networks.map((id) => [`${lab.execRoot(node)}/net/overlays/${id}`, "creel_balancer"]);
   const all = new Map<string, string[]>();
   for (const [namespace, table] of [...tables, [`/proc/${pid}/ns/net`, "creel"]]) {
     // (slot, address) → address
     const found = elements(lab, node, ["nsenter", `--net=${namespace}`], table!, "slots", [8, 4]);
-    if (found === undefined) return undefined;
     for (const [vip, backends] of gather(
       found.map(([key, value]) => [address(key.subarray(4)), address(value)]),
     ))

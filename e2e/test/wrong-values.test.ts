@@ -11,7 +11,7 @@ import { randomFrom } from "../src/random.ts";
 import { raw } from "../src/raw.ts";
 import { type WrongRequest, wrongRequests } from "../src/wrong-requests.ts";
 
-const seed = Number(process.env.CREEL_TEST_SEED ?? Date.now() % 1_000_000);
+const seed = Number(process.env.CREEL_TEST_SEED);
 /** Of the wrong numbers and of the other wrong values, one in so many is sent. */
 const [NUMBERS, OTHERS] = process.env.CREEL_TEST_LONG ? [1, 1] : [4, 15];
 /** For these, node2 stays outside of the cluster. */

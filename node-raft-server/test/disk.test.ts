@@ -16,8 +16,7 @@ describe("on a full disk", function () {
     return join(node.dir, "ballast");
   };
 
-  beforeEach(function () {
-    if (process.getuid?.() !== 0) this.skip();
+  beforeEach(() => {
     cluster = new TestCluster();
   });
   afterEach(async () => {

@@ -1,6 +1,5 @@
 // Random cuts, losses, restarts and snapshots under load; afterwards all nodes agree and nothing acknowledged is lost.
 import { strict as assert } from "node:assert";
-import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -91,7 +90,7 @@ describe("a group under faults", function () {
   this.timeout(120_000);
 
   it("has equal logs on all nodes, and loses no acknowledged entry", async () => {
-    const seed = Number(process.env.CREEL_TEST_SEED ?? randomInt(1 << 30));
+    const seed = Number(process.env.CREEL_TEST_SEED);
     console.log(`      seed ${seed} (CREEL_TEST_SEED)`);
     const random = seededRandom(seed);
     const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)]!;

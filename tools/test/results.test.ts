@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { countTests, failedTargets, failuresIn } from "../src/results.ts";
+import { countTests, failuresIn, timedOutFiles } from "../src/results.ts";
 import { root } from "../src/root.ts";
 
 const MOCHA = `
@@ -59,23 +59,27 @@ describe("results of test runners", () => {
         join(root, "tools/src/reporter.cjs"),
         file,
       ];
-      assert.deepEqual(
-        failedTargets(spawnSync(process.execPath, mocha, { cwd: root, encoding: "utf8" }).stdout),
-        [file],
+      assert.ok(
+        failuresIn(spawnSync(process.execPath, mocha, { cwd: root, encoding: "utf8" }).stdout).includes(file),
       );
     } finally {
       rmSync(dir, { recursive: true });
     }
   });
 
-  it("name what failed", () => {
-    assert.deepEqual(failedTargets(MOCHA), [
-      "/src/e2e/test/networks.test.ts",
-      "/src/e2e/test/volumes.test.ts",
-    ]);
-    assert.deepEqual(failedTargets(CARGO), ["-p creel-shim --test shim"]);
-    assert.equal(failedTargets(MOCHA.replace("volumes.test.ts", "volumes")), undefined);
-    assert.equal(failedTargets("error: could not compile"), undefined);
+  it("list the failures", () => {
     assert.match(failuresIn(CARGO), /^failures:\n {4}lifecycle::starts/);
+  });
+
+  it("allow a second try only after time-outs of plain end-to-end tests", () => {
+    const timeOuts = MOCHA.replace("AssertionError: 1 !== 2", "Error: a network: not within 60 s");
+    const files = (output: string, source = "") => timedOutFiles(output, () => source);
+    assert.deepEqual(files(timeOuts), ["/src/e2e/test/networks.test.ts", "/src/e2e/test/volumes.test.ts"]);
+    assert.deepEqual(files(MOCHA), []);
+    assert.deepEqual(files(timeOuts, "process.env.CREEL_TEST_SEED"), []);
+    assert.deepEqual(files(timeOuts.replace("before all", "after all")), []);
+    assert.deepEqual(files(timeOuts.replace("e2e/test/volumes", "e2e/test/security/volumes")), []);
+    assert.deepEqual(files(timeOuts.replace("e2e/test/volumes", "manager/test/volumes")), []);
+    assert.deepEqual(files(CARGO), []);
   });
 });

@@ -5,7 +5,7 @@ import { DockerfileError } from "../../src/parse/error.ts";
 import { expandHeredoc, expandWords } from "../../src/parse/variables.ts";
 import { instructionsOf } from "./support.ts";
 
-const seed = Number(process.env.SEED ?? Date.now() % 1e6);
+const seed = Number(process.env.CREEL_TEST_SEED);
 const ROUNDS = 3_000;
 
 const KEYWORDS =
@@ -29,7 +29,7 @@ const WORDS = [
   "# check=skip=all\n",
 ];
 
-describe(`random Dockerfiles (SEED=${seed})`, () => {
+describe(`random Dockerfiles (CREEL_TEST_SEED=${seed})`, () => {
   const random = seededRandom(seed);
   const pick = <T>(list: T[]) => list[Math.floor(random.next() * list.length)]!;
   const words = (most: number) =>

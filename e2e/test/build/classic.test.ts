@@ -92,7 +92,7 @@ describe("POST /build", function () {
     assert.match(result.failure!.message, /exit 3' returned a non-zero code: 3$/);
     assert.ok(result.failure!.log.some(({ stream }) => stream === "\x1b[91mcareful\n\x1b[0m"));
     assert.deepEqual([result.refusal!.status, /line 2: .*RUNN/.test(result.refusal!.message)], [400, true]);
-    assert.ok(result.pruned >= 0);
+    assert.ok(result.pruned > 0, "the cache had nothing to prune");
   });
 
   it("builds for dockerode, also with BuildKit's progress", () => {

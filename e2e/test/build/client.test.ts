@@ -74,7 +74,7 @@ describe("what clients send for a build", function () {
   });
 
   it("leaves out the same files by .dockerignore, with random rules", async () => {
-    const seed = Number(process.env.SEED ?? Date.now() % 1_000_000);
+    const seed = Number(process.env.CREEL_TEST_SEED);
     const random = randomFrom(seed);
     const pick = <T>(items: readonly T[]): T => items[random(items.length)]!;
     const words = ["a", "b", "ab", "a.txt", "b.txt", "c.d.e"];
@@ -91,7 +91,11 @@ describe("what clients send for a build", function () {
       files[".dockerignore"] = `# rules\n\n${rules.join("\n")}\n`;
       write(files);
       const [docker, creel] = [await build("docker", [context]), await build("creel", [context])];
-      assert.deepEqual(names(creel), names(docker), `SEED=${seed}, rules: ${JSON.stringify(rules)}`);
+      assert.deepEqual(
+        names(creel),
+        names(docker),
+        `CREEL_TEST_SEED=${seed}, rules: ${JSON.stringify(rules)}`,
+      );
     }
   });
 

@@ -13,7 +13,7 @@ import { randomFrom } from "../../src/random.ts";
 import { until } from "../../src/wait.ts";
 
 /** `CREEL_TEST_SEED=n CREEL_TEST_POINTS=2000` repeats a run, or makes it longer; `npm run test:long` has 200 points. */
-const SEED = Number(process.env.CREEL_TEST_SEED ?? Math.floor(Math.random() * 1e9));
+const SEED = Number(process.env.CREEL_TEST_SEED);
 const POINTS = Number(process.env.CREEL_TEST_POINTS ?? (process.env.CREEL_TEST_LONG ? 200 : 50));
 const USERS = 6;
 /** A kill comes at most so long after the one before, or after the daemon answers again. */

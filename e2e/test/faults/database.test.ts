@@ -11,7 +11,7 @@ import { until } from "../../src/wait.ts";
 
 const LONG = process.env.CREEL_TEST_LONG !== undefined;
 /** `CREEL_TEST_SEED=n CREEL_TEST_ROUNDS=20` repeats a run, or makes it longer. */
-const SEED = Number(process.env.CREEL_TEST_SEED ?? Math.floor(Math.random() * 1e9));
+const SEED = Number(process.env.CREEL_TEST_SEED);
 const ROUNDS = Number(process.env.CREEL_TEST_ROUNDS ?? (LONG ? 12 : 1));
 const STEPS_A_ROUND = 3;
 const NODES = ["node1", "node2", "node3"];

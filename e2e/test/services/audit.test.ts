@@ -41,7 +41,6 @@ describe("the audit", function () {
     ]);
     host("rmdir", `${fixture.lab.dir}/node1/run/streams/stray`);
 
-    if (fixture.lab.exec("node1", ["nft", "--version"]).code !== 0) return;
     host("nft", "flush", "map", "ip", "creel", "slots");
     const rules = (await differences(fixture.lab, "node1")).join("\n");
     assert.match(rules, /published port 8080\/tcp leads to \[\] instead of \[10\.\S+:8080 10\.\S+:8080\]/);

@@ -12,7 +12,7 @@ describe("managers that restart at random", function () {
   this.timeout(180_000);
 
   it("lose no acknowledged change, and reach the desired state", async () => {
-    const seed = Math.floor(Math.random() * 2 ** 32);
+    const seed = Number(process.env.CREEL_TEST_SEED);
     const random = seededRandom(seed);
     const pick = <T>(list: T[]): T => list[Math.floor(random.next() * list.length)]!;
     const cluster = await TestCluster.start(3, { snapshotInterval: 30 });

@@ -52,7 +52,7 @@ describe("dispatcher/endpoint-table", () => {
   });
 
   it("sends deltas that always add up to the whole table", () => {
-    const seed = Math.floor(Math.random() * 2 ** 32);
+    const seed = Number(process.env.CREEL_TEST_SEED);
     const random = seededRandom(seed);
     const pick = (n: number) => Math.floor(random.next() * n);
     const table = new EndpointTable("net", () => {});

@@ -9,7 +9,7 @@ import { isFinished, isLive, isWanted, type StoreView } from "../../src/store/mo
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aPort, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 
-const seed = Number(process.env.SEED ?? Date.now() & 0x7fffffff);
+const seed = Number(process.env.CREEL_TEST_SEED);
 
 /** Checks that every address of a network is used only once. */
 function checkAddresses(view: StoreView) {
@@ -37,7 +37,7 @@ function job(totalCompletions: number, maxConcurrent: number, forceUpdate: numbe
   return aServiceSpec("s4", 0, { task, mode });
 }
 
-describe(`all loops, with random events (SEED=${seed})`, () => {
+describe(`all loops, with random events (CREEL_TEST_SEED=${seed})`, () => {
   for (const lossRate of [0, 0.1]) {
     it(`reach the desired state, with ${lossRate * 100} % of the rounds lost`, function () {
       this.timeout(60_000);

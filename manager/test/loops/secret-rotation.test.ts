@@ -118,9 +118,9 @@ describe("rotation of secrets and configs", () => {
     assert.throws(() => rotate(sim), /is already being rotated/);
   });
 
-  const seed = Number(process.env.SEED ?? Date.now() & 0x7fffffff);
+  const seed = Number(process.env.CREEL_TEST_SEED);
   for (const lossRate of [0, 0.2]) {
-    it(`ends with one revision for all services after random events, with ${lossRate * 100} % of the rounds lost (SEED=${seed})`, () => {
+    it(`ends with one revision for all services after random events, with ${lossRate * 100} % of the rounds lost (CREEL_TEST_SEED=${seed})`, () => {
       const sim = new Sim(seed);
       const below = (n: number) => Math.floor(sim.random.next() * n);
       const ids = ["a", "b", "c"];

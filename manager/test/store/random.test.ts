@@ -20,7 +20,7 @@ import {
 const STATES = Object.values(TaskState).filter((s) => s >= 0);
 const DESIRED: TaskState[] = [384, 512, 640, 800];
 
-const seed = Number(process.env.SEED ?? Date.now() & 0x7fffffff);
+const seed = Number(process.env.CREEL_TEST_SEED);
 
 class Chance {
   private readonly random: Random;
@@ -162,7 +162,7 @@ function dump(view: StoreView) {
   };
 }
 
-describe(`store, with random entries (SEED=${seed})`, () => {
+describe(`store, with random entries (CREEL_TEST_SEED=${seed})`, () => {
   it("has immutable views, consistent indexes and complete snapshots", function () {
     this.timeout(60_000);
     const chance = new Chance(seededRandom(seed));

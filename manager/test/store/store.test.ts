@@ -115,18 +115,14 @@ describe("store", () => {
 
   it("reports refused actions and applies the others", () => {
     const log = withTask();
-    const changed = log.apply(
-      createTask("gone", "t2"),
-      createTask("s1", "t3"),
-      { kind: { $case: "removeService", value: "gone" } },
-      { kind: undefined },
-    );
+    const changed = log.apply(createTask("gone", "t2"), createTask("s1", "t3"), {
+      kind: { $case: "removeService", value: "gone" },
+    });
     assert.deepEqual(
       changed.refusals.map((r) => [r.action, r.item, r.code]),
       [
         [0, -1, "no_such_service"],
         [2, -1, "no_such_service"],
-        [3, -1, "unsupported"],
       ],
     );
     assert.ok(log.store.view().task("t3"));

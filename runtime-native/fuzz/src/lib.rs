@@ -16,6 +16,17 @@ const SECONDS: u64 = 2;
 /// The time limit of a case.
 const HUNG: Duration = Duration::from_secs(60);
 
+/// The seed of the test run, from `CREEL_TEST_SEED`, or else a new one. It is printed if the test fails.
+pub fn seed() -> u64 {
+    let given = std::env::var("CREEL_TEST_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    let seed = given.unwrap_or(now.unwrap_or_default().as_nanos() as u64 % 1_000_000_000);
+    eprintln!("CREEL_TEST_SEED={seed}");
+    seed
+}
+
 /// Runs `case` for each kept seed and then for new ones, for two seconds or `CREEL_FUZZ_SECONDS`; with
 /// `CREEL_FUZZ_SEED` only for that seed. Prints the seed of a case that panics, and aborts the process if one hangs.
 pub fn run(kept: &[u64], case: impl Fn(&mut Rng)) {
@@ -33,8 +44,7 @@ pub fn run(kept: &[u64], case: impl Fn(&mut Rng)) {
     }
     kept.iter().copied().for_each(once);
     let end = Instant::now() + Duration::from_secs(number("CREEL_FUZZ_SECONDS").unwrap_or(SECONDS));
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let first = now.unwrap_or_default().as_nanos() as u64 >> 10;
+    let first = seed() << 24;
     let mut cases = 0;
     while Instant::now() < end {
         once(first + cases);

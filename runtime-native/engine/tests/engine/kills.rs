@@ -43,11 +43,11 @@ async fn unrecorded_operations_are_undone() {
 
 /// Random numbers below a bound, from a seed that is printed.
 fn seeded() -> impl FnMut(u64) -> u64 {
-    let seed = std::env::var("SEED")
+    let seed = std::env::var("CREEL_TEST_SEED")
         .ok()
         .and_then(|s| s.parse().ok())
         .unwrap_or_else(|| u64::from(std::process::id()));
-    println!("SEED={seed}");
+    println!("CREEL_TEST_SEED={seed}");
     let mut random = seed | 1;
     move |most: u64| {
         random ^= random << 13;

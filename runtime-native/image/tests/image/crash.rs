@@ -11,7 +11,7 @@ use creel_image::{Descriptor, ImageFilter, ImageStore, ImportOptions, NewImage, 
 use creel_storage::Digest;
 
 const ROOT: &str = "CREEL_CRASH_ROOT";
-const SEED: &str = "CREEL_CRASH_SEED";
+const SEED: &str = "CREEL_TEST_SEED";
 /// How often a child is killed; 6 unless the variable says more.
 const ROUNDS: &str = "CREEL_CRASH_ROUNDS";
 

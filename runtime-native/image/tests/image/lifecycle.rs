@@ -441,8 +441,7 @@ fn import_makes_one_layer_with_the_changes() {
 fn loads_and_removals_at_once() {
     let node = Node::new();
     let shared = layer(&[("shared", "1")]);
-    let seed = std::process::id();
-    eprintln!("seed {seed}");
+    let seed = creel_fuzz::seed() as u32 % 3;
     std::thread::scope(|scope| {
         for worker in 0..4u32 {
             let (node, shared) = (&node, &shared);

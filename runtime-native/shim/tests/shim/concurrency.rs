@@ -1,6 +1,6 @@
 //! Many containers at once, and shims killed at random moments.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::common::{Fixture, Options};
 use creel_runtime::cgroup::Cgroup;
@@ -28,8 +28,12 @@ async fn fifty_at_once_each_with_its_own_output() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_shim_killed_at_any_moment_leaves_nothing_after_cleanup() {
-    let mut seed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos() as u64 | 1;
-    println!("seed {seed}");
+    let given = std::env::var("CREEL_TEST_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    let mut seed: u64 = given.unwrap_or(std::process::id().into());
+    println!("CREEL_TEST_SEED={seed}");
+    seed |= 1;
     let fixture = Fixture::new();
     for _ in 0..12 {
         seed ^= seed << 13;
