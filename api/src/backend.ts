@@ -121,6 +121,7 @@ export interface ClusterView {
   node(id: string): Node | undefined;
   services(): Service[];
   service(id: string): Service | undefined;
+  serviceByName(name: string): Service | undefined;
   tasks(): Task[];
   task(id: string): Task | undefined;
   tasksOfService(serviceId: string): Task[];

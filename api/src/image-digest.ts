@@ -107,7 +107,7 @@ export async function resolveImage(
 /** The digests that services run under this tag. A manager has chosen them, whichever node has them. */
 async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
   const services = cluster.isManager() ? (await cluster.view()).services() : [];
-  const images = services.map(({ spec }) => spec?.task?.container?.image ?? "");
+  const images = [...new Set(services.map(({ spec }) => spec?.task?.container?.image ?? ""))];
   const tag = fullName(withoutDigest(ref));
   return new Set(
     images.flatMap((image) => (fullName(withoutDigest(image)) === tag && digestOf(image)) || []),

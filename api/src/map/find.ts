@@ -19,6 +19,8 @@ export function findOne<T extends { id: string }>(
 }
 
 export const findService = (view: ClusterView, id: string): Service =>
+  view.service(id) ??
+  view.serviceByName(id) ??
   findOne(view.services(), id, (service) => service.spec?.name ?? "", "no_such_service");
 
 /** Finds a node; `self` is the id of this node, which clients may call "self". */
@@ -31,7 +33,7 @@ export const findNode = (view: ClusterView, id: string, self: string): Node =>
   );
 
 export const findTask = (view: ClusterView, id: string): Task =>
-  findOne(view.tasks(), id, taskName, "no_such_task");
+  view.task(id) ?? findOne(view.tasks(), id, taskName, "no_such_task");
 
 /** A task's name: SERVICE.SLOT.ID, or SERVICE.NODE-ID.ID for global services. */
 export function taskName(task: Task): string {

@@ -39,16 +39,18 @@ const BUILTIN = ["bridge", "host", "none"];
 const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
 const NO_MANAGER = ["not_a_manager", "worker_not_manager"] as const;
 
-/** The networks of this node and, on a manager, those of the cluster. */
-async function allNetworks({ engine, cluster }: ApiContext): Promise<DockerNetwork[]> {
+/** The networks of this node and, on a manager, those of the cluster; of these with `ref` only the ones that it may mean. */
+async function allNetworks({ engine, cluster }: ApiContext, ref = ""): Promise<DockerNetwork[]> {
   // waits for a manager that is starting
   if (cluster.localState() === "pending") await cluster.view().catch(() => {});
   const local = (await engine.networks.list({})).networks.map(toLocal);
   if (cluster.localState() !== "active" || !cluster.isManager()) return local;
   const byId = new Map(local.map((network) => [network.Id, network]));
   const view = await cluster.view();
-  const overlays = view.networks().map((network) => ({
-    ...toOverlay(network, view.nodes()),
+  const nodes = view.nodes();
+  const meant = view.networks().filter(({ id, spec }) => id.startsWith(ref) || spec?.name === ref);
+  const overlays = meant.map((network) => ({
+    ...toOverlay(network, nodes),
     Containers: byId.get(network.id)?.Containers ?? {},
   }));
   // a local overlay that the cluster no longer has is about to be removed from this node
@@ -69,7 +71,7 @@ async function findNetwork(context: ApiContext, id: string, scope = ""): Promise
 }
 
 async function findKnownNetwork(context: ApiContext, id: string, scope: string): Promise<DockerNetwork> {
-  const networks = (await allNetworks(context))
+  const networks = (await allNetworks(context, id))
     // services can use the network `host` of their nodes, so that it counts as one of the cluster, too
     .filter(({ Scope, Driver }) => ["", Scope].includes(scope) || (scope === "swarm" && Driver === "host"))
     .map((network) => ({ id: network.Id, network }));
@@ -142,7 +144,7 @@ export function networkRoutes(routes: RouteTable, context: ApiContext): void {
     }
     if (!isOverlay && body.Ingress)
       throw new CreelError("invalid_parameter", { message: "an ingress network must be an overlay network" });
-    if ((await allNetworks(context)).some(({ Name }) => Name === body.Name)) {
+    if ((await allNetworks(context, body.Name ?? "")).some(({ Name }) => Name === body.Name)) {
       throw new CreelError("network_name_taken", { name: body.Name ?? "" });
     }
     const id = isOverlay

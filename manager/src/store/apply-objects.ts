@@ -20,6 +20,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { findAttachment } from "./apply-attachments.ts";
 import { findMissingReference } from "./apply-secrets.ts";
+import { isNameTaken } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import { findPortClash, taskPorts } from "./published-ports.ts";
 import { isFinished } from "./task-state.ts";
@@ -110,7 +111,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   const existing = tx.tables.services.get(service.id);
   if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
   const others = tx.tables.services;
-  if (others.find((s) => s.id !== service.id && s.spec?.name === spec.name)) {
+  if (isNameTaken(others, spec.name, service.id)) {
     return deny("service_name_taken", { name: spec.name });
   }
   const missing = findMissingReference(tx.tables, spec);
@@ -171,7 +172,7 @@ export function putNetwork(tx: Transaction, { network }: PutNetwork): Outcome {
   const name = network?.spec?.name;
   if (!network?.id || !name)
     return deny("invalid_parameter", { message: "a network needs an id and a name" });
-  if (tx.tables.networks.find((n) => n.id !== network.id && n.spec?.name === name)) {
+  if (isNameTaken(tx.tables.networks, name, network.id)) {
     return deny("network_name_taken", { name });
   }
   const existing = tx.tables.networks.get(network.id);

@@ -6,7 +6,7 @@ import type {
   ServiceSpec,
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { CowTable } from "./cow-table.ts";
+import { type CowTable, isNameTaken } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import type { Tables } from "./tables.ts";
 import { deny, metaOf, type Outcome, type Transaction, versionMatches } from "./transaction.ts";
@@ -116,7 +116,7 @@ function checkSecretOrConfig(
   const name = object?.spec?.name;
   if (!object?.id || !name) return deny("invalid_parameter", { message: `a ${kind} needs an id and a name` });
   if (!versionMatches(table.get(object.id), ifVersion)) return deny("out_of_sequence");
-  if (table.find((other) => other.id !== object.id && other.spec?.name === name)) {
+  if (isNameTaken(table, name, object.id)) {
     return deny(`${kind}_name_taken`, { name });
   }
 }

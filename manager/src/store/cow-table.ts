@@ -3,6 +3,11 @@ import { CowList } from "./cow-list.ts";
 /** A row of a table; rows are immutable. */
 export interface Row {
   readonly id: string;
+  readonly spec?: object | undefined;
+}
+
+function nameOf(row: Row | undefined): string | undefined {
+  return (row?.spec as { name?: string } | undefined)?.name;
 }
 
 /**
@@ -13,6 +18,8 @@ export class CowTable<R extends Row> {
   /** Incremented by each write; `handles` is only reliable for views of the current revision. */
   revision = 0;
   readonly handles: Map<string, number>;
+  /** Like `handles`, by the name in the spec. Only meaningful in tables whose names are unique. */
+  names = new Map<string, number>();
   private rows: CowList<R | undefined>;
   private epoch: number;
   private readonly free: number[];
@@ -28,11 +35,18 @@ export class CowTable<R extends Row> {
   /** A copy with the same rows and handles; writes to one table do not affect the other. */
   fork(): CowTable<R> {
     this.view();
-    return new CowTable(new Map(this.handles), this.rows.writable(this.epoch), this.free.slice());
+    const copy = new CowTable(new Map(this.handles), this.rows.writable(this.epoch), this.free.slice());
+    copy.names = new Map(this.names);
+    return copy;
   }
 
   get(id: string): R | undefined {
     const handle = this.handles.get(id);
+    return handle === undefined ? undefined : this.rows.at(handle);
+  }
+
+  named(name: string): R | undefined {
+    const handle = this.names.get(name);
     return handle === undefined ? undefined : this.rows.at(handle);
   }
 
@@ -47,12 +61,9 @@ export class CowTable<R extends Row> {
     if (handle === undefined) {
       handle = this.free.pop() ?? this.rows.length;
       this.handles.set(row.id, handle);
-      if (handle === this.rows.length) {
-        this.rows.push(row);
-        return handle;
-      }
+      if (handle === this.rows.length) this.rows.push(undefined);
     }
-    this.rows.set(handle, row);
+    this.set(handle, row);
     return handle;
   }
 
@@ -60,7 +71,7 @@ export class CowTable<R extends Row> {
     const handle = this.handles.get(id);
     if (handle === undefined) return undefined;
     this.startWrite();
-    this.rows.set(handle, undefined);
+    this.set(handle, undefined);
     this.handles.delete(id);
     this.free.push(handle);
     return handle;
@@ -88,6 +99,13 @@ export class CowTable<R extends Row> {
     return this.frozen;
   }
 
+  private set(handle: number, row: R | undefined) {
+    const [before, after] = [nameOf(this.rows.at(handle)), nameOf(row)];
+    if (before && before !== after) this.names.delete(before);
+    if (after) this.names.set(after, handle);
+    this.rows.set(handle, row);
+  }
+
   private startWrite() {
     this.revision++;
     this.frozen = undefined;
@@ -101,6 +119,7 @@ export class CowTableView<R extends Row> {
   private readonly table: CowTable<R>;
   private readonly rows: CowList<R | undefined>;
   private readonly revision: number;
+  private all: R[] | undefined;
 
   constructor(table: CowTable<R>, rows: CowList<R | undefined>, revision: number, size: number) {
     this.table = table;
@@ -123,6 +142,24 @@ export class CowTableView<R extends Row> {
     return this.table.revision === this.revision ? undefined : this.find((row) => row.id === id);
   }
 
+  named(name: string): R | undefined {
+    return this.table.revision === this.revision
+      ? this.table.named(name)
+      : this.find((row) => nameOf(row) === name);
+  }
+
+  /** A new list of all rows. */
+  list(): R[] {
+    if (!this.all) {
+      this.all = [];
+      for (let i = 0; i < this.rows.length; i++) {
+        const row = this.rows.at(i);
+        if (row !== undefined) this.all.push(row);
+      }
+    }
+    return this.all.slice();
+  }
+
   find(matches: (row: R) => boolean): R | undefined {
     for (const row of this) if (matches(row)) return row;
     return undefined;
@@ -134,4 +171,9 @@ export class CowTableView<R extends Row> {
       if (row !== undefined) yield row;
     }
   }
+}
+
+/** Whether a row other than that with this id has the name. */
+export function isNameTaken<R extends Row>(table: CowTable<R>, name: string, id: string): boolean {
+  return (table.named(name)?.id ?? id) !== id;
 }

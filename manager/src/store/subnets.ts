@@ -29,14 +29,18 @@ export function freeSubnet(view: StoreView, taken: Cidr[]): Cidr | undefined {
 function firstOutside(view: StoreView, taken: Cidr[]): Cidr | undefined {
   const { defaultAddrPool, subnetSize } = view.cluster();
   const size = subnetSize || DEFAULT_SUBNET_SIZE;
+  const ascending = taken.toSorted((a, b) => (a.base >>> 0) - (b.base >>> 0) || a.size - b.size);
   for (const text of defaultAddrPool.length > 0 ? defaultAddrPool : DEFAULT_POOLS) {
     const pool = parseCidr(text);
     if (!pool || pool.size > size) continue;
     const step = 2 ** (32 - size);
+    let next = 0;
     for (let i = 0; i < 2 ** (size - pool.size); ) {
       const range = { base: (pool.base + i * step) | 0, size };
-      const conflict = taken.find((t) => overlaps(t, range));
-      if (!conflict) return range;
+      const isPassed = (t: Cidr | undefined) => t && t.base >>> 0 < range.base >>> 0 && !overlaps(t, range);
+      while (isPassed(ascending[next])) next++;
+      const conflict = ascending[next];
+      if (!conflict || !overlaps(conflict, range)) return range;
       // Skip the whole conflicting subnet.
       const span = conflict.size < size ? 2 ** (size - conflict.size) : 1;
       i = (Math.floor(i / span) + 1) * span;

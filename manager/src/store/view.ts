@@ -60,30 +60,30 @@ export class StoreView {
   }
 
   nodes(): Node[] {
-    return [...this.parts.nodes];
+    return this.parts.nodes.list();
   }
   node(id: string): Node | undefined {
     return this.parts.nodes.get(id);
   }
 
   services(): Service[] {
-    return [...this.parts.services];
+    return this.parts.services.list();
   }
   service(id: string): Service | undefined {
     return this.parts.services.get(id);
   }
   serviceByName(name: string): Service | undefined {
-    return this.parts.services.find((s) => s.spec?.name === name);
+    return this.parts.services.named(name);
   }
 
   networks(): Network[] {
-    return [...this.parts.networks];
+    return this.parts.networks.list();
   }
   network(id: string): Network | undefined {
     return this.parts.networks.get(id);
   }
   networkByName(name: string): Network | undefined {
-    return this.parts.networks.find((n) => n.spec?.name === name);
+    return this.parts.networks.named(name);
   }
   /** The network of the routing mesh. */
   ingressNetwork(): Network | undefined {
@@ -91,27 +91,27 @@ export class StoreView {
   }
 
   secrets(): Secret[] {
-    return [...this.parts.secrets];
+    return this.parts.secrets.list();
   }
   secret(id: string): Secret | undefined {
     return this.parts.secrets.get(id);
   }
   secretByName(name: string): Secret | undefined {
-    return this.parts.secrets.find((s) => s.spec?.name === name);
+    return this.parts.secrets.named(name);
   }
 
   configs(): Config[] {
-    return [...this.parts.configs];
+    return this.parts.configs.list();
   }
   config(id: string): Config | undefined {
     return this.parts.configs.get(id);
   }
   configByName(name: string): Config | undefined {
-    return this.parts.configs.find((c) => c.spec?.name === name);
+    return this.parts.configs.named(name);
   }
 
   volumes(): VolumeRecord[] {
-    return [...this.parts.volumes];
+    return this.parts.volumes.list();
   }
   volume(name: string): VolumeRecord | undefined {
     return this.parts.volumes.get(name);

@@ -43,7 +43,7 @@ export class Locations {
   private constructor(view: StoreView) {
     this.#view = view;
     for (const service of view.services()) {
-      const mounts = dataMounts(service.spec);
+      const mounts = service.spec?.task?.container?.mounts.length ? dataMounts(service.spec) : [];
       if (mounts.length === 0) continue;
       for (const { source } of mounts) if (!isTemplate(source)) add(this.#services, source, service);
       for (const task of view.recordsOfService(service.id)) {

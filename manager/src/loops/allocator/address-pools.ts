@@ -1,4 +1,4 @@
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Network, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type ChangeSet,
   type Cidr,
@@ -26,7 +26,7 @@ export class AddressPools {
   sync(view: StoreView, changed: ChangeSet): void {
     const follows = !changed.full && changed.from === this.index;
     this.index = view.index;
-    if (!follows || changed.networks.size > 0) {
+    if (!follows) {
       this.rebuild(view);
       return;
     }
@@ -40,6 +40,10 @@ export class AddressPools {
     for (const { after } of changed.services.values())
       for (const vip of after?.virtualIps ?? []) this.mark(vip.networkId, vip.address, true);
     for (const { after } of changed.nodes.values()) this.ofNode(after, true);
+    for (const [id, { after }] of changed.networks) {
+      if (after) this.ofNetwork(after);
+      else this.pools.delete(id);
+    }
   }
 
   /** Takes a free address of the subnet, or of the part `ipRange` of it; undefined if there is none. */
@@ -88,9 +92,7 @@ export class AddressPools {
   private rebuild(view: StoreView) {
     this.pools = new Map();
     this.tentative = [];
-    for (const { id, gateway, spec } of view.networks())
-      for (const address of [gateway, ...Object.values(spec?.auxAddresses ?? {})])
-        this.mark(id, address, true);
+    for (const network of view.networks()) this.ofNetwork(network);
     for (const node of view.nodes()) this.ofNode(node, true);
     for (const { virtualIps } of view.services()) {
       for (const vip of virtualIps) this.mark(vip.networkId, vip.address, true);
@@ -104,6 +106,10 @@ export class AddressPools {
         this.poolOf(networkId).last = task.addressAt(n);
       });
     }
+  }
+
+  private ofNetwork({ id, gateway, spec }: Network) {
+    for (const address of [gateway, ...Object.values(spec?.auxAddresses ?? {})]) this.mark(id, address, true);
   }
 
   private ofTask(task: TaskRecord, taken: boolean) {

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ChangeSet, StoreView } from "../../store/mod.ts";
 import { canRecordVolumes, dataVolumes, Locations, putVolume } from "../../volumes/mod.ts";
 import type { Loop } from "../loop.ts";
@@ -19,7 +20,12 @@ export const volumes: Loop = (view, changed) => {
 };
 
 function changedVolumes(view: StoreView, changed: ChangeSet): Set<string> {
-  if (changed.full || changed.nodes.size > 0 || changed.services.size > 0) return Locations.of(view).names();
+  const hasMounts = (service: Service | undefined) =>
+    [service?.spec, service?.previousSpec].some((spec) => spec?.task?.container?.mounts.length);
+  const ofServices = changed.services
+    .values()
+    .some(({ before, after }) => hasMounts(before) || hasMounts(after));
+  if (changed.full || changed.nodes.size > 0 || ofServices) return Locations.of(view).names();
   const names = new Set(changed.volumes.keys());
   for (const { before, after } of changed.tasks.values())
     for (const name of dataVolumes(view, (after ?? before)!)) names.add(name);
