@@ -19,5 +19,7 @@ export class DaemonError extends Error {
 /** The text that is printed for an error: it shows whether the daemon or this program reports it. */
 export function errorText(error: unknown): string {
   const daemon = error instanceof DaemonError && error.status > 0;
-  return `${daemon ? "Error response from daemon" : "creel"}: ${(error as Error).message}`;
+  // One error, and those of older daemons, have this prefix for the sake of Docker's clients.
+  const message = (error as Error).message.replace(/rpc error: code = \w+ desc = /, "");
+  return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }

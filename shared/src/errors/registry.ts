@@ -356,38 +356,38 @@ export const registry = {
   service_name_taken: {
     status: 409,
     grpc: EXISTS,
-    text: "rpc error: code = AlreadyExists desc = name conflicts with an existing object: service {name} already exists",
+    text: "name conflicts with an existing object: service {name} already exists",
   },
   network_name_taken: { status: 409, grpc: EXISTS, text: "network with name {name} already exists" },
   secret_name_taken: {
     status: 409,
     grpc: EXISTS,
-    text: "rpc error: code = AlreadyExists desc = secret {name} already exists",
+    text: "secret {name} already exists",
   },
   config_name_taken: {
     status: 409,
     grpc: EXISTS,
-    text: "rpc error: code = AlreadyExists desc = config {name} already exists",
+    text: "config {name} already exists",
   },
   secret_in_use: {
     status: 400,
     grpc: INVALID,
-    text: "rpc error: code = InvalidArgument desc = secret '{name}' is in use by the following {services}",
+    text: "secret '{name}' is in use by the following {services}",
   },
   config_in_use: {
     status: 400,
     grpc: INVALID,
-    text: "rpc error: code = InvalidArgument desc = config '{name}' is in use by the following {services}",
+    text: "config '{name}' is in use by the following {services}",
   },
   secret_not_found: {
     status: 400,
     grpc: INVALID,
-    text: "rpc error: code = InvalidArgument desc = secret not found: {name}",
+    text: "secret not found: {name}",
   },
   config_not_found: {
     status: 400,
     grpc: INVALID,
-    text: "rpc error: code = InvalidArgument desc = config not found: {name}",
+    text: "config not found: {name}",
   },
   rebalance_under_way: {
     status: 409,
@@ -441,33 +441,34 @@ export const registry = {
   out_of_sequence: {
     status: 500,
     grpc: INVALID,
+    // Clients of Docker compare this whole text, to know that they should try again.
     text: "rpc error: code = Unknown desc = update out of sequence",
   },
   node_not_down: {
     status: 400,
     grpc: PRECONDITION,
-    text: "rpc error: code = FailedPrecondition desc = node {id} is not down and can't be removed",
+    text: "node {id} is not down and can't be removed",
   },
   node_is_manager: {
     status: 400,
     grpc: PRECONDITION,
-    text: "rpc error: code = FailedPrecondition desc = node {id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
+    text: "node {id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal",
   },
   swarm_network_in_use: {
     status: 403,
     grpc: PRECONDITION,
-    text: "rpc error: code = FailedPrecondition desc = network {id} is in use by {user}",
+    text: "network {id} is in use by {user}",
   },
   network_attached: {
     status: 403,
     grpc: PRECONDITION,
-    text: "rpc error: code = FailedPrecondition desc = network {id} is in use by container {container} on node {node}",
+    text: "network {id} is in use by container {container} on node {node}",
     hint: "remove the container, or disconnect it with docker network disconnect",
   },
   network_not_attachable: {
     status: 403,
     grpc: DENIED,
-    text: "Could not attach to network {name}: rpc error: code = PermissionDenied desc = network {name} not manually attachable",
+    text: "Could not attach to network {name}: network {name} not manually attachable",
     hint: "only services can use this network; to connect single containers, create one with docker network create --driver overlay --attachable",
   },
   network_failed: {
