@@ -11,6 +11,8 @@ const wanted = [
   { program: "getfattr", packages: ["attr"] },
   { program: "nft", packages: ["nftables"] },
   { program: "conntrack", packages: ["conntrack"] },
+  { program: "/usr/sbin/sshd", packages: ["openssh-server", "openssh-client"] },
+  { program: "sudo", packages: ["sudo"] },
   { program: "zsh", packages: ["zsh"] },
   { program: "fish", packages: ["fish"] },
   { program: "runc", packages: ["runc"] },

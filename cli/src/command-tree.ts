@@ -65,6 +65,7 @@ const swarmSettings = () => import("./commands/swarm/settings.ts");
 const planning = () => import("./commands/plan/planned.ts");
 const why = () => import("./commands/why/why.ts");
 const contexts = () => import("./commands/context/contexts.ts");
+const contextFiles = () => import("./commands/context/transfer.ts");
 const stacks = () => import("./commands/stack/stacks.ts");
 const stackDeploy = () => import("./commands/stack/deploy.ts");
 const backups = () => import("./commands/cluster/backup.ts");
@@ -267,10 +268,13 @@ export const groups: CommandGroup[] = [
     summary: "named daemons, shared with docker",
     commands: [
       command("create", "create a context", async () => (await contexts()).create),
+      command("export", "write a context to a file", async () => (await contextFiles()).exportContext),
+      command("import", "create a context from a file", async () => (await contextFiles()).importContext),
       command("inspect", "show all that is known of contexts", async () => (await contexts()).inspect),
       command("ls", "list contexts", async () => (await contexts()).ls, "list"),
-      command("rm", "remove contexts", async () => (await contexts()).rm),
+      command("rm", "remove contexts", async () => (await contexts()).rm, "remove"),
       command("show", "print the current context's name", async () => (await contexts()).show),
+      command("update", "change a context", async () => (await contexts()).update),
       command("use", "make a context the current one", async () => (await contexts()).use),
     ],
   },
@@ -426,6 +430,11 @@ export const groups: CommandGroup[] = [
       info,
       events,
       command("prune", "remove unused data", async () => (await import("./commands/system/prune.ts")).prune),
+      command(
+        "dial-stdio",
+        "connect standard input and output to the daemon, for ssh://",
+        async () => (await import("./commands/system/dial-stdio.ts")).dialStdio,
+      ),
       command("df", "show disk usage", async () => (await import("./commands/system/df.ts")).df),
     ],
   },

@@ -10,7 +10,7 @@ import type { GlobalOptions } from "./global-options.ts";
 export function makeProgram(): Command {
   const program = new Command("creel")
     .description("run containers and services on one machine or a cluster")
-    .option("-H, --host <address>", "address of the daemon: unix://PATH or tcp://HOST:PORT")
+    .option("-H, --host <address>", "address of the daemon: ssh://USER@HOST, unix://PATH or tcp://HOST:PORT")
     .option("-c, --context <name>", "context to use (see creel context)")
     .option("--tls", "use TLS without verifying the daemon's certificate")
     .option("--tlsverify", "use TLS and verify the daemon's certificate")

@@ -3,7 +3,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ContextStore } from "../src/config/contexts.ts";
-import { contextName, parseAddress, resolveHost } from "../src/rest/host.ts";
+import { parseAddress } from "../src/rest/address.ts";
+import { contextName, resolveHost } from "../src/rest/host.ts";
 
 describe("the daemon's address", () => {
   let dir = "";
@@ -24,7 +25,23 @@ describe("the daemon's address", () => {
       port: 2375,
     });
     assert.deepEqual(parseAddress("tcp://[::1]:80"), { host: "::1", port: 80 });
-    for (const bad of ["ftp://x", "tcp://", "ssh://host"]) assert.throws(() => parseAddress(bad), /host|ssh/);
+    assert.deepEqual(parseAddress("ssh://me@[::1]:22/run/x.sock"), {
+      ssh: { user: "me", host: "::1", port: 22, socketPath: "/run/x.sock" },
+    });
+    for (const bad of [
+      "ftp://x",
+      "tcp://",
+      "ssh://",
+      "ssh://-v",
+      "ssh://a b",
+      "ssh://a/x;y",
+      "ssh://a:70000",
+    ])
+      assert.throws(() => parseAddress(bad), /use ssh:/);
+    assert.throws(
+      () => parseAddress("ssh://me:hunter2@a"),
+      (error: Error) => !error.message.includes("hunter2"),
+    );
   });
 
   it("uses docker's certificates with DOCKER_TLS_VERIFY", () => {

@@ -4,7 +4,8 @@ import { formatList, type ListOptions, type ListView } from "../src/output/listi
 import { compareNatural } from "../src/output/natural-order.ts";
 import { pretty } from "../src/output/pretty.ts";
 import { hasColour } from "../src/output/style.ts";
-import { formatTable, truncate } from "../src/output/text-table.ts";
+import { formatTable } from "../src/output/text-table.ts";
+import { truncate } from "../src/output/text-width.ts";
 
 interface Thing {
   id: string;
@@ -67,18 +68,94 @@ describe("tables", () => {
       "ID    NAME\nabc   x",
     );
   });
-  for (const width of [40, 50, 60, 75]) {
-    it(`fit ${width} columns, and keep rigid columns`, () => {
-      const text = formatTable(rows, { width, flexible: (i) => i > 0 });
-      for (const line of text.split("\n")) assert.ok([...line].length <= width, line);
-      assert.match(text, /abcdefghijkl/);
-      assert.match(text, /…/);
-    });
-  }
-  it("drop empty columns before cells become unreadable", () => {
-    const some = rows.map((row, i) => [...row, i === 0 ? "EMPTY" : ""]);
-    assert.match(formatTable(some, { width: 100 }), /EMPTY/);
-    assert.doesNotMatch(formatTable(some, { width: 52 }), /EMPTY/);
+  const at80 = (table: string[][], chosen = false) => {
+    const text = formatTable(table, { width: 80, chosen });
+    for (const line of text.split("\n")) assert.ok([...line].length <= 80, text);
+    return text;
+  };
+  const id = "k3v9x0q2m7ab";
+  const keeps = (text: string, ...parts: string[]) => {
+    for (const part of parts) assert.ok(text.includes(part), `${part} is not in\n${text}`);
+  };
+  it("keep the names, nodes, states and errors of tasks, and give up ids", () => {
+    const image = "registry.example.com/shop/web:2026-12-01";
+    const text = at80([
+      ["ID", "NAME", "IMAGE", "NODE", "DESIRED STATE", "CURRENT STATE", "ERROR", "PORTS"],
+      [id, "shop_web.1", image, "node1", "Running", "Running about a minute ago", "", ""],
+      [
+        id,
+        " \\_ shop_web.1",
+        image,
+        "node3",
+        "Shutdown",
+        "Failed 2 minutes ago",
+        '"task: non-zero exit (1)"',
+        "",
+      ],
+      [id, "shop_web.2", image, "node2", "Running", "Running 5 seconds ago", "", ""],
+    ]);
+    keeps(text, " \\_ shop_web.1", "shop_web.2", "node3", "Running about a minute ago", "non-zero exit (1)");
+    assert.doesNotMatch(text, /k3v9|PORTS|…/);
+  });
+  it("keep every port whole", () => {
+    const ports = ["0.0.0.0:8080->80/tcp", "[::]:8080->80/tcp", "0.0.0.0:8443->443/tcp"];
+    const text = at80([
+      ["CONTAINER ID", "IMAGE", "COMMAND", "CREATED", "STATUS", "PORTS", "NAMES"],
+      [
+        id,
+        "nginx:1.27",
+        '"nginx -g daemon of…"',
+        "2 hours ago",
+        "Up 2 hours (healthy)",
+        ports.join(", "),
+        "front-door",
+      ],
+    ]);
+    keeps(text, ...ports, "nginx:1.27", "Up 2 hours (healthy)", "front-door");
+  });
+  it("keep numbers whole", () => {
+    const numbers = ["100.25%", "123.4MiB / 7.653GiB", "12.3MB / 45.6MB", "1234"];
+    const text = at80([
+      ["CONTAINER ID", "NAME", "CPU %", "MEM USAGE / LIMIT", "MEM %", "NET I/O", "BLOCK I/O", "PIDS"],
+      [
+        id,
+        `shop_web.1.${id}${id}z`,
+        numbers[0]!,
+        numbers[1]!,
+        "1.57%",
+        numbers[2]!,
+        "1.2MB / 0B",
+        numbers[3]!,
+      ],
+    ]);
+    keeps(text, ...numbers, "shop_web.1");
+  });
+  it("shorten an id to a prefix that commands take, and keep its mark", () => {
+    const text = at80([
+      ["ID", "HOSTNAME", "STATUS", "AVAILABILITY", "MANAGER STATUS", "ENGINE VERSION"],
+      [`${id}${id}z *`, "node1", "Ready", "Active", "Leader", "0.3.0"],
+    ]);
+    assert.match(text, /^k3v9x0q2m7ab\w* \* +node1 +Ready +Active +Leader +0\.3\.0$/m);
+  });
+  it("keep the id of an image without a name, the end of a long name, and columns that the user chose", () => {
+    const long = `registry.example.com/${"team/".repeat(14)}web`;
+    const images = at80([
+      ["REPOSITORY", "TAG", "IMAGE ID", "CREATED", "SIZE"],
+      [long, "latest", "0123456789ab", "2 hours ago", "187MB"],
+      ["<none>", "<none>", id, "3 hours ago", "187MB"],
+    ]);
+    keeps(images, id.slice(0, 10), "/web ", "187MB");
+    keeps(
+      at80(
+        [
+          ["ID", "COMMAND", "NAME"],
+          [id, long, long],
+        ],
+        true,
+      ),
+      id.slice(0, 10),
+      "COMMAND",
+    );
   });
   it("are not cut if there is room", () => {
     assert.equal(formatTable(rows, { width: 200 }), formatTable(rows));

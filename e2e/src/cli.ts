@@ -90,6 +90,11 @@ export function cliFor(program: "docker" | "creel", socket: string, env: NodeJS.
   return cli(path, ["-H", `unix://${socket}`], env);
 }
 
+/** `docker` or `creel` with the daemon that the environment or a context selects. */
+export function cliWith(program: "docker" | "creel", env: NodeJS.ProcessEnv): Cli {
+  return cli(program === "creel" ? join(root, "bin/creel") : program, [], env);
+}
+
 /** Runs a program of this checkout or of the machine. */
 export function program(
   path: string,

@@ -314,8 +314,9 @@ describe("creel on one node", function () {
       const { output } = await terminal.run("creel ps");
       const line = output.split("\n").find((each) => each.includes("a-con"))!;
       assert.ok(line.length <= 80 && line.includes("…"), output);
-      const running = (await cli.ok("ps", "-q")).split("\n").length;
-      assert.equal(output.split("\n").length, 1 + running, output);
+      assert.ok(line.endsWith("holds-it"), output);
+      const tasks = (await terminal.run("creel service ps fine")).output;
+      assert.match(tasks, /fine\.1 .* node\d .*\n.*fine\.2 /);
       assert.match(
         (await terminal.run("creel ps --no-trunc --format '{{.Names}}' | cat")).output.replaceAll("\n", ""),
         new RegExp(long),

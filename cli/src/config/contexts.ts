@@ -20,7 +20,34 @@ export interface Certificates {
   cert?: Buffer;
   key?: Buffer;
 }
-const TLS_FILES = { ca: "ca.pem", cert: "cert.pem", key: "key.pem" } as const;
+/** The files of a context's certificates. */
+export const TLS_FILES = { ca: "ca.pem", cert: "cert.pem", key: "key.pem" } as const;
+
+/** The key of `Metadata` with all managers of a context, separated by commas. Docker keeps it, and uses only `Host`. */
+const HOSTS = "creel.hosts";
+
+/** The addresses of a context, in the order in which they are tried. */
+export function hostsOf({ Metadata, Endpoints }: StoredContext): string[] {
+  const first = Endpoints.docker?.Host;
+  const listed = Metadata?.[HOSTS];
+  const all = typeof listed === "string" ? listed.split(",") : [];
+  // If docker has pointed the context elsewhere, the list is that of another cluster.
+  return first ? [...new Set([first, ...(all.includes(first) ? all : [])])] : [];
+}
+
+/** A context with these addresses instead of its own. */
+export function withHosts(context: StoredContext, addresses: string[]): StoredContext {
+  const hosts = [...new Set(addresses)];
+  const { [HOSTS]: _, ...metadata } = context.Metadata ?? {};
+  return {
+    ...context,
+    Metadata: hosts.length > 1 ? { ...metadata, [HOSTS]: hosts.join(",") } : metadata,
+    Endpoints: {
+      ...context.Endpoints,
+      docker: { SkipTLSVerify: false, ...context.Endpoints.docker, Host: hosts[0] ?? "" },
+    },
+  };
+}
 
 const digest = (name: string) => createHash("sha256").update(name).digest("hex");
 
@@ -57,6 +84,12 @@ export class ContextStore {
       const data = tls[kind as keyof Certificates];
       if (data !== undefined) writeAtomically(join(this.tlsPath(context.Name), "docker", file), data, 0o600);
     }
+  }
+
+  /** Changes the addresses of a context. */
+  changeHosts(name: string, change: (addresses: string[]) => string[]): void {
+    const context = this.get(name);
+    this.save(withHosts(context, change(hostsOf(context))), {});
   }
 
   remove(name: string): void {

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { terminalWidth } from "./style.ts";
-import { formatTable, truncate } from "./text-table.ts";
+import { formatTable } from "./text-table.ts";
+import { truncate } from "./text-width.ts";
 
 /** Options of commands that list objects. */
 export interface ListOptions {
@@ -20,8 +21,6 @@ export interface ListView<T> {
   columns: string[];
   /** The placeholder that `--quiet` prints (default: ID). */
   quiet?: string;
-  /** Columns that are not cut to fit the terminal (default: those with ids and states). */
-  rigid?: string[];
 }
 
 /** Adds the options of a list to a command. */
@@ -39,7 +38,7 @@ export async function formatList<T>(items: T[], view: ListView<T>, o: ListOption
     if (o.quiet) return items.map((item) => String(view.fields[view.quiet ?? "ID"]!(item)));
     const head = view.columns.map((name) => view.headings[name]!);
     const rows = items.map((item) => view.columns.map((name) => singleLine(view.fields[name]!(item))));
-    return fitToTerminal([head, ...rows], view, o, (i) => view.columns[i]!);
+    return fitToTerminal([head, ...rows], o, false);
   }
   const data = items.map((item) => templateFields(view, item));
   const { json, template } = await import("@creel/shared/template");
@@ -52,7 +51,7 @@ export async function formatList<T>(items: T[], view: ListView<T>, o: ListOption
   if (!isTable) return data.map(render);
   const head = render(templateHeadings(view));
   const rows = [head, ...data.map(render)].map((line) => line.split("\t").map(singleLine));
-  return fitToTerminal(rows, view, o, (i) => fieldForHeading(view, rows[0]![i]));
+  return fitToTerminal(rows, o, true);
 }
 
 /** Formats one object with a Go template, or as JSON. */
@@ -61,24 +60,11 @@ export async function formatObject(data: unknown, format: string): Promise<strin
   return format === "json" ? json(data) : template(format)(data);
 }
 
-function fitToTerminal<T>(
-  rows: string[][],
-  view: ListView<T>,
-  o: ListOptions,
-  fieldAt: (column: number) => string | undefined,
-): string[] {
-  const rigid = new Set(view.rigid ?? ["ID", "Status", "State", "Replicas", "Size"]);
+function fitToTerminal(rows: string[][], o: ListOptions, chosen: boolean): string[] {
   const width = o.trunc === false ? undefined : terminalWidth();
-  const columns = Math.max(...rows.map((row) => row.length));
+  const columns = rows.reduce((most, row) => Math.max(most, row.length), 0);
   const padded = rows.map((row) => [...row, ...Array<string>(columns - row.length).fill("")]);
-  return formatTable(padded, {
-    ...(width !== undefined && { width }),
-    flexible: (i) => !rigid.has(fieldAt(i) ?? ""),
-  }).split("\n");
-}
-
-function fieldForHeading<T>(view: ListView<T>, heading: string | undefined): string | undefined {
-  return Object.keys(view.headings).find((name) => view.headings[name] === heading?.trim());
+  return formatTable(padded, { width, chosen }).split("\n");
 }
 
 function templateFields<T>(view: ListView<T>, item: T): Record<string, unknown> {

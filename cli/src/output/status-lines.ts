@@ -1,5 +1,5 @@
 import { paint } from "./style.ts";
-import { truncate } from "./text-table.ts";
+import { truncate } from "./text-width.ts";
 
 /**
  * Progress on standard output. On a terminal the lines are updated in place; elsewhere each change prints a new line.

@@ -2,7 +2,7 @@ import type { Readable } from "node:stream";
 import type { WriteStream } from "node:tty";
 import { DaemonError } from "../error.ts";
 import { jsonLines } from "../rest/client.ts";
-import { truncate } from "./text-table.ts";
+import { truncate } from "./text-width.ts";
 
 /** A message in the progress stream of a pull or push. */
 interface TransferMessage {

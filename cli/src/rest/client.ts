@@ -2,7 +2,7 @@ import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { DaemonError } from "../error.ts";
-import type { Host } from "./host.ts";
+import { addressOf, type Host, unreachable } from "./address.ts";
 import { apiPath } from "./path.ts";
 
 const API = "/v1.51";
@@ -21,7 +21,8 @@ export class Client {
   constructor(host: Host, headers: Record<string, string> = {}, connect?: () => Promise<Socket>) {
     this.host = host;
     this.#headers = headers;
-    this.#connect = connect;
+    const dial = async (): Promise<Socket> => (await import("./dial.ts")).dial(host);
+    this.#connect = connect ?? (host.ssh || host.others ? dial : undefined);
   }
 
   /** A client of the node that runs a task, for requests about the task's container. */
@@ -32,7 +33,7 @@ export class Client {
 
   /** A client of the same daemon that adds these headers to each request. */
   with(headers: Record<string, string>): Client {
-    return new Client(this.host, { ...this.#headers, ...headers });
+    return new Client(this.host, { ...this.#headers, ...headers }, this.#connect);
   }
 
   async get<T>(path: string, query?: Query): Promise<T> {
@@ -72,7 +73,7 @@ export class Client {
         },
         signal,
       );
-      req.on("error", (error) => reject(this.#unreachable(error)));
+      req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("response", (res) => {
         if (res.statusCode! < 400) return resolve(res);
         readText(res).then(
@@ -102,7 +103,7 @@ export class Client {
         ...(json !== undefined && { "content-type": "application/json" }),
         "content-length": json === undefined ? 0 : Buffer.byteLength(json),
       });
-      req.on("error", (error) => reject(this.#unreachable(error)));
+      req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("upgrade", (res, socket, head) => {
         resolve({
           socket,
@@ -143,11 +144,11 @@ export class Client {
       return builtin("node:https").request({ ...options, ...tls });
     } catch (error) {
       const reason = (error as Error).message;
-      throw new DaemonError(0, `the certificates for ${this.#address} cannot be used: ${reason}`);
+      throw new DaemonError(0, `the certificates for ${addressOf(this.host)} cannot be used: ${reason}`);
     }
   }
 
-  /** A request on a connection that the daemon forwards. */
+  /** A request on a connection that `#connect` opens. */
   #forwarded(
     method: string,
     path: string,
@@ -168,23 +169,6 @@ export class Client {
       },
       ...(signal && { signal }),
     });
-  }
-
-  get #address(): string {
-    const { socketPath, host, port } = this.host;
-    return socketPath ? `unix://${socketPath}` : `tcp://${host}:${port}`;
-  }
-
-  #unreachable(error: Error): Error {
-    const code = (error as NodeJS.ErrnoException).code;
-    if (code === undefined || error instanceof DaemonError) return error;
-    const reason =
-      code === "EACCES"
-        ? "permission denied: are you root, or in the socket's group?"
-        : this.host.tls && code !== "ECONNREFUSED"
-          ? error.message
-          : "is creeld running?";
-    return new DaemonError(0, `cannot connect to the daemon at ${this.#address}: ${reason}`);
   }
 }
 

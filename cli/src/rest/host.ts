@@ -1,21 +1,12 @@
 import { existsSync, readFileSync } from "node:fs";
 import { pemOf } from "@creel/shared/text";
-import { type Certificates, ContextStore, DEFAULT, readCertificates } from "../config/contexts.ts";
+import { type Certificates, ContextStore, DEFAULT, hostsOf, readCertificates } from "../config/contexts.ts";
 import { configDir } from "../config/files.ts";
 import type { GlobalOptions } from "../global-options.ts";
 import { invalid } from "../invalid.ts";
-
-/** The daemon's address, as options of `node:http`. */
-export interface Host {
-  socketPath?: string;
-  host?: string;
-  port?: number;
-  tls?: Certificates & { rejectUnauthorized: boolean };
-}
+import { type Host, parseAddress } from "./address.ts";
 
 const DEFAULT_SOCKETS = ["/run/creel/creel.sock", "/var/run/docker.sock"];
-const PORT = 2375;
-const TLS_PORT = 2376;
 
 /**
  * The name of the context in use: `--context`, else DOCKER_CONTEXT, else the current one. An explicit host stands for
@@ -44,33 +35,15 @@ export function defaultAddress(global: GlobalOptions, env: NodeJS.ProcessEnv = p
 export function resolveHost(global: GlobalOptions = {}, env: NodeJS.ProcessEnv = process.env): Host {
   const name = contextName(global, env);
   if (name === DEFAULT) return parseAddress(defaultAddress(global, env), tlsOf(global, env));
-  const store = new ContextStore(configDir(env));
-  const { Host: address, SkipTLSVerify: skip } = store.get(name).Endpoints.docker ?? {};
-  if (!address) throw invalid(`context "${name}" has no host: create it again with --docker host=ADDRESS`);
+  const dir = configDir(env);
+  const store = new ContextStore(dir);
+  const context = store.get(name);
   const stored = store.certificates(name);
-  return parseAddress(address, stored && { ...stored, rejectUnauthorized: !skip });
-}
-
-/** Parses `unix://PATH`, `tcp://HOST:PORT`, `HOST:PORT` or `https://HOST:PORT`. */
-export function parseAddress(text: string, tls?: Host["tls"]): Host {
-  const [scheme, rest = ""] = text.includes("://") ? text.split(/:\/\/(.*)/s) : ["tcp", text];
-  if (scheme === "unix") return { socketPath: rest };
-  if (scheme === "ssh")
-    throw invalid(
-      `${text}: creel does not support ssh: forward the daemon's socket with ssh -L, and give its path with -H`,
-    );
-  if (scheme !== "tcp" && scheme !== "http" && scheme !== "https")
-    throw invalid(`unable to parse docker host \`${text}\`: use unix://PATH or tcp://HOST:PORT`);
-  const url = URL.parse(`http://${rest}`);
-  if (url === null || url.hostname === "")
-    throw invalid(`unable to parse docker host \`${text}\`: use unix://PATH or tcp://HOST:PORT`);
-  const secure = tls ?? (scheme === "https" ? { rejectUnauthorized: true } : undefined);
-  const port = Number(/:(\d+)(?:\/|$)/.exec(rest)?.[1] ?? 0);
-  return {
-    host: url.hostname.replace(/^\[|\]$/g, ""),
-    port: port || (secure ? TLS_PORT : PORT),
-    ...(secure && { tls: secure }),
-  };
+  const tls = stored && { ...stored, rejectUnauthorized: !context.Endpoints.docker?.SkipTLSVerify };
+  const addresses = new Map(hostsOf(context).map((address) => [parseAddress(address, tls), address]));
+  const [first, ...others] = addresses.keys();
+  if (!first) throw invalid(`context "${name}" has no host: create it again with --docker host=ADDRESS`);
+  return others.length === 0 ? first : { ...first, others, context: { name, dir, addresses } };
 }
 
 function tlsOf(global: GlobalOptions, env: NodeJS.ProcessEnv): Host["tls"] {

@@ -17,6 +17,7 @@ import {
 } from "../../options/values.ts";
 import { humanSize } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
+import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
 import { type BuildContext, openContext } from "./context.ts";
 import { followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
@@ -123,7 +124,7 @@ async function send(context: Context, source: BuildContext, o: BuildOptions, liv
   const stopProgress = live && source.body ? showUpload(source) : () => {};
   const response = await client
     .with({ "x-registry-config": header })
-    .stream("POST", `/build?${buildQuery(o, source, daemonOf(context))}`, undefined, source.body)
+    .stream("POST", `/build?${buildQuery(o, source, addressOf(context.client.host))}`, undefined, source.body)
     .catch((error: Error) => {
       const line = Number(/\bon line (\d+)/.exec(error.message)?.[1]);
       if (source.source && line > 0) warn(sourceLines(source.source, { start: line, end: line }));
@@ -152,11 +153,6 @@ function showUpload(source: BuildContext): () => void {
 function isLive(progress: BuildOptions["progress"]): boolean {
   if (progress !== "auto") return progress === "tty";
   return Boolean(process.stdout.isTTY) && process.env.TERM !== "dumb";
-}
-
-/** The daemon's address, by which docker's configuration file names proxies. */
-function daemonOf({ client: { host } }: Context): string {
-  return host.socketPath ? `unix://${host.socketPath}` : `tcp://${host.host}:${host.port}`;
 }
 
 function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): URLSearchParams {

@@ -121,6 +121,5 @@ function view(o: LsOptions): ListView<Container> {
       "Names",
       ...(o.size ? ["Size"] : []),
     ],
-    rigid: ["ID", "RunningFor", "Status", "Size"],
   };
 }

@@ -97,6 +97,5 @@ export function view(o: ListOptions): ListView<ContainerUsage> {
       PIDs: "PIDS",
     },
     columns: ["ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"],
-    rigid: ["ID", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"],
   };
 }

@@ -1,13 +1,22 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { pemOf } from "@creel/shared/text";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { type Certificates, ContextStore, DEFAULT, type StoredContext } from "../../config/contexts.ts";
+import {
+  type Certificates,
+  ContextStore,
+  checkName,
+  DEFAULT,
+  hostsOf,
+  type StoredContext,
+  withHosts,
+} from "../../config/contexts.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
-import { contextName, defaultAddress, parseAddress } from "../../rest/host.ts";
+import { parseAddress } from "../../rest/address.ts";
+import { contextName, defaultAddress } from "../../rest/host.ts";
 
 interface Row {
   name: string;
@@ -42,11 +51,11 @@ export function ls(command: Command, bind: Bind): void {
     bind(async ({ globalOptions, print }: Context, o: ListOptions) => {
       const current = contextName(globalOptions);
       const all = [defaultContext(globalOptions), ...new ContextStore().list()];
-      const rows = all.map(({ Name, Metadata, Endpoints }) => ({
-        name: Name,
-        description: Metadata.Description ?? "",
-        host: Endpoints.docker?.Host ?? "",
-        current: Name === current,
+      const rows = all.map((context) => ({
+        name: context.Name,
+        description: context.Metadata?.Description ?? "",
+        host: hostsOf(context).join(", "),
+        current: context.Name === current,
       }));
       for (const line of await formatList(rows, view, o)) print(line);
     }),
@@ -54,7 +63,8 @@ export function ls(command: Command, bind: Bind): void {
   examples(command, "creel context ls");
 }
 
-function defaultContext(globalOptions: Context["globalOptions"]): StoredContext {
+/** The context that stands for DOCKER_HOST or this machine's daemon. */
+export function defaultContext(globalOptions: Context["globalOptions"]): StoredContext {
   return {
     Name: DEFAULT,
     Metadata: { Description: "DOCKER_HOST, or else this machine's daemon" },
@@ -70,51 +80,87 @@ interface CreateOptions {
   from?: string;
 }
 
+const DOCKER_FIELDS = "host=…[,host=…][,ca=FILE,cert=FILE,key=FILE][,skip-tls-verify=true]";
+
 export function create(command: Command, bind: Bind): void {
   command
     .argument("<name>")
     .option("--description <text>", "description of the context")
-    .option("--docker <fields>", "host=…[,ca=FILE,cert=FILE,key=FILE][,skip-tls-verify=true]")
+    .option("--docker <fields>", DOCKER_FIELDS)
     .option("--from <context>", "copy another context")
     .action(
       bind(({ globalOptions, print, warn }: Context, name: string, o: CreateOptions) => {
         const store = new ContextStore();
         if (store.find(name) !== undefined) throw invalid(`context "${name}" already exists`);
-        const { endpoint, tls } = endpointOf(store, globalOptions, o);
-        store.save(
-          {
-            Name: name,
-            Metadata: o.description === undefined ? {} : { Description: o.description },
-            Endpoints: { docker: endpoint },
-          },
-          tls,
-        );
+        const endpoint = endpointOf(store, globalOptions, o);
+        const Metadata = o.description === undefined ? {} : { Description: o.description };
+        store.save(withEndpoint({ Name: name, Metadata, Endpoints: {} }, endpoint), endpoint.tls);
         print(name);
         warn(`Successfully created context "${name}"`);
       }),
     );
   examples(
     command,
-    "creel context create lab --docker host=unix:///tmp/lab/node1/creel.sock",
+    "creel context create prod --docker host=ssh://root@a,host=ssh://root@b,host=ssh://root@c",
     "creel context create prod --docker host=tcp://10.0.0.1:2376,ca=ca.pem,cert=cert.pem,key=key.pem",
   );
 }
 
-function endpointOf(store: ContextStore, globalOptions: Context["globalOptions"], o: CreateOptions) {
+export function update(command: Command, bind: Bind): void {
+  command
+    .argument("<context>")
+    .option("--description <text>", "description of the context")
+    .option("--docker <fields>", DOCKER_FIELDS)
+    .action(
+      bind(({ globalOptions, print, warn }: Context, name: string, o: CreateOptions) => {
+        const store = new ContextStore();
+        checkName(name);
+        const context = store.get(name);
+        if (o.description !== undefined)
+          context.Metadata = { ...context.Metadata, Description: o.description };
+        if (o.docker === undefined) store.save(context, {});
+        else {
+          const endpoint = endpointOf(store, globalOptions, o);
+          rmSync(store.tlsPath(name), { recursive: true, force: true });
+          store.save(withEndpoint(context, endpoint), endpoint.tls);
+        }
+        print(name);
+        warn(`Successfully updated context "${name}"`);
+      }),
+    );
+  examples(command, "creel context update prod --docker host=ssh://root@a,host=ssh://root@d");
+}
+
+interface Endpoint {
+  hosts: string[];
+  SkipTLSVerify: boolean;
+  tls: Certificates;
+}
+
+function withEndpoint(context: StoredContext, { hosts, SkipTLSVerify }: Endpoint): StoredContext {
+  return withHosts({ ...context, Endpoints: { docker: { SkipTLSVerify } } }, hosts);
+}
+
+function endpointOf(
+  store: ContextStore,
+  globalOptions: Context["globalOptions"],
+  o: CreateOptions,
+): Endpoint {
   if (o.docker === undefined) {
     const name = o.from ?? contextName(globalOptions);
-    if (name === DEFAULT) return { endpoint: defaultContext(globalOptions).Endpoints.docker!, tls: {} };
-    return { endpoint: store.get(name).Endpoints.docker ?? {}, tls: store.certificates(name) ?? {} };
+    const from = name === DEFAULT ? defaultContext(globalOptions) : store.get(name);
+    const SkipTLSVerify = from.Endpoints.docker?.SkipTLSVerify ?? false;
+    return { hosts: hostsOf(from), SkipTLSVerify, tls: store.certificates(name) ?? {} };
   }
-  const fields = Object.fromEntries(
-    o.docker.split(",").map((field) => field.split(/=(.*)/s).slice(0, 2)),
-  ) as Record<string, string | undefined>;
+  const pairs = o.docker.split(",").map((field) => field.split(/=(.*)/s).slice(0, 2));
+  const fields = Object.fromEntries(pairs) as Record<string, string | undefined>;
   const unknown = Object.keys(fields).find(
     (key) => !["host", "ca", "cert", "key", "skip-tls-verify"].includes(key),
   );
   if (unknown !== undefined) throw invalid(`unrecognized config key: ${unknown}`);
-  if (!fields.host) throw invalid("--docker needs host=ADDRESS");
-  parseAddress(fields.host);
+  const hosts = pairs.flatMap(([key, value]) => (key === "host" && value ? [value] : []));
+  if (hosts.length === 0) throw invalid("--docker needs host=ADDRESS");
+  for (const host of hosts) parseAddress(host);
   const tls: Certificates = {};
   for (const kind of ["ca", "cert", "key"] as const) {
     const path = fields[kind];
@@ -122,7 +168,7 @@ function endpointOf(store: ContextStore, globalOptions: Context["globalOptions"]
     if (!existsSync(path)) throw invalid(`${path} does not exist`);
     tls[kind] = pemOf(readFileSync(path));
   }
-  return { endpoint: { Host: fields.host, SkipTLSVerify: fields["skip-tls-verify"] === "true" }, tls };
+  return { hosts, SkipTLSVerify: fields["skip-tls-verify"] === "true", tls };
 }
 
 export function use(command: Command, bind: Bind): void {

@@ -91,7 +91,6 @@ function view(o: LsOptions): ListView<Row> {
       Size: "SIZE",
     },
     columns: ["Repository", "Tag", ...(o.digests ? ["Digest"] : []), "ID", "CreatedSince", "Size"],
-    rigid: ["ID", "CreatedSince", "Size"],
   };
 }
 

@@ -52,6 +52,5 @@ function view(o: ListOptions): ListView<Network> {
     },
     headings: { ID: "NETWORK ID", Name: "NAME", Driver: "DRIVER", Scope: "SCOPE", CreatedAt: "CREATED AT" },
     columns: ["ID", "Name", "Driver", "Scope"],
-    rigid: ["ID", "Driver", "Scope"],
   };
 }

@@ -68,6 +68,5 @@ function view({ NodeID: self, Cluster }: Info["Swarm"], marked: boolean): ListVi
       EngineVersion: "ENGINE VERSION",
     },
     columns: ["ID", "Hostname", "Status", "Availability", "ManagerStatus", "EngineVersion"],
-    rigid: ["ID", "Status", "Availability", "ManagerStatus"],
   };
 }

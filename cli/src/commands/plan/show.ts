@@ -79,7 +79,7 @@ function serviceLines({ Name, Change, Counts, Tasks }: Service): string[] {
   const width = terminalWidth();
   const text = formatTable(
     all.map((row) => row.filter((_, i) => used[i])),
-    width === undefined ? {} : { width },
+    { width: width && width - 2 },
   );
   return [head, ...text.split("\n").map((line) => `  ${line}`)];
 }

@@ -23,7 +23,6 @@ const view: ListView<SecretOrConfig> = {
   },
   headings: { ID: "ID", Name: "NAME", Driver: "DRIVER", CreatedAt: "CREATED", UpdatedAt: "UPDATED" },
   columns: ["ID", "Name", "CreatedAt", "UpdatedAt"],
-  rigid: ["ID"],
 };
 
 export const ls = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {

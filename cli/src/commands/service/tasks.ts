@@ -102,6 +102,5 @@ function view(o: ListOptions): ListView<Row> {
       Ports: "PORTS",
     },
     columns: ["ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"],
-    rigid: ["ID", "DesiredState", "CurrentState"],
   };
 }

@@ -1,0 +1,117 @@
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import type { Socket } from "node:net";
+import { DaemonError } from "../error.ts";
+import { explainSsh } from "./failure.ts";
+import { type SshTarget, targetArguments, targetName } from "./target.ts";
+
+/** Everything else, and above all the check of host keys, is as the user has configured it. */
+const OPTIONS = [
+  "ConnectTimeout=15",
+  "ServerAliveInterval=10",
+  "ServerAliveCountMax=6",
+  "RemoteCommand=none",
+  "ClearAllForwardings=yes",
+  // A shared connection that outlived the command would keep the groups that the user had before an installation.
+  "ControlMaster=no",
+].flatMap((option) => ["-o", option]);
+/** Includes the time to type a passphrase. */
+const GREETING_MS = 180_000;
+/** What login scripts may print before the greeting, and how much is kept of ssh's errors. */
+const MAX_TEXT = 65_536;
+/** A jump host's ssh may keep the pipes open after this one has ended. */
+const LAST_OUTPUT_MS = 1000;
+
+const running = new Set<ChildProcessWithoutNullStreams>();
+process.on("exit", () => {
+  for (const child of running) child.kill();
+});
+
+function spawnSsh(args: string[]): ChildProcessWithoutNullStreams {
+  if (process.platform === "win32") return spawn("ssh", args);
+  // Ctrl-C goes to all processes of the terminal. The connection must survive it, to pass the signal on to a container.
+  return spawn("/bin/sh", ["-c", `trap '' INT QUIT; exec ssh "$@"`, "sh", ...args]);
+}
+
+/** One process of the system's `ssh`, which runs a command on a machine. */
+export class SshProcess {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #target: SshTarget;
+  #started = false;
+  /** Resolves when ssh has ended, with the error for whatever still needed it. */
+  readonly ended: Promise<DaemonError>;
+
+  constructor(target: SshTarget, command: string) {
+    const child = spawnSsh(["-T", ...OPTIONS, ...targetArguments(target), command]);
+    this.#child = child;
+    this.#target = target;
+    running.add(child);
+    let stderr = "";
+    child.stderr.on("data", (chunk: Buffer) => (stderr = (stderr + chunk).slice(-MAX_TEXT)));
+    // `ended` tells why
+    child.stdin.on("error", () => {});
+    this.ended = new Promise((resolve) => {
+      const end = (status: number | null, text = stderr): void => {
+        running.delete(child);
+        resolve(new DaemonError(0, explainSsh(target, status, text, this.#started)));
+      };
+      child.on("error", () => end(127, "ssh: not found"));
+      child.on("close", (status) => end(status));
+      child.on("exit", (status) => setTimeout(() => end(status), LAST_OUTPUT_MS).unref());
+    });
+  }
+
+  get input(): Socket {
+    return this.#child.stdin as Socket;
+  }
+  get output(): Socket {
+    return this.#child.stdout as Socket;
+  }
+
+  /** Reads the output up to the end of `greeting`, by which the command shows that it runs. */
+  async greeted(greeting: string): Promise<void> {
+    const { output } = this;
+    let seen = Buffer.alloc(0);
+    let timer: NodeJS.Timeout | undefined;
+    // ssh ignores Ctrl-C, and would go on asking for a password.
+    const interrupt = (): void => {
+      this.#child.kill();
+      if (process.listenerCount("SIGINT") === 0) process.exit(130);
+    };
+    process.once("SIGINT", interrupt);
+    try {
+      await new Promise<void>((resolve, reject) => {
+        const silent = `${targetName(this.#target)} has not started the command: check that its login scripts do not wait for input`;
+        timer = setTimeout(() => reject(new DaemonError(0, silent)), GREETING_MS);
+        void this.ended.then(reject);
+        const read = (chunk: Buffer): void => {
+          seen = Buffer.concat([seen.subarray(-MAX_TEXT), chunk]);
+          const at = seen.indexOf(greeting);
+          if (at < 0) return;
+          output.pause().off("data", read);
+          output.unshift(seen.subarray(at + greeting.length));
+          resolve();
+        };
+        output.on("data", read);
+      });
+      this.#started = true;
+    } catch (error) {
+      this.close();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+      process.off("SIGINT", interrupt);
+    }
+  }
+
+  /** Whether this program goes on for the sake of the connection. */
+  hold(needed: boolean): void {
+    for (const handle of [this.#child, this.input, this.output, this.#child.stderr as Socket])
+      if (needed) handle.ref();
+      else handle.unref();
+  }
+
+  close(): void {
+    this.#child.kill();
+    this.hold(false);
+  }
+}

@@ -1,0 +1,104 @@
+// Many connections to a daemon in one SSH session, as streams of HTTP/2: sshd limits sessions and new connections to about ten,
+// and each costs a login. `creel system dial-stdio` is the other end.
+import type { ClientHttp2Stream, ServerHttp2Stream } from "node:http2";
+import type { Socket } from "node:net";
+import { Duplex, type Readable, type Writable } from "node:stream";
+import { DaemonError } from "../error.ts";
+import { SshProcess } from "./process.ts";
+import { NODE_SOCKET, type SshTarget, targetName } from "./target.ts";
+
+/** Both ends send this first. No request of Docker's clients starts with its first byte. */
+export const GREETING = "\0creel tunnel 1\n";
+/** Bytes under way for one connection: enough for 600 Mbit/s at 50 ms. */
+const WINDOW = 4 << 20;
+const SESSION = { settings: { initialWindowSize: WINDOW }, maxSessionMemory: 1024 };
+
+const http2 = (): typeof import("node:http2") => process.getBuiltinModule("node:http2");
+
+/** Joins two pipes. Their end is not passed on: the owner closes the session, and knows the reason. */
+function joined(input: Readable, output: Writable): Duplex {
+  const both = new Duplex({
+    read: () => void input.resume(),
+    write: (chunk, _, done) => void output.write(chunk, () => done()),
+  });
+  input.on("data", (chunk: Buffer) => both.push(chunk) || input.pause());
+  return both;
+}
+
+function explainSocket(target: SshTarget, code: string): DaemonError {
+  const name = targetName(target);
+  return new DaemonError(
+    0,
+    code === "EACCES"
+      ? `SSH reaches ${name}, but this user may not use creeld's socket: run sudo usermod -aG creel ${target.user ?? "$USER"} there, and log in again`
+      : `SSH reaches ${name}, but creeld does not run there: start it with systemctl start creeld`,
+  );
+}
+
+/** Starts ssh. Returns a function that opens a connection to the machine's daemon. */
+export async function openTunnel(target: SshTarget): Promise<() => Promise<Socket>> {
+  const ssh = new SshProcess(target, `creel -H unix://${target.socketPath ?? NODE_SOCKET} system dial-stdio`);
+  ssh.input.write(GREETING);
+  await ssh.greeted(GREETING);
+  const session = http2().connect("http://creeld", {
+    ...SESSION,
+    createConnection: () => joined(ssh.output, ssh.input),
+  });
+  session.on("connect", () => session.setLocalWindowSize(4 * WINDOW));
+  session.on("error", () => ssh.close());
+  const streams = new Set<ClientHttp2Stream>();
+  let lost: Error | undefined;
+  void ssh.ended.then((error) => {
+    lost = error;
+    for (const stream of streams) stream.destroy(error);
+    session.destroy();
+  });
+  ssh.hold(false);
+  return async () => {
+    if (lost) throw lost;
+    const stream = session.request({ ":method": "CONNECT", ":authority": "creeld" });
+    streams.add(stream);
+    ssh.hold(true);
+    const release = (): void => {
+      streams.delete(stream);
+      ssh.hold(streams.size > 0);
+    };
+    stream.on("close", release).on("error", () => {});
+    stream.on("response", ({ refused }) => refused && stream.destroy(explainSocket(target, String(refused))));
+    return stream as Duplex as Socket;
+  };
+}
+
+/** Serves the other end of a tunnel until `input` ends. */
+export function serveTunnel(
+  input: Readable,
+  output: Writable,
+  connect: () => Promise<Socket>,
+): Promise<void> {
+  output.write(GREETING);
+  const session = http2().performServerHandshake(joined(input, output), SESSION);
+  session.on("connect", () => session.setLocalWindowSize(4 * WINDOW));
+  session.on("stream", (stream: ServerHttp2Stream) => {
+    stream.on("error", () => {});
+    connect().then(
+      (socket) => relay(stream, socket),
+      (error: Error) => {
+        const refused = (error.cause as NodeJS.ErrnoException | undefined)?.code ?? "unknown";
+        if (!stream.destroyed) stream.respond({ ":status": 502, refused }, { endStream: true });
+      },
+    );
+  });
+  return new Promise((resolve) => {
+    input.on("end", () => session.destroy());
+    session.on("error", () => {}).on("close", resolve);
+  });
+}
+
+function relay(stream: ServerHttp2Stream, socket: Socket): void {
+  if (stream.destroyed || stream.closed) return void socket.destroy();
+  stream.respond({ ":status": 200 });
+  stream.pipe(socket).pipe(stream);
+  stream.on("close", () => socket.destroy());
+  // What the daemon has sent is delivered, also if it has not read everything.
+  socket.on("error", () => {}).on("close", () => stream.resume().end());
+}

@@ -1,0 +1,193 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../../tools/src/root.ts";
+import { program } from "../src/cli.ts";
+import { useLab } from "../src/fixture.ts";
+import { busyboxImage, loadEverywhere } from "../src/images.ts";
+import { SshHosts } from "../src/ssh-hosts.ts";
+import { until } from "../src/wait.ts";
+
+describe("ssh:// as the daemon's address", function () {
+  this.timeout(180_000);
+  const fixture = useLab({ nodes: 2, managers: 2 });
+  let hosts: SshHosts;
+  const NODE1 = ["-H", "ssh://root@node1"];
+  const refusal = async (address: string) => {
+    const { code, stderr } = await hosts.creel.fails("-H", address, "ps");
+    assert.equal(code, 1);
+    assert.equal(stderr.trimEnd().split("\n").length, 1, stderr);
+    return stderr;
+  };
+  /** Starts creel in a process group of its own, as a terminal does. */
+  const start = (...args: string[]) => {
+    const child = spawn(join(root, "bin/creel"), args, {
+      env: { ...process.env, ...hosts.env },
+      detached: true,
+    });
+    const seen = { text: "" };
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (seen.text += chunk));
+    return { child, seen, closed: once(child, "close") };
+  };
+
+  before(async () => {
+    const { lab } = fixture;
+    hosts = new SshHosts(lab);
+    for (const node of ["node1", "node2"])
+      hosts.sh(
+        node,
+        `mkdir /run/creel; ln -s ${lab.socket(node)} /run/creel/creel.sock
+        # Other users may not be able to read the checkout where it is.
+        mkdir /run/checkout; mount --bind ${root} /run/checkout
+        ln -s /run/checkout/bin/creel /usr/bin/creel; ln -s creel /usr/bin/docker`,
+      );
+    await loadEverywhere(lab, [await busyboxImage()]);
+  });
+
+  it("carries a container's input, output and exit status in one connection", async () => {
+    const input = randomBytes(20 << 20);
+    hosts.calls();
+    const script = "sha256sum; seq 200000 >&2; exit 7";
+    const { code, stdout, stderr } = await hosts.creel.run(
+      [...NODE1, "run", "--rm", "-i", "busybox", "sh", "-c", script],
+      { input },
+    );
+    assert.equal(stdout, `${createHash("sha256").update(input).digest("hex")}  -\n`, stderr.slice(-500));
+    assert.ok(stderr.startsWith("1\n2\n") && stderr.endsWith("\n200000\n"));
+    assert.equal(code, 7);
+    assert.equal(hosts.calls().length, 1);
+  });
+
+  it("builds, enters and reads logs through a jump host, whatever login scripts print", async () => {
+    hosts.configure(
+      `Host far\n  HostName ${fixture.lab.node("node1").address}\n  User root\n  ProxyJump root@node2`,
+    );
+    hosts.sh("node1", "echo 'echo Welcome' > /run/home/.bashrc");
+    const far = (...args: string[]) => hosts.creel.ok("-H", "ssh://far", ...args);
+    try {
+      const context = join(hosts.dir, "app");
+      mkdirSync(context);
+      writeFileSync(
+        join(context, "Dockerfile"),
+        "FROM busybox\nCOPY word /\nCMD cat /word; exec sleep 1000\n",
+      );
+      writeFileSync(join(context, "word"), "built\n");
+      await far("build", "-t", "app", context);
+      await far("run", "-d", "--name", "app", "app");
+      assert.equal(await far("exec", "app", "cat", "/word"), "built");
+      await until("the log line", async () => (await far("logs", "app")) === "built");
+      assert.match((await hosts.creel.fails("-H", "ssh://far", "logs", "none")).stderr, /No such container/);
+    } finally {
+      hosts.sh("node1", "rm /run/home/.bashrc");
+    }
+  });
+
+  it("passes Ctrl-C on to the container", async () => {
+    const script = "trap 'exit 9' INT; echo ready; while :; do sleep 0.1; done";
+    const { child, seen, closed } = start(...NODE1, "run", "--rm", "busybox", "sh", "-c", script);
+    await until("the container", async () => seen.text.includes("ready"));
+    process.kill(-child.pid!, "SIGINT");
+    assert.deepEqual(await closed, [9, null], seen.text);
+  });
+
+  it("reports a lost connection, and not success", async () => {
+    const { seen, closed } = start(...NODE1, "run", "--rm", "busybox", "sh", "-c", "echo ready; sleep 1000");
+    await until("the container", async () => seen.text.includes("ready"));
+    hosts.dropSessions("node1");
+    assert.deepEqual(await closed, [1, null]);
+    assert.match(seen.text, /the SSH connection to root@node1 was lost/);
+  });
+
+  it("serves docker on a node without Docker", async () => {
+    assert.equal(await hosts.docker.ok(...NODE1, "node", "ls", "--format", "{{.Hostname}}"), "node1\nnode2");
+    const { stdout, stderr } = await hosts.docker.run(
+      [...NODE1, "run", "--rm", "-i", "busybox", "busybox", "wc", "-c"],
+      {
+        input: "four",
+      },
+    );
+    assert.equal(stdout, "4\n", stderr);
+  });
+
+  it("tells SSH, permissions and a stopped creeld apart", async () => {
+    assert.match(await refusal("ssh://root@node1:2222"), /root@node1:2222 does not answer on its SSH port/);
+    assert.match(await refusal("ssh://nobody-here@node1"), /nobody-here@node1 refuses the SSH login/);
+    assert.match(
+      await refusal("ssh://guest@node1"),
+      /may not use creeld's socket: run sudo usermod -aG creel guest/,
+    );
+    assert.match(
+      await refusal("ssh://root@node1/run/none.sock"),
+      /root@node1, but creeld does not run there/,
+    );
+    try {
+      hosts.trust("other-key");
+      assert.match(await refusal("ssh://root@node1"), /host key of root@node1 has changed: .* ssh-keygen /);
+      hosts.trust(undefined);
+      assert.match(await refusal("ssh://root@node1"), /host key of root@node1 is not known/);
+    } finally {
+      hosts.trust("host-key");
+    }
+    hosts.sh("node2", "mv /usr/bin/creel /usr/bin/creel.away");
+    try {
+      assert.match(await refusal("ssh://root@node2"), /Creel is not installed on root@node2/);
+    } finally {
+      hosts.sh("node2", "mv /usr/bin/creel.away /usr/bin/creel");
+    }
+  });
+
+  it("takes the manager of a context that answers, and remembers it for docker", async () => {
+    const dead = "host=ssh://root@node1:2222,host=ssh://root@node1/run/none.sock,host=unix:///run/none.sock";
+    await hosts.creel.ok("context", "create", "several", "--docker", `${dead},host=ssh://root@node2`);
+    const name = ["-c", "several", "info", "--format", "{{.Name}}"];
+    const { stdout, stderr } = await hosts.creel.run(name);
+    assert.equal(stdout, "node2\n", stderr);
+    assert.match(stderr, /^Using ssh:\/\/root@node2, because root@node1:2222 does not answer/);
+    assert.equal((await hosts.creel.run(name)).stderr, "");
+    assert.equal(await hosts.docker.ok(...name), "node2");
+    await hosts.creel.ok("context", "update", "several", "--docker", dead);
+    assert.match(
+      (await hosts.creel.fails(...name)).stderr,
+      /no manager of the context "several" answers:(\n {2}.*){3}\n$/,
+    );
+  });
+
+  it("exchanges contexts with docker as files", async () => {
+    const file = (name: string) => join(hosts.dir, name);
+    const subject = ["-subj", "/CN=me", "-keyout", file("key.pem"), "-out", file("cert.pem")];
+    program("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", ...subject]);
+    const tls = `ca=${file("cert.pem")},cert=${file("cert.pem")},key=${file("key.pem")}`;
+    const addresses = "host=tcp://127.0.0.1:1,host=tcp://127.0.0.1:2";
+    await hosts.creel.ok("context", "create", "first", "--docker", `${addresses},${tls}`);
+    await hosts.creel.ok("context", "export", "first", file("1.context"));
+    await hosts.docker.ok("context", "import", "second", file("1.context"));
+    await hosts.docker.ok("context", "export", "second", file("2.context"));
+    program(
+      "sh",
+      ["-c", "mkdir zip; tar xf 1.context -C zip; cd zip; python3 -m zipfile -c ../3.context *"],
+      { cwd: hosts.dir },
+    );
+    for (const name of ["2.context", "3.context"]) {
+      await hosts.creel.ok("context", "import", name, file(name));
+      const [found] = JSON.parse(await hosts.creel.ok("context", "inspect", name));
+      assert.equal(found.Metadata["creel.hosts"], "tcp://127.0.0.1:1,tcp://127.0.0.1:2");
+      assert.deepEqual(
+        readFileSync(join(found.Storage.TLSPath, "docker/key.pem")),
+        readFileSync(file("key.pem")),
+      );
+    }
+    writeFileSync(file("cut.context"), readFileSync(file("2.context")).subarray(0, 600));
+    for (const name of ["cut.context", "key.pem"])
+      assert.match(
+        (await hosts.creel.fails("context", "import", "bad", file(name))).stderr,
+        /is not a context's file/,
+      );
+    assert.match(
+      (await hosts.creel.fails("context", "import", "first", file("2.context"))).stderr,
+      /already exists/,
+    );
+  });
+});
