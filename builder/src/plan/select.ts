@@ -26,12 +26,15 @@ export function selectStages(scope: Scope, images: KnownImages): Selection {
   return new Selector(scope, images).select();
 }
 
+type StageBase = Pick<SelectedStage, "base" | "platform" | "replaced">;
+
 class Selector {
   readonly #scope: Scope;
   readonly #images: KnownImages;
   readonly #stages: Stage[];
   readonly #index: StageIndex;
   readonly #selected = new Map<number, SelectedStage>();
+  readonly #bases = new Map<Stage, StageBase>();
   readonly #externals = new Map<string, ExternalSource>();
 
   constructor(scope: Scope, images: KnownImages) {
@@ -90,7 +93,12 @@ class Selector {
     }
   }
 
-  #base(stage: Stage): { base: Base; platform: Platform; replaced: boolean } {
+  #base(stage: Stage): StageBase {
+    if (!this.#bases.has(stage)) this.#bases.set(stage, this.#findBase(stage));
+    return this.#bases.get(stage)!;
+  }
+
+  #findBase(stage: Stage): StageBase {
     const scope = this.#scope;
     const { from } = stage;
     const global = (name: string) => scope.globals.get(name);

@@ -20,6 +20,11 @@ describe("a Dockerfile that is very large or costly", function () {
       ok(user < 5_000_000, `${user / 1000} ms`);
     });
 
+  it("is built with 1,000 stages, each on the one before", async () => {
+    await test.build(["FROM alpine AS s0", ...times(1_000, (i) => `FROM s${i} AS s${i + 1}`), "ENV a=b"]);
+    equal((test.engine.created[0]!.config.history as unknown[]).length, 2);
+  });
+
   it("is refused if its variables make it too large for an image", async () => {
     const doubling = times(19, () => "ENV a=$a$a");
     await rejects(
