@@ -9,9 +9,6 @@ import type { Loop, LoopContext } from "../loop.ts";
 import { endedByItself, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
-/** Of a service in one round, which holds the thread. The new tasks cause the next round. */
-const MAX_NEW_TASKS = 20_000;
-
 /** Keeps as many slots filled as the service has replicas. */
 export const replicated: Loop = (view, changed, context) => {
   const actions: Action[] = [];
@@ -33,7 +30,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext): Act
   }
 
   if (filled.size < replicas) {
-    const slots = freeSlots(filled, Math.min(replicas - filled.size, MAX_NEW_TASKS));
+    const slots = freeSlots(filled, replicas - filled.size);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
   const surplus = filled.size > replicas ? pickSurplus(filled, filled.size - replicas) : [];
