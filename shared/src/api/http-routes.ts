@@ -1,0 +1,103 @@
+/** A host name and path that the proxies of all nodes serve. */
+export interface HttpRoute {
+  /** `HOST/PATH`, such as `shop.example/` or `shop.example/api`. */
+  ID: string;
+  /** May begin with `*.`. */
+  Host: string;
+  Path: string;
+  ServiceID: string;
+  ServiceName: string;
+  /** Absent if the service is of no stack. */
+  Stack?: string;
+  /** Where it redirects to, instead of asking tasks. */
+  Redirect?: string;
+  /** The tasks that get requests, and the number that the service should have. */
+  Tasks: { Serving: number; Desired: number };
+  /** Absent if the host has no HTTPS, and in the first moments of a route. */
+  Certificate?: HostCertificate;
+  /** Why the route is not served as its labels say. */
+  Error?: string;
+}
+
+/** The certificate with which a host name is served. */
+export interface HostCertificate {
+  Host: string;
+  /** `acme`: from the ACME authority; `secret`: the user's own; `cluster`: signed by the cluster's CA for sites. */
+  Source: "acme" | "secret" | "cluster";
+  /** The common name of the issuer. */
+  Issuer: string;
+  /** RFC 3339 */
+  NotBefore: string;
+  /** RFC 3339 */
+  NotAfter: string;
+  /** RFC 3339; absent for certificates from secrets. */
+  RenewAt?: string;
+  /** Why the latest attempt to get or renew a certificate has failed. Absent after a success. */
+  Failure?: { Message: string; Since: string; Attempts: number; RetryAt: string };
+}
+
+/** Counters of one route on one node, since its proxy has begun to serve the route. A request counts on the node where it arrives. */
+export interface RouteMetrics {
+  /** {@link HttpRoute.ID} */
+  Route: string;
+  /** Answers by the first digit of their status: 1xx to 5xx. Errors are the last. */
+  Responses: number[];
+  /** Answers by the time until their header: one count for each of {@link LATENCY_BOUNDS}, and one for the slower ones. Not cumulative. */
+  Latencies: number[];
+  LatencySeconds: number;
+  /** Attempts that were repeated on another task or connection. */
+  Retries: number;
+}
+
+/** The upper bounds of {@link RouteMetrics.Latencies}, in seconds. */
+export const LATENCY_BOUNDS: readonly number[] = [
+  0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+];
+
+/** The state of one node's proxy. */
+export interface ProxyStatus {
+  NodeID: string;
+  Hostname: string;
+  /** Why the node could not be asked. */
+  Error?: string;
+  /** What the proxy cannot do, such as opening port 80. */
+  Problems: string[];
+  Routes: RouteMetrics[];
+}
+
+/** One request in the access log. */
+export interface AccessLogEntry {
+  /** RFC 3339 */
+  Time: string;
+  Node: string;
+  Client: string;
+  Method: string;
+  Host: string;
+  /** Without the query. */
+  Path: string;
+  Status: number;
+  /** Until the answer's header. */
+  Milliseconds: number;
+  Route: string;
+}
+
+/** The cluster's settings for all routes. */
+export interface HttpSettings {
+  /** Empty: no certificates are ordered. Setting it accepts the authority's terms. */
+  AcmeEmail: string;
+  /** Empty: Let's Encrypt. */
+  AcmeDirectory: string;
+  /** PEM: the roots to trust for the directory. Empty: the system's. */
+  AcmeCA: string;
+  /** Order certificates without checking first that a name leads to the cluster. */
+  AcmeSkipCheck: boolean;
+  /** Addresses and subnets of proxies in front of the cluster, whose `X-Forwarded-*` are believed. */
+  TrustedProxies: string[];
+}
+
+export interface HttpRouteRoutes {
+  /** Lists the routes, by host and path. */
+  "GET /creel/routes": { response: HttpRoute[] };
+  /** Asks the proxies of all nodes for their state and counters. */
+  "GET /creel/routes/proxies": { response: ProxyStatus[] };
+}
