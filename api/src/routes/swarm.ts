@@ -7,6 +7,7 @@ import {
 } from "@creel/shared/api/swarm";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ApiContext } from "../context.ts";
+import { changeNewRoot } from "../first-root.ts";
 import { flag, integer } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
@@ -43,6 +44,9 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
       forceNewCluster: body.ForceNewCluster ?? false,
       spec,
     });
+    const { SigningCACert, SigningCAKey } = body.Spec?.CAConfig ?? {};
+    if ((SigningCACert || SigningCAKey) && !body.ForceNewCluster)
+      await changeNewRoot(context, SigningCACert ?? "", SigningCAKey ?? "");
     return reply.type("application/json").send(JSON.stringify(id));
   });
 

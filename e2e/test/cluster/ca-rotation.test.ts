@@ -155,3 +155,21 @@ describe("rotation of the root CA", function () {
     await assertOf(said);
   });
 });
+
+describe("a root that is given at init", function () {
+  this.timeout(120_000);
+  const fixture = useLab({ nodes: 1, join: false });
+
+  it("is the cluster's, and a bad one leaves no cluster behind", async () => {
+    const { lab } = fixture;
+    await (await TestAuthority.create()).writeRoot(lab.dir);
+    const [SigningCACert, SigningCAKey] = ["ca.pem", "ca-key.pem"].map((name) =>
+      readFileSync(join(lab.dir, name), "utf8"),
+    );
+    const init = (CAConfig: object) =>
+      lab.rest("node1").post("/swarm/init", { AdvertiseAddr: lab.node("node1").address, Spec: { CAConfig } });
+    await assert.rejects(init({ SigningCACert }), /needs its key/);
+    await init({ SigningCACert, SigningCAKey });
+    assert.equal(await docker(lab).ok("swarm", "ca"), SigningCACert!.trim());
+  });
+});

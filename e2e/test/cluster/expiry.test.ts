@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
-import { docker } from "../../src/cli.ts";
+import { creel, docker } from "../../src/cli.ts";
 import { setClock } from "../../src/clock.ts";
 import { nodesReady } from "../../src/cluster-setup.ts";
 import { useLab } from "../../src/fixture.ts";
@@ -58,5 +58,35 @@ describe("a cluster whose certificates have expired", function () {
     await restoreOldCopy();
     await says("node3", /was removed from the cluster/);
     assert.match((await joinWith(token)).stderr, /was removed from the cluster/);
+  });
+});
+
+describe("a locked manager that is left alone, with an expired certificate", function () {
+  if (process.env.CREEL_TEST_LONG === undefined) return;
+  this.timeout(240_000);
+  const fixture = useLab({ nodes: 3, managers: 2, installation: root });
+
+  it("makes a new cluster of its state, which the worker finds; doctor names a clock that is ahead", async () => {
+    const { lab } = fixture;
+    const cli = docker(lab);
+    await cli.ok("swarm", "update", "--autolock=true");
+    const key = await cli.ok("swarm", "unlock-key", "-q");
+    await cli.ok("network", "create", "-d", "overlay", "kept");
+    await setClock(lab, "node3", "+30");
+    await until("doctor names the clock", async () =>
+      /node3.* (29|30|31) s ahead of this manager/.test(
+        (await creel(lab).run(["doctor", "--cluster"])).stdout,
+      ),
+    );
+
+    for (const { name } of lab.nodes) await lab.kill(name);
+    await Promise.all(["node1", "node3"].map((name) => setClock(lab, name, "+100d")));
+    assert.equal((await cli.run(["swarm", "unlock"], { input: `${key}\n` })).stderr, "");
+    await cli.ok("swarm", "init", "--force-new-cluster", "--advertise-addr", lab.node("node1").address);
+    await cli.ok("network", "inspect", "kept");
+    await until("the worker has connected", async () => {
+      const since = await cli.ok("node", "inspect", "--format", "{{.UpdatedAt}} {{.Status.State}}", "node3");
+      return Date.parse(since.slice(0, 10)) > Date.now() && since.endsWith("ready");
+    });
   });
 });

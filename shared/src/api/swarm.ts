@@ -38,9 +38,6 @@ export const SwarmSpecSchema = Type.Object({
 export type SwarmSpec = Static<typeof SwarmSpecSchema>;
 
 const Availability = maybe(Type.String());
-const AfterInit = Type.Unsupported(
-  "change the root certificate after the cluster is created, with docker swarm ca",
-);
 
 export const SwarmInitSchema = Type.Object({
   ListenAddr: maybe(Type.String()),
@@ -52,18 +49,7 @@ export const SwarmInitSchema = Type.Object({
   ForceNewCluster: maybe(Type.Boolean()),
   AutoLockManagers: maybe(Type.Boolean()),
   Availability,
-  Spec: maybe(
-    Type.Object({
-      ...SwarmSpecSchema.fields,
-      CAConfig: maybe(
-        Type.Object({
-          ...CaSchema.fields,
-          SigningCACert: AfterInit,
-          SigningCAKey: AfterInit,
-        }),
-      ),
-    }),
-  ),
+  Spec: maybe(SwarmSpecSchema),
 });
 
 export const SwarmUnlockSchema = Type.Object({ UnlockKey: maybe(Type.String()) });
