@@ -14,24 +14,30 @@ import { steadyTraffic } from "../src/steady-traffic.ts";
 import { until } from "../src/wait.ts";
 import { recordWire } from "../src/wire.ts";
 
-const RELEASE = "9cc26e4";
-const PREVIOUS = `/var/cache/creel-test/release-${RELEASE}`;
+const RELEASES = { "0.1.0": "9cc26e4", "0.2.0": "5ea4b82e" };
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
 
-describe(`a cluster of ${RELEASE}`, function () {
+for (const [version, commit] of Object.entries(RELEASES))
+  describe(`a cluster of ${version}`, function () {
+    testUpgrade.call(this, commit, version !== "0.1.0");
+  });
+
+function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void {
+  const previous = `/var/cache/creel-test/release-${commit}`;
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
   before("builds the previous release", function () {
     this.timeout(5_400_000);
-    mkdirSync(PREVIOUS, { recursive: true });
-    execFileSync("tar", ["-xC", PREVIOUS], {
-      input: execFileSync("git", ["archive", RELEASE], { cwd: root, maxBuffer: 1 << 28 }),
+    mkdirSync(previous, { recursive: true });
+    execFileSync("tar", ["-xC", previous], {
+      input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
     });
-    execFileSync("npm", ["run", "build"], { cwd: PREVIOUS, stdio: "inherit" });
+    // builds the programs without optimization, which is several times quicker
+    execFileSync("npm", ["test", "tidy"], { cwd: previous, stdio: "inherit" });
     writeTree(current);
   });
-  const fixture = useLab({ nodes: 4, managers: 3, installation: PREVIOUS });
+  const fixture = useLab({ nodes: 4, managers: 3, installation: previous });
   after(() => rmSync(current, { recursive: true, force: true }));
   const run = (line: string, node = "node1") => docker(fixture.lab, node).ok(...line.split(" "));
 
@@ -94,7 +100,10 @@ describe(`a cluster of ${RELEASE}`, function () {
     const stop = () => Promise.all(clients.map((end) => end()));
     try {
       for (const node of ORDER) {
-        if (node === ORDER.at(-1)) await assertEncryptionWaits();
+        if (node === ORDER.at(-1)) {
+          if (!encrypts) await assertEncryptionWaits();
+          await assertOldLeaderIsNamed();
+        }
         await install(node, current, "creeld");
         await assertNodesInteroperate();
       }
@@ -131,12 +140,37 @@ describe(`a cluster of ${RELEASE}`, function () {
     assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1.* cannot encrypt/);
   }
 
+  const withImageMount = (node: string) =>
+    fixture.lab.rest(node).post("/services/create", {
+      Name: "new",
+      Mode: { Global: {} },
+      TaskTemplate: { ContainerSpec: { Image: "whoami", Mounts: [{ Type: "image", Source: "whoami", Target: "/m" }] } },
+    });
+
+  /** What the leader would drop does not reach it. */
+  async function assertOldLeaderIsNamed(): Promise<void> {
+    await assert.rejects(withImageMount("node2"), /a mount of an image needs .* these managers: node1(?!,)/);
+    if (encrypts) return;
+    const local = ["--detach", "--publish", "127.0.0.1:9000:8080", "whoami"];
+    const { stderr } = await creel(fixture.lab, "node2").fails("service", "create", ...local);
+    assert.match(stderr, /on one address needs .* these nodes: node1(?!,)/);
+  }
+
+  /** As a worker the old node holds nothing back, but gets no task that it cannot run, and cannot become a manager again. */
+  async function assertOldWorkerIsSpared(): Promise<void> {
+    await run("node demote node3");
+    await until("the service is accepted", () => withImageMount("node1"));
+    await until("three tasks run", async () => (await runningTasks(fixture.lab, "node1", "new")).length === 3);
+    assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
+    await assert.rejects(run("node promote node3"), /a mount of an image needs .* node3/);
+  }
+
   async function downgradeOneNode(): Promise<void> {
     await run("service rm vault asker");
     await run("network rm private");
     await run("service update -q --force --update-parallelism 0 web");
     // The previous release does not replace a running engine by itself.
-    await install("node3", PREVIOUS, "creeld", "engine");
+    await install("node3", previous, "creeld", "engine");
     await assertNodesInteroperate();
     assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
   }
@@ -145,5 +179,6 @@ describe(`a cluster of ${RELEASE}`, function () {
     this.timeout(1_800_000);
     await upgradeUnderLoad();
     await downgradeOneNode();
+    await assertOldWorkerIsSpared();
   });
-});
+}
