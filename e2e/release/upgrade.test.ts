@@ -144,7 +144,9 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     fixture.lab.rest(node).post("/services/create", {
       Name: "new",
       Mode: { Global: {} },
-      TaskTemplate: { ContainerSpec: { Image: "whoami", Mounts: [{ Type: "image", Source: "whoami", Target: "/m" }] } },
+      TaskTemplate: {
+        ContainerSpec: { Image: "whoami", Mounts: [{ Type: "image", Source: "whoami", Target: "/m" }] },
+      },
     });
 
   /** What the leader would drop does not reach it. */
@@ -160,7 +162,10 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
   async function assertOldWorkerIsSpared(): Promise<void> {
     await run("node demote node3");
     await until("the service is accepted", () => withImageMount("node1"));
-    await until("three tasks run", async () => (await runningTasks(fixture.lab, "node1", "new")).length === 3);
+    await until(
+      "three tasks run",
+      async () => (await runningTasks(fixture.lab, "node1", "new")).length === 3,
+    );
     assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
     await assert.rejects(run("node promote node3"), /a mount of an image needs .* node3/);
   }

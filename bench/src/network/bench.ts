@@ -61,9 +61,12 @@ interface CreelSetup {
   direct: string;
   virtual: string;
   published: string;
-  sameNode: LoadClient;
-  otherNode: LoadClient;
+  sameNode: Clients;
+  otherNode: Clients;
 }
+
+/** Two, because all packets of a client that has used a virtual address of the server take the longer way. */
+type Clients = Record<"virtual" | "direct", LoadClient>;
 
 async function prepare(lab: Lab, dir: string, image: { tag: string; archive: Buffer }): Promise<CreelSetup> {
   const rest = lab.rest("node1");
@@ -71,13 +74,17 @@ async function prepare(lab: Lab, dir: string, image: { tag: string; archive: Buf
   await rest.post("/networks/create", { Name: NETWORK, Driver: "overlay" });
   const common = { image: image.tag, args: ["serve", "8080"], network: NETWORK };
   const server = await createService(rest, { ...common, name: "server", node: "node2", publish: PUBLISHED });
-  const client = async (node: string): Promise<LoadClient> => {
-    const service = await createService(rest, { ...common, name: `client-${node}`, node });
+  const client = async (node: string, use: keyof Clients): Promise<LoadClient> => {
+    const service = await createService(rest, { ...common, name: `${use}-${node}`, node });
     const container = (await runningTask(rest, service)).Status.ContainerStatus!.ContainerID;
     const prefix = ["docker", "-H", `unix://${lab.socket(node)}`, "exec", container, "/load"];
     return (...args) => run([...prefix, ...args], { ...process.env, DOCKER_CONFIG: dir });
   };
-  const [sameNode, otherNode] = [await client("node2"), await client("node1")];
+  const clients = async (node: string) => ({
+    virtual: await client(node, "virtual"),
+    direct: await client(node, "direct"),
+  });
+  const [sameNode, otherNode] = [await clients("node2"), await clients("node1")];
   const task = await runningTask(rest, server);
   const { Id } = await rest.get<{ Id: string }>(`/networks/${NETWORK}`);
   const virtual = await poll("a virtual address", async () => {
@@ -130,10 +137,14 @@ export const network: Bench = {
     const measures: Measure[] = [];
     const gbit = { unit: "Gbit/s", better: "more" } as const;
     const us = { unit: "µs", better: "less" } as const;
-    const virtual = async (where: string, from: LoadClient) => {
+    const virtual = async (where: string, from: Clients) => {
       log(`through the virtual address, ${where}`);
       const of = (count: number, side: (from: LoadClient, to: string) => Side) =>
-        interleave(count, { virtual: side(from, ours.virtual), direct: side(from, ours.direct) }, 1);
+        interleave(
+          count,
+          { virtual: side(from.virtual, ours.virtual), direct: side(from.direct, ours.direct) },
+          1,
+        );
       const flow = await of(rounds * FLOWS_A_ROUND, throughput);
       const trip = await of(rounds, latency);
       const direct = (samples: number[]) => ({ name: "direct", samples });
@@ -144,7 +155,7 @@ export const network: Bench = {
           direct(flow.direct),
           {
             of: "ratio",
-            atLeast: 0.93,
+            atLeast: 0.95,
           },
         ),
         measure({ name: `round trip, virtual address, ${where}`, ...us }, trip.virtual, direct(trip.direct)),
