@@ -1,5 +1,6 @@
 import type { Duplex } from "node:stream";
 import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
+import type { SwarmInfo } from "@creel/shared/api/system";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
@@ -23,7 +24,7 @@ import type {
 import type { Kind, Objects, Stored } from "@creel/shared/kind";
 
 /** Docker's `Swarm.LocalNodeState`. */
-export type LocalNodeState = "inactive" | "pending" | "active" | "error" | "locked";
+export type LocalNodeState = SwarmInfo["LocalNodeState"];
 
 /** Options of `swarm init`; addresses as the user wrote them (host, host:port, interface name or empty). */
 export interface InitRequest {

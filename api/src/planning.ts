@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { PlannedRequest } from "@creel/shared/api/plan";
 import Fastify, { type FastifyInstance } from "fastify";
 import type { Caller } from "./access.ts";
 import type { EngineBackend, PlannedCluster } from "./backend.ts";
@@ -7,14 +8,6 @@ import { parseJsonBodies } from "./http/json-body.ts";
 import { RouteTable } from "./http/route-table.ts";
 import { serveRoutes } from "./http/serve-routes.ts";
 import { stripVersion } from "./http/version.ts";
-
-/** One request to this API that a plan includes. */
-export interface PlannedRequest {
-  Method: string;
-  Path: string;
-  Query?: Record<string, string> | null;
-  Body?: unknown;
-}
 
 /** Runs requests through the regular routes and their check, but on a copy of the cluster. So a plan fails with the same errors. */
 export class PlanningApi {

@@ -1,5 +1,6 @@
 import { get, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
+import type { Container, InterfaceCounters, Stats } from "@creel/shared/api/containers";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterBackend } from "./backend.ts";
 
@@ -12,18 +13,7 @@ const TIMEOUT_MS = 3_000;
 export interface TaskInterface {
   endpointId: string;
   name: string;
-  counters: { rx_bytes: number; rx_packets: number; tx_bytes: number; tx_packets: number } & {
-    rx_dropped: number;
-    tx_dropped: number;
-  };
-}
-
-interface ContainerJson {
-  NetworkSettings: { Networks: Record<string, { NetworkID: string; EndpointID: string; Interface: string }> };
-}
-
-interface StatsJson {
-  networks?: Record<string, TaskInterface["counters"]>;
+  counters: InterfaceCounters;
 }
 
 /** Asks the task's node for the interface of the task on a network; undefined if it has none. Rejects if the node does not answer. */
@@ -33,12 +23,12 @@ export async function taskInterface(
   networkId: string,
 ): Promise<TaskInterface | undefined> {
   const container = `/containers/${task.status?.containerId}`;
-  const inspected = (await read(cluster, task, `${container}/json`)) as ContainerJson;
+  const inspected = (await read(cluster, task, `${container}/json`)) as Container;
   const endpoint = Object.values(inspected.NetworkSettings.Networks).find(
     ({ NetworkID }) => NetworkID === networkId,
   );
   if (!endpoint) return undefined;
-  const stats = (await read(cluster, task, `${container}/stats?stream=false&one-shot=true`)) as StatsJson;
+  const stats = (await read(cluster, task, `${container}/stats?stream=false&one-shot=true`)) as Stats;
   const counters = stats.networks?.[endpoint.Interface];
   return counters && { endpointId: endpoint.EndpointID, name: endpoint.Interface, counters };
 }

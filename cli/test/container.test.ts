@@ -14,11 +14,12 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import type { InterfaceCounters, Stats } from "@creel/shared/api/containers";
 import { type Header, pack } from "tar-stream";
 import { packPath } from "../src/commands/container/cp/pack.ts";
 import { isContent, parseCopyPath } from "../src/commands/container/cp/paths.ts";
 import { unpack } from "../src/commands/container/cp/unpack.ts";
-import { type StatsSample, usageBetween, view } from "../src/commands/container/usage.ts";
+import { usageBetween, view } from "../src/commands/container/usage.ts";
 import { formatList } from "../src/output/listing.ts";
 
 describe("cp", () => {
@@ -87,7 +88,8 @@ describe("stats", () => {
       system_cpu_usage: all,
       online_cpus: 2,
     });
-    const now: StatsSample = {
+    const now: Stats = {
+      read: "",
       id: "0123456789abcdef",
       name: "/web",
       pids_stats: { current: 3 },
@@ -100,7 +102,10 @@ describe("stats", () => {
           { op: "write", value: 2500 },
         ],
       },
-      networks: { eth0: { rx_bytes: 10, tx_bytes: 20 }, eth1: { rx_bytes: 1, tx_bytes: 2 } },
+      networks: {
+        eth0: { rx_bytes: 10, tx_bytes: 20 } as InterfaceCounters,
+        eth1: { rx_bytes: 1, tx_bytes: 2 } as InterfaceCounters,
+      },
     };
     const used = usageBetween("web", now, now.precpu_stats);
     const format =

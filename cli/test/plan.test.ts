@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { type Plan, planLines } from "../src/commands/plan/show.ts";
+import type { PlanResponse } from "@creel/shared/api/plan";
+import { planLines } from "../src/commands/plan/show.ts";
 import { whyLines } from "../src/commands/why/why.ts";
 
 const node = (name: string) => ({ ID: `id-${name}`, Hostname: name });
@@ -8,7 +9,7 @@ const safe = { Fits: true, Checked: 2, Nodes: 2, Losses: [] };
 
 describe("a plan as text", () => {
   it("lists the change of each task, without empty columns", () => {
-    const plan: Plan = {
+    const plan = {
       ...none,
       Services: [
         {
@@ -24,7 +25,7 @@ describe("a plan as text", () => {
       Fits: true,
       WithoutANode: safe,
     };
-    assert.deepEqual(planLines(plan), [
+    assert.deepEqual(planLines(plan as unknown as PlanResponse), [
       "Service web is updated: 1 kept, 1 moved",
       "  TASK    ACTION   NODE    FROM",
       "  web.1   keep     node1",
@@ -37,7 +38,7 @@ describe("a plan as text", () => {
 
   it("counts kept tasks if there are many, and lists nodes whose loss leaves tasks unplaced", () => {
     const kept = Array.from({ length: 21 }, (_, i) => ({ Action: "keep", Slot: i + 1, Node: node("node1") }));
-    const plan: Plan = {
+    const plan = {
       ...none,
       Services: [
         {
@@ -55,7 +56,7 @@ describe("a plan as text", () => {
         Losses: [{ Node: node("node1"), Unplaced: [{ ServiceName: "db", Tasks: 2, Reason: "no room" }] }],
       },
     };
-    assert.deepEqual(planLines(plan), [
+    assert.deepEqual(planLines(plan as unknown as PlanResponse), [
       "Service web is updated: 21 kept, 1 without a place",
       "  TASK     ACTION   REASON",
       "  web.22   wait     no suitable node",
@@ -67,8 +68,8 @@ describe("a plan as text", () => {
   });
 
   it("reports an empty plan, and one that is incomplete", () => {
-    const plan: Plan = { ...none, Services: [], Fits: true, WithoutANode: safe, Complete: false };
-    const lines = planLines(plan);
+    const plan = { ...none, Services: [], Fits: true, WithoutANode: safe, Complete: false };
+    const lines = planLines(plan as unknown as PlanResponse);
     assert.equal(lines[0], "Nothing would change.");
     assert.match(lines.at(-1)!, /longer than a plan looks ahead/);
   });
@@ -78,6 +79,7 @@ describe("causes as text", () => {
   it("show their age, their tasks, and their remaining time", () => {
     const lines = whyLines({
       Kind: "service",
+      ID: "s",
       Name: "web",
       Now: "2026-01-01T00:01:00Z",
       Summary: "web: 1 of 5 tasks runs",

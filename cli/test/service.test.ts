@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import type { Service, ServiceSpec } from "@creel/shared/api/services";
 import { collectUlimits } from "../src/commands/service/limits.ts";
 import { progressOf, type TaskView } from "../src/commands/service/progress.ts";
 import { applyOptions } from "../src/commands/service/spec.ts";
 import type { SpecOptions } from "../src/commands/service/spec-options.ts";
-import type { Service, ServiceSpec } from "../src/commands/service/types.ts";
 import { parsePorts } from "../src/options/ports.ts";
 import { shellWords } from "../src/options/shell-words.ts";
 
@@ -195,8 +195,10 @@ describe("progress", () => {
     ID: "s",
     Version: { Index: 1 },
     Spec: bare(),
-    Endpoint: {},
-    ServiceStatus: { RunningTasks: running, DesiredTasks: desired },
+    CreatedAt: "",
+    UpdatedAt: "",
+    Endpoint: { Spec: {} },
+    ServiceStatus: { RunningTasks: running, DesiredTasks: desired, CompletedTasks: 0 },
     ...(update && { UpdateStatus: update }),
   });
   const task = (Slot: number, State: string, Err?: string, DesiredState = "running"): TaskView => ({
@@ -229,7 +231,7 @@ describe("progress", () => {
   });
   it("is done when all tasks run and no update is in progress", () => {
     assert.equal(judge(service(2, 2), [task(1, "running"), task(2, "running")]).done, true);
-    assert.equal(judge(service(2, 2, { State: "updating" }), [task(1, "running")]).done, false);
+    assert.equal(judge(service(2, 2, { State: "updating", Message: "" }), [task(1, "running")]).done, false);
     assert.deepEqual(judge(service(3, 2), []).reasons, ["1 task still stopping"]);
     assert.equal(judge(service(0, 0), []).headline, "0 of 0 tasks run");
   });

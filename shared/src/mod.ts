@@ -1,3 +1,5 @@
+export type { NodeCheck, PathCheck } from "./api/nodes.ts";
+export type { PlannedAction } from "./api/plan.ts";
 export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";
@@ -5,8 +7,7 @@ export { limitWork } from "./limit-work.ts";
 export { append, maxOf, minOf } from "./lists.ts";
 export { createLogger, LOG_LEVELS, type Logger, redactSecrets, setLogLevel } from "./log.ts";
 export { loopFailureText } from "./loop-failure.ts";
-export type { NodeCheck, PathCheck } from "./paths.ts";
-export type { Plan, PlannedAction, PlannedService, PlannedTask, Unplaced } from "./plan.ts";
+export type { Plan, PlannedService, PlannedTask, Unplaced } from "./plan.ts";
 export { type CallOptions, createPromiseClient, type PromiseClient } from "./promise-client.ts";
 export { type Random, seededRandom, systemRandom } from "./random.ts";
 export { Semaphore } from "./semaphore.ts";

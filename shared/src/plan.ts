@@ -1,7 +1,5 @@
+import type { PlannedAction } from "./api/plan.ts";
 import type { Millis } from "./clock.ts";
-
-/** What a change does to one task; `wait` if no node can run it. */
-export type PlannedAction = "create" | "keep" | "replace" | "move" | "stop" | "wait";
 
 /** One task in a plan. */
 export interface PlannedTask {

@@ -1,25 +1,11 @@
 import { CreateContainerSchema, type HostConfig } from "@creel/shared/api/container-config";
+import type { Container } from "@creel/shared/api/containers";
+import type { Image, ImageEntry } from "@creel/shared/api/images";
 import { Wrong } from "@creel/shared/api/schema";
+import type { DiskUsage } from "@creel/shared/api/system";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import type { Query } from "./query.ts";
 import { isBefore, versionOf } from "./version.ts";
-
-type Json = Record<string, unknown>;
-interface Endpoint {
-  EndpointID: string;
-  Aliases: string[] | null;
-}
-interface Container {
-  Id: string;
-  Config: { Hostname: string };
-  NetworkSettings: { Networks: Record<string, Endpoint> };
-}
-interface Image {
-  Size: number;
-  RepoTags: string[];
-  RepoDigests: string[];
-  Config?: Json;
-}
 
 /** How requests and responses of one route differ in versions of Docker's API before `before`. */
 interface Change {
@@ -99,14 +85,14 @@ const CHANGES: Change[] = [
   {
     before: "1.44",
     route: "GET /images/json",
-    response(images: Image[]) {
+    response(images: ImageEntry[]) {
       for (const image of images) Object.assign(image, { VirtualSize: image.Size });
     },
   },
   {
     before: "1.43",
     route: "GET /images/json",
-    response(images: Image[]) {
+    response(images: ImageEntry[]) {
       for (const image of images)
         if (image.RepoTags.length + image.RepoDigests.length === 0)
           Object.assign(image, { RepoTags: ["<none>:<none>"], RepoDigests: ["<none>@<none>"] });
@@ -115,7 +101,7 @@ const CHANGES: Change[] = [
   {
     before: "1.42",
     route: "GET /system/df",
-    response(usage: { BuildCache: { Size: number }[] | null }) {
+    response(usage: DiskUsage) {
       const BuilderSize = (usage.BuildCache ?? []).reduce((sum, { Size }) => sum + Size, 0);
       Object.assign(usage, { BuilderSize });
     },
@@ -162,7 +148,7 @@ function changeCreate(change: (hostConfig: HostConfig) => void): (request: Fasti
 
 function addFilter(query: Query, key: string, value: string): void {
   try {
-    const filters = JSON.parse((query.filters as string) || "{}") as Json;
+    const filters = JSON.parse((query.filters as string) || "{}") as object;
     query.filters = JSON.stringify({ [key]: [value], ...filters });
   } catch {
     // the route reports what is wrong

@@ -2,23 +2,23 @@ import { CreelError } from "@creel/shared";
 
 const MAX_FILE_NAME = 255;
 
-/** A request's query as Fastify parses it. */
-export type Query = Record<string, string | string[] | undefined>;
+/** A request's query as Fastify parses it, with the parameters that the contract names. */
+export type Query<Name extends string = string> = { [N in Name]?: string | string[] };
 
 /** The last value of `name`, or `""`. */
-export function text(query: Query, name: string): string {
-  const value = query[name];
+export function text<Name extends string>(query: Query<Name>, name: NoInfer<Name>): string {
+  const value: string | string[] | undefined = query[name];
   return Array.isArray(value) ? (value.at(-1) ?? "") : (value ?? "");
 }
 
 /** The first value of `name`, which is the one that dockerd uses, or `""`. */
-export function firstText(query: Query, name: string): string {
+export function firstText<Name extends string>(query: Query<Name>, name: NoInfer<Name>): string {
   return texts(query, name)[0] ?? "";
 }
 
 /** All values of `name`. */
-export function texts(query: Query, name: string): string[] {
-  const value = query[name];
+export function texts<Name extends string>(query: Query<Name>, name: NoInfer<Name>): string[] {
+  const value: string | string[] | undefined = query[name];
   return value === undefined ? [] : Array.isArray(value) ? value : [value];
 }
 
@@ -31,13 +31,17 @@ export function checkPath(name: string, path: string): string {
 }
 
 /** A boolean as Docker parses it: everything except `""`, 0, no, false and none is true. */
-export function flag(query: Query, name: string, absent = false): boolean {
+export function flag<Name extends string>(query: Query<Name>, name: NoInfer<Name>, absent = false): boolean {
   if (query[name] === undefined) return absent;
   return !["", "0", "no", "false", "none"].includes(text(query, name).trim().toLowerCase());
 }
 
 /** An integer, or `absent` when it is missing or empty. */
-export function integer(query: Query, name: string, absent: number): number {
+export function integer<Name extends string>(
+  query: Query<Name>,
+  name: NoInfer<Name>,
+  absent: number,
+): number {
   const value = text(query, name);
   if (value === "") return absent;
   if (!/^[+-]?\d{1,15}$/.test(value)) {

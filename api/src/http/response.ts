@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
 import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import { API_VERSION } from "@creel/shared/api/system";
 import type { FastifyError } from "fastify";
 import type { ApiContext } from "../context.ts";
-import { MAX_VERSION } from "./version.ts";
 
 /** Longer paths are cut in the log. */
 const MAX_LOGGED_PATH = 512;
@@ -13,7 +13,7 @@ const MAX_ERROR_TEXT = 2_000;
 /** Headers that describe the server, for every response. */
 export function serverHeaders({ facts }: ApiContext): Record<string, string> {
   return {
-    "api-version": MAX_VERSION,
+    "api-version": API_VERSION,
     "docker-experimental": "false",
     ostype: "linux",
     server: `Creel/${facts.version} (linux)`,

@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import type { ParamsOf, RouteKey, Routes } from "@creel/shared/api/routes";
+import type { ParamsOf, QueryOf, RouteKey, Routes } from "@creel/shared/api/routes";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Need, ObjectKind, Route } from "../access.ts";
 import type { Query } from "./query.ts";
@@ -13,7 +13,10 @@ export type Declaration =
   | ({ access: Access } & Partial<Pick<Route, "changes" | "forwarded" | "streamsBody">>);
 
 /** A request to the route `K`. */
-export type RouteRequest<K extends RouteKey> = FastifyRequest<{ Params: ParamsOf<K>; Querystring: Query }>;
+export type RouteRequest<K extends RouteKey> = FastifyRequest<{
+  Params: ParamsOf<K>;
+  Querystring: Query<keyof QueryOf<K> & string>;
+}>;
 
 /** Serves the route `K`. If the contract gives it a JSON response, it returns that. */
 export type Handler<K extends RouteKey> = (

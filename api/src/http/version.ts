@@ -1,9 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { CreelError } from "@creel/shared";
+import { API_VERSION } from "@creel/shared/api/system";
 
-/** The newest supported version of the Docker Engine API. */
-export const MAX_VERSION = "1.51";
-/** The first version of Docker with {@link MAX_VERSION}. Clients such as Testcontainers refuse daemons of older versions. */
+/** The first version of Docker with {@link API_VERSION}. Clients such as Testcontainers refuse daemons of older versions. */
 const DOCKER_VERSION = "28.3.0";
 
 /** The daemon's version for clients that expect Docker's, with Creel's own as semantic versioning's build metadata. */
@@ -28,7 +27,7 @@ export function stripVersion(request: IncomingMessage): string {
 
 /** The API version in the request's URL, or the newest if there is none. */
 export function versionOf(request: IncomingMessage): string {
-  return versions.get(request) ?? MAX_VERSION;
+  return versions.get(request) ?? API_VERSION;
 }
 
 /** Whether version `a` is older than `b`. */
@@ -44,5 +43,5 @@ export function isBefore(a: string, b: string): boolean {
 /** Throws for a version that is not supported. */
 export function checkVersion(version: string): void {
   if (isBefore(version, MIN_VERSION)) throw new CreelError("version_too_old", { version, min: MIN_VERSION });
-  if (isBefore(MAX_VERSION, version)) throw new CreelError("version_too_new", { version, max: MAX_VERSION });
+  if (isBefore(API_VERSION, version)) throw new CreelError("version_too_new", { version, max: API_VERSION });
 }

@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { BuildCacheEntry } from "@creel/shared/api/images";
 import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
 import type { CacheLimits } from "../build-cache-limit.ts";
 import { parseFilters } from "../http/filters.ts";
@@ -8,7 +9,7 @@ import { fromNanos } from "../http/time.ts";
 const FILTERS = ["description", "id", "inuse", "parent", "private", "shared", "type", "until", "unused-for"];
 
 /** An entry of `BuildCache` in `GET /system/df`. */
-export function toBuildCacheEntry(record: BuildCacheRecord) {
+export function toBuildCacheEntry(record: BuildCacheRecord): BuildCacheEntry {
   return {
     ID: record.id,
     ...(record.parents.length > 0 && { Parents: record.parents }),

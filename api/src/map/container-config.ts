@@ -1,4 +1,5 @@
-import type { HostConfig } from "@creel/shared/api/container-config";
+import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
+import type * as Api from "@creel/shared/api/containers";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { isAddress } from "./addresses.ts";
 import { CONFIG_ANNOTATION } from "./container-spec.ts";
@@ -6,12 +7,10 @@ import { toDockerMount } from "./mounts.ts";
 import { isPort } from "./ports.ts";
 import { fromDevice, fromHealthcheck } from "./resources.ts";
 
-type Json = Record<string, unknown>;
-
 /** The body of the request that created the container; empty if it was not created through the API. */
-export function originalBody(spec: ContainerSpec): Json & { HostConfig?: Json } {
+export function originalBody(spec: ContainerSpec): CreateContainer {
   const body = spec.annotations[CONFIG_ANNOTATION];
-  return body === undefined ? {} : (JSON.parse(body) as Json & { HostConfig?: Json });
+  return body === undefined ? {} : (JSON.parse(body) as CreateContainer);
 }
 
 const flags = (names: string[]) =>
@@ -25,7 +24,7 @@ export function exposedPortsOf({ mergedExposedPorts, spec }: Container): string[
 }
 
 /** `Config` of inspect: the requested configuration merged with the image's. */
-export function toConfig(container: Container): Json {
+export function toConfig(container: Container): Api.Container["Config"] {
   const spec = container.spec!;
   const { HostConfig: _host, NetworkingConfig: _networking, ...requested } = originalBody(spec);
   const ports = exposedPortsOf(container);
@@ -39,7 +38,7 @@ export function toConfig(container: Container): Json {
     StopTimeout: spec.stopTimeoutSeconds,
     OnBuild: null,
     ...withoutNulls(requested),
-    Volumes: volumesOf(container, requested.Volumes as Json | null | undefined),
+    Volumes: volumesOf(container, requested.Volumes),
     ExposedPorts: flags(ports),
     Hostname: container.hostname || spec.hostname,
     Domainname: spec.domainname,
@@ -57,7 +56,7 @@ export function toConfig(container: Container): Json {
 }
 
 /** `HostConfig` of inspect: the requested configuration over Docker's defaults. */
-export function toHostConfig(container: Container): Json {
+export function toHostConfig(container: Container): Api.Container["HostConfig"] {
   const spec = container.spec!;
   const requested = originalBody(spec).HostConfig ?? {};
   const resources = spec.resources;
@@ -139,7 +138,7 @@ export function toHostConfig(container: Container): Json {
 }
 
 /** The requested fields with addresses, without text that is none. */
-function withValidAddresses({ Dns, PortBindings }: HostConfig): Json {
+function withValidAddresses({ Dns, PortBindings }: HostConfig): Pick<HostConfig, "Dns" | "PortBindings"> {
   const bindings = Object.entries(PortBindings ?? {}).map(([port, hosts]) => [
     port,
     hosts?.map((host) => (!host.HostIp || isAddress(host.HostIp) ? host : { ...host, HostIp: "" })) ?? null,
@@ -162,13 +161,16 @@ export function networkModeOf(spec: ContainerSpec): string {
 const CONTAINER = "container:";
 
 /** Namespaces shared with another container, named by its id, which does not change like its name. */
-function sharedNamespaces(spec: ContainerSpec): Json {
+function sharedNamespaces(spec: ContainerSpec): Record<string, string> {
   const modes = { PidMode: spec.pidMode, IpcMode: spec.ipcMode };
   return Object.fromEntries(Object.entries(modes).filter(([, mode]) => mode.startsWith(CONTAINER)));
 }
 
 /** `Config.Volumes`: the requested volumes and those of the image. */
-function volumesOf({ mounts, spec }: Container, requested: Json | null | undefined): Json | null {
+function volumesOf(
+  { mounts, spec }: Container,
+  requested: CreateContainer["Volumes"],
+): CreateContainer["Volumes"] {
   const own = new Set(spec!.mounts.map(({ target }) => target));
   const image = mounts.filter(({ type, target }) => type === "volume" && !own.has(target));
   const volumes = { ...requested, ...flags(image.map(({ target }) => target)) };
@@ -179,7 +181,7 @@ function listOrNull<T>(list: T[] | undefined): T[] | null {
   return list && list.length > 0 ? list : null;
 }
 
-function withoutNulls(json: Json): Json {
+function withoutNulls(json: object): object {
   return Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null));
 }
 
@@ -190,12 +192,12 @@ const UPDATED = new Set([
 ]);
 
 /** The values that Docker's client sends for options that are not set. */
-const DEFAULTS: Json = { ShmSize: 0, MemorySwappiness: -1 };
+const DEFAULTS: Record<string, number> = { ShmSize: 0, MemorySwappiness: -1 };
 
 /** Removes fields for which the client requested the default, by sending null or an empty string. */
-function withoutEmpty(json: Json): Json {
+function withoutEmpty(json: HostConfig): object {
   const { NetworkMode: _mode, RestartPolicy: _policy, LogConfig: log, ...rest } = json;
-  const hasDriver = Boolean((log as Json | null | undefined)?.Type);
+  const hasDriver = Boolean(log?.Type);
   return {
     ...Object.fromEntries(
       Object.entries(rest).filter(

@@ -1,16 +1,16 @@
 import { basename } from "node:path";
+import type * as Api from "@creel/shared/api/containers";
 import type { Container, ContainerState, Endpoint, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { fromNanos, nanosToSeconds } from "../http/time.ts";
 import { isAddress, macOrEmpty } from "./addresses.ts";
+import type { AtLeast } from "./at-least.ts";
 import { exposedPortsOf, networkModeOf, originalBody, toConfig, toHostConfig } from "./container-config.ts";
 import { humanDuration } from "./duration.ts";
 import { toGraphDriver } from "./graph-driver.ts";
 import { toPortList, toPortMap } from "./ports.ts";
 
-type Json = Record<string, unknown>;
-
 /** The response to GET /containers/{id}/json. */
-export function toInspect(container: Container): Json {
+export function toInspect(container: Container): AtLeast<Api.Container> {
   return {
     Id: container.id,
     Created: fromNanos(container.createdNanos),
@@ -39,16 +39,16 @@ export function toInspect(container: Container): Json {
 }
 
 /** Entries of containers that are the same object as in the list before. */
-const entries = new WeakMap<Container, Json>();
+const entries = new WeakMap<Container, Api.ContainerEntry>();
 
 /** One entry of GET /containers/json. */
-export function toListEntry(container: Container, nowMillis: number): Json {
+export function toListEntry(container: Container, nowMillis: number): Api.ContainerEntry {
   const entry = entries.get(container) ?? toLastingEntry(container);
   entries.set(container, entry);
   return { ...entry, Status: statusLine(container.state!, nowMillis) };
 }
 
-function toLastingEntry(container: Container): Json {
+function toLastingEntry(container: Container): Api.ContainerEntry {
   const spec = container.spec!;
   return {
     Id: container.id,
@@ -111,7 +111,7 @@ function exposedPorts(container: Container): string[] {
   return container.state!.status === "running" ? exposedPortsOf(container) : [];
 }
 
-function toState(state: ContainerState): Json {
+function toState(state: ContainerState): AtLeast<Api.Container["State"]> {
   return {
     Status: state.status,
     Running: ["running", "paused", "restarting"].includes(state.status),
@@ -141,14 +141,14 @@ function toState(state: ContainerState): Json {
 }
 
 /** All mounts except those of `--tmpfs`, which Docker lists only in `HostConfig`. */
-function toMountPoints(container: Container): Json[] {
+function toMountPoints(container: Container): Api.MountPoint[] {
   const tmpfs = Object.keys(originalBody(container.spec!).HostConfig?.Tmpfs ?? {});
   const own = container.mounts.filter(({ type, target }) => type !== "tmpfs" || !tmpfs.includes(target));
   const names = new Map(container.spec!.mounts.map(({ target, source }) => [target, source]));
   return own.map((mount) => toMountPoint(mount, names.get(mount.target) ?? ""));
 }
 
-function toMountPoint(mount: Mount, requested: string): Json {
+function toMountPoint(mount: Mount, requested: string): Api.MountPoint {
   const volume = mount.type === "volume";
   return {
     Type: mount.type,
@@ -168,7 +168,7 @@ export function nameOfVolume(mount: Mount): string {
 }
 
 /** `NetworkSettings.Networks`: connected networks, and those to connect at the next start, which have no addresses. */
-function networksOf(container: Container): Json {
+function networksOf(container: Container): Record<string, Api.Endpoint> {
   const { endpoints, networks } = container;
   const isConnected = (name: string) =>
     endpoints.some((end) => end.networkName === name || end.networkId.startsWith(name));
@@ -204,7 +204,7 @@ function dnsNames({ networkName, aliases }: Endpoint, { id, name, hostname }: Co
   return [...new Set([name, ...aliases, id.slice(0, 12), hostname])];
 }
 
-function toEndpoint(endpoint: Endpoint, container: Container): Json {
+function toEndpoint(endpoint: Endpoint, container: Container): AtLeast<Api.Endpoint> {
   const aliases = endpoint.aliases.length > 0 ? endpoint.aliases : null;
   const wanted = container.networks.find(({ network }) => network === endpoint.networkName);
   const isIpv6Only = endpoint.address === "" && endpoint.address6 !== "";
@@ -233,7 +233,7 @@ function toEndpoint(endpoint: Endpoint, container: Container): Json {
   };
 }
 
-function toNetworkSettings(container: Container): Json {
+function toNetworkSettings(container: Container): AtLeast<Api.Container["NetworkSettings"]> {
   const bridge = container.endpoints.find((endpoint) => endpoint.networkName === "bridge");
   return {
     Bridge: "",

@@ -1,9 +1,10 @@
+import type { Event } from "@creel/shared/api/system";
 import type { DockerEvent } from "../events.ts";
 import { nanosToSeconds } from "../http/time.ts";
 import { exactNumber } from "./nanoseconds.ts";
 
 /** An event as GET /events sends it. */
-export function toEvent(event: DockerEvent) {
+export function toEvent(event: DockerEvent): Event {
   const legacy = ["container", "image"].includes(event.type)
     ? {
         status: event.action,

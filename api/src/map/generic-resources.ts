@@ -1,11 +1,12 @@
 import { CreelError } from "@creel/shared";
 import type { ReservedResource } from "@creel/shared/api/service-spec";
+import type * as Api from "@creel/shared/api/services";
 import type { GenericResource, NodeResources, Reservations } from "@creel/shared/gen/cluster/v1/objects.ts";
 
-type Json = Record<string, unknown>;
-
 /** A node's generic resources in Docker's format; undefined if there are none. */
-export function toNodeGeneric(resources: Pick<NodeResources, "generic" | "named">): Json[] | undefined {
+export function toNodeGeneric(
+  resources: Pick<NodeResources, "generic" | "named">,
+): Api.GenericResource[] | undefined {
   const { generic, named } = resources;
   return nonEmpty([
     ...Object.entries(named).flatMap(([kind, { names }]) => names.map((name) => toNamed(kind, name))),
@@ -14,7 +15,7 @@ export function toNodeGeneric(resources: Pick<NodeResources, "generic" | "named"
 }
 
 /** The generic resources assigned to a task; undefined if there are none. */
-export function toTaskGeneric(resources: GenericResource[]): Json[] | undefined {
+export function toTaskGeneric(resources: GenericResource[]): Api.GenericResource[] | undefined {
   return nonEmpty(
     resources.flatMap(({ kind, count, names }) =>
       names.length > 0 ? names.map((name) => toNamed(kind, name)) : [toDiscrete(kind, count)],
@@ -23,7 +24,7 @@ export function toTaskGeneric(resources: GenericResource[]): Json[] | undefined 
 }
 
 /** What a service reserves: for each kind the number of any resources, and those that it names. */
-export function toReservedGeneric({ generic, named }: Reservations): Json[] | undefined {
+export function toReservedGeneric({ generic, named }: Reservations): Api.GenericResource[] | undefined {
   return nonEmpty(
     Object.entries(generic).flatMap(([kind, count]) => {
       const names = named.find((each) => each.kind === kind)?.names ?? [];
@@ -58,14 +59,14 @@ export function fromReservedGeneric(resources: ReservedResource[]): Pick<Reserva
   };
 }
 
-function nonEmpty(list: Json[]): Json[] | undefined {
+function nonEmpty(list: Api.GenericResource[]): Api.GenericResource[] | undefined {
   return list.length > 0 ? list : undefined;
 }
 
-function toDiscrete(kind: string, count: number): Json {
+function toDiscrete(kind: string, count: number): Api.GenericResource {
   return { DiscreteResourceSpec: { Kind: kind, Value: count } };
 }
 
-function toNamed(kind: string, name: string): Json {
+function toNamed(kind: string, name: string): Api.GenericResource {
   return { NamedResourceSpec: { Kind: kind, Value: name } };
 }

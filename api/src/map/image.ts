@@ -1,15 +1,16 @@
+import type * as Api from "@creel/shared/api/images";
 import type { Image, ImageConfig } from "@creel/shared/gen/engine/v1/engine.ts";
 import { EPOCH, fromNanos, nanosToSeconds } from "../http/time.ts";
+import type { AtLeast } from "./at-least.ts";
 import { toGraphDriver } from "./graph-driver.ts";
 import { fromHealthcheck } from "./resources.ts";
 
-type Json = Record<string, unknown>;
 const flags = (names: string[]) =>
   names.length === 0 ? undefined : Object.fromEntries(names.map((name) => [name, {}]));
 const listOrNull = (list: string[]) => (list.length > 0 ? list : null);
 
 /** The response to GET /images/{name}/json. */
-export function toImageInspect(image: Image, driver: string): Json {
+export function toImageInspect(image: Image, driver: string): AtLeast<Api.Image> {
   return {
     Id: image.id,
     RepoTags: image.repoTags,
@@ -31,7 +32,7 @@ export function toImageInspect(image: Image, driver: string): Json {
 }
 
 /** One entry of GET /images/json. */
-export function toImageListEntry(image: Image): Json {
+export function toImageListEntry(image: Image): Api.ImageEntry {
   return {
     Id: image.id,
     ParentId: image.parent,
@@ -46,7 +47,7 @@ export function toImageListEntry(image: Image): Json {
 }
 
 /** The response to GET /images/{name}/history, newest first. */
-export function toHistory(image: Image): Json[] {
+export function toHistory(image: Image): Api.HistoryEntry[] {
   const entries = image.history.map((entry) => ({
     Id: "<missing>",
     Created: nanosToSeconds(entry.createdNanos),
@@ -60,7 +61,7 @@ export function toHistory(image: Image): Json[] {
   return entries.reverse();
 }
 
-function toImageConfig(config: ImageConfig | undefined): Json {
+function toImageConfig(config: ImageConfig | undefined): Api.Image["Config"] {
   return {
     Hostname: "",
     Domainname: "",

@@ -1,14 +1,16 @@
 import { arch } from "node:os";
 import { append } from "@creel/shared";
+import type { Info, SwarmInfo } from "@creel/shared/api/system";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApiContext } from "../context.ts";
+import type { AtLeast } from "./at-least.ts";
 import { toNodeGeneric } from "./generic-resources.ts";
 import { toRegistryConfig, withoutUser } from "./registry-config.ts";
 import { swarmWarnings, toCluster } from "./swarm.ts";
 
 /** The response to GET /info. */
-export async function toInfo(context: ApiContext): Promise<Record<string, unknown>> {
+export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
   const { engine, facts, clock } = context;
   const registry = context.registry();
   const ofCluster: string[] = [];
@@ -88,10 +90,10 @@ export async function toInfo(context: ApiContext): Promise<Record<string, unknow
 }
 
 /** Adds the cluster's problems to `warnings`. */
-async function swarmInfo({ cluster }: ApiContext, warnings: string[]): Promise<Record<string, unknown>> {
+async function swarmInfo({ cluster }: ApiContext, warnings: string[]): Promise<SwarmInfo> {
   const state = cluster.localState();
   const remote = cluster.remoteManagers().map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }));
-  const swarm: Record<string, unknown> = {
+  const swarm: SwarmInfo = {
     NodeID: cluster.nodeId(),
     NodeAddr: cluster.nodeAddr(),
     LocalNodeState: state,

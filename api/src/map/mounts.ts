@@ -1,7 +1,9 @@
 import { posix } from "node:path";
 import { CreelError } from "@creel/shared";
+import type { ItemOf } from "@creel/shared/api/common";
 import type { MountSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
+import type { ContainerSpec } from "@creel/shared/api/services";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { sizeInBytes } from "@creel/shared/text";
 
@@ -179,8 +181,8 @@ export function fromTmpfs(target: string, options: string): Mount {
 }
 
 /** The mount in Docker's format. */
-export function toDockerMount(mount: Mount): Record<string, unknown> {
-  const out: Record<string, unknown> = { Type: mount.type, Target: mount.target };
+export function toDockerMount(mount: Mount): ItemOf<ContainerSpec["Mounts"]> {
+  const out: ItemOf<ContainerSpec["Mounts"]> = { Type: mount.type, Target: mount.target };
   if (mount.source) out.Source = mount.source;
   if (mount.readOnly) out.ReadOnly = true;
   if (mount.type === "bind") {

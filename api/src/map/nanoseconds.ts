@@ -15,12 +15,12 @@ export function restOfMillis(nanos: number | null | undefined): number | undefin
 }
 
 /** The exact duration, which may be larger than a JavaScript number can be without losing precision. */
-export function toNanos(millis: number, rest = 0): unknown {
+export function toNanos(millis: number, rest = 0): number {
   const exact = BigInt(millis) * 1_000_000n + BigInt(rest);
   return exact <= Number.MAX_SAFE_INTEGER ? Number(exact) : exactNumber(exact.toString());
 }
 
-/** A JSON number that is too large to be exact as a JavaScript number. */
-export function exactNumber(digits: string): unknown {
-  return (JSON as unknown as { rawJSON(source: string): unknown }).rawJSON(digits);
+/** A JSON number that is too large to be exact as a JavaScript number. It is only good for writing JSON. */
+export function exactNumber(digits: string): number {
+  return (JSON as unknown as { rawJSON(source: string): number }).rawJSON(digits);
 }

@@ -1,11 +1,10 @@
+import type { NetworkService } from "@creel/shared/api/networks";
 import type { Network } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import type { ClusterView } from "../backend.ts";
 import type { TaskInterface } from "../task-interfaces.ts";
 import { taskName } from "./find.ts";
-
-type Json = Record<string, unknown>;
 
 /**
  * `Services` of `docker network inspect --verbose`: the services on a network of the cluster, with their running tasks, and
@@ -15,7 +14,7 @@ export function toNetworkServices(
   view: ClusterView,
   network: Network,
   interfaces: ReadonlyMap<string, TaskInterface>,
-): Json {
+): Record<string, NetworkService> {
   const services = view.services().flatMap((service) => {
     const tasks = view
       .tasksOfService(service.id)

@@ -1,4 +1,4 @@
-import type { NetworkCreate } from "@creel/shared/api/swarm";
+import type { NetworkCreate } from "@creel/shared/api/networks";
 import { withoutHostBits } from "@creel/shared/overlay-addresses";
 
 const PREFIX = "com.docker.network.";

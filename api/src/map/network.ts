@@ -1,37 +1,10 @@
 import { CreelError } from "@creel/shared";
-import type { NetworkCreate } from "@creel/shared/api/swarm";
+import type { Network as DockerNetwork, NetworkCreate, Subnet } from "@creel/shared/api/networks";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
 import { fromMillis, fromNanos } from "../http/time.ts";
-
-interface Subnet {
-  Subnet: string;
-  Gateway?: string;
-  IPRange?: string;
-  AuxiliaryAddresses?: Record<string, string>;
-}
-
-/** A network in Docker's format. */
-export interface DockerNetwork {
-  Name: string;
-  Id: string;
-  Created: string;
-  Scope: string;
-  Driver: string;
-  EnableIPv4: boolean;
-  EnableIPv6: boolean;
-  IPAM: { Driver: string; Options: Record<string, string> | null; Config: Subnet[] | null };
-  Internal: boolean;
-  Attachable: boolean;
-  Ingress: boolean;
-  ConfigFrom: { Network: string };
-  ConfigOnly: boolean;
-  Containers: Record<string, unknown>;
-  Options: Record<string, string>;
-  Labels: Record<string, string>;
-}
 
 const fixed = { ConfigFrom: { Network: "" }, ConfigOnly: false };
 

@@ -1,4 +1,6 @@
 import { CreelError } from "@creel/shared";
+import type * as Api from "@creel/shared/api/nodes";
+import type { Static } from "@creel/shared/api/schema";
 import {
   Availability,
   type Node,
@@ -11,7 +13,6 @@ import { fromMillis } from "../http/time.ts";
 import { toNodeGeneric } from "./generic-resources.ts";
 import { nodeTls } from "./tls-info.ts";
 
-type Json = Record<string, unknown>;
 const AVAILABILITY = ["active", "pause", "drain"];
 const STATE = ["unknown", "down", "ready", "disconnected"];
 
@@ -21,7 +22,7 @@ export const availabilityName = (value: number) => AVAILABILITY[value] ?? "activ
 export const roleName = (role: number) => (role === NodeRole.NODE_ROLE_MANAGER ? "manager" : "worker");
 
 /** A node in Docker's format. */
-export function toNode(node: Node, manager: ManagerStatus | undefined): Json {
+export function toNode(node: Node, manager: ManagerStatus | undefined): Api.Node {
   const { spec, description, status } = node;
   return {
     ID: node.id,
@@ -69,12 +70,7 @@ export function toNode(node: Node, manager: ManagerStatus | undefined): Json {
 }
 
 /** Converts Docker's node spec. */
-export function fromNodeSpec(body: {
-  Name?: string | null;
-  Labels?: Record<string, string> | null;
-  Role?: string | null;
-  Availability?: string | null;
-}): NodeSpec {
+export function fromNodeSpec(body: Static<typeof Api.NodeSpecSchema>): NodeSpec {
   const role = body.Role ?? "";
   if (role !== "worker" && role !== "manager") {
     throw new CreelError("invalid_parameter", { message: `invalid Role: "${role}"` });

@@ -1,13 +1,13 @@
 import type { Plan, PlannedTask } from "@creel/shared";
+import type { PlanResponse } from "@creel/shared/api/plan";
 import { fromMillis } from "../http/time.ts";
 
-type Json = Record<string, unknown>;
 /** The maximum number of tasks listed in a response; `Counts` includes all. */
 const MAX_TASKS = 10_000;
 const ACTIONS = ["create", "keep", "replace", "move", "stop", "wait"] as const;
 
 /** The response to POST /creel/plan. */
-export function toPlan(plan: Plan): Json {
+export function toPlan(plan: Plan): PlanResponse {
   const node = (id: string) => (id === "" ? undefined : { ID: id, Hostname: plan.nodeNames[id] ?? id });
   let remaining = MAX_TASKS;
   const task = (planned: PlannedTask) => ({
@@ -39,7 +39,7 @@ export function toPlan(plan: Plan): Json {
       Checked: plan.withoutANode.checked,
       Nodes: plan.withoutANode.nodes,
       Losses: plan.withoutANode.losses.map(({ nodeId, unplaced }) => ({
-        Node: node(nodeId),
+        Node: node(nodeId)!,
         Unplaced: unplaced.map((service) => ({
           ServiceID: service.serviceId,
           ServiceName: service.serviceName,

@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { Container, Port } from "@creel/shared/api/containers";
 import type { BoundPort, PortBinding } from "@creel/shared/gen/engine/v1/container.ts";
 
 type Bindings = Record<string, { HostIp?: string | null; HostPort?: string | null }[] | null | undefined>;
@@ -40,8 +41,8 @@ function hostPorts(value: string): { hostPort: number; hostPortEnd: number } {
 }
 
 /** `NetworkSettings.Ports`: published ports with their host ports, exposed ones with null. */
-export function toPortMap(bound: BoundPort[], exposed: string[]): Record<string, unknown> {
-  const ports: Record<string, { HostIp: string; HostPort: string }[] | null> = {};
+export function toPortMap(bound: BoundPort[], exposed: string[]): Container["NetworkSettings"]["Ports"] {
+  const ports: Container["NetworkSettings"]["Ports"] = {};
   for (const port of exposed) ports[port.includes("/") ? port : `${port}/tcp`] = null;
   for (const { hostIp, hostPort: host, containerPort, protocol } of bound) {
     const key = `${containerPort}/${protocol}`;
@@ -51,7 +52,7 @@ export function toPortMap(bound: BoundPort[], exposed: string[]): Record<string,
 }
 
 /** `Ports` of the container list. */
-export function toPortList(bound: BoundPort[], exposed: string[]): unknown[] {
+export function toPortList(bound: BoundPort[], exposed: string[]): Port[] {
   const published = new Set(bound.map((port) => `${port.containerPort}/${port.protocol}`));
   const onlyExposed = exposed
     .map((port) => parsePort(port))

@@ -1,10 +1,13 @@
+import type * as Api from "@creel/shared/api/images";
 import type { Progress, ProgressLine, PushedImage } from "@creel/shared/gen/engine/v1/engine.ts";
 
 const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"];
 const BAR_WIDTH = 50;
 
 /** Converts the engine's progress to the JSON messages that Docker's clients read. */
-export async function* toProgressMessages(progress: AsyncIterable<Progress>): AsyncGenerator<unknown> {
+export async function* toProgressMessages(
+  progress: AsyncIterable<Progress>,
+): AsyncGenerator<Api.ProgressLine> {
   for await (const event of progress) {
     const message = toProgressMessage(event);
     if (message !== undefined) yield message;
@@ -12,18 +15,18 @@ export async function* toProgressMessages(progress: AsyncIterable<Progress>): As
 }
 
 /** The messages of an import: clients take the image's id from the last `status`. */
-export async function* toImportMessages(progress: AsyncIterable<Progress>): AsyncGenerator<unknown> {
+export async function* toImportMessages(progress: AsyncIterable<Progress>): AsyncGenerator<Api.ProgressLine> {
   for await (const { kind } of progress) if (kind?.$case === "done") yield { status: kind.value.ids[0] };
 }
 
 /** Converts the engine's progress to Docker's JSON message; undefined if clients do not get one. */
-export function toProgressMessage({ kind }: Progress): Record<string, unknown> | undefined {
+export function toProgressMessage({ kind }: Progress): Api.ProgressLine | undefined {
   if (kind?.$case === "line") return toLine(kind.value);
   if (kind?.$case === "pushed") return { progressDetail: {}, aux: toAux(kind.value) };
   return undefined;
 }
 
-function toLine({ stream, id, status, current, total }: ProgressLine): Record<string, unknown> {
+function toLine({ stream, id, status, current, total }: ProgressLine): Api.ProgressLine {
   if (stream !== "") return { stream };
   // Clients redraw lines that have an id and `progressDetail`, and print all others once.
   if (id === "" && current === 0) return { status };

@@ -1,3 +1,4 @@
+import type { Info } from "@creel/shared/api/system";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 
 const HUB = "docker.io";
@@ -5,7 +6,7 @@ const HUB = "docker.io";
 const LOOPBACK = ["::1/128", "127.0.0.0/8"];
 
 /** `RegistryConfig` of GET /info. */
-export function toRegistryConfig({ mirrors, insecure }: RegistryOptions): Record<string, unknown> {
+export function toRegistryConfig({ mirrors, insecure }: RegistryOptions): Info["RegistryConfig"] {
   const entry = (Name: string, Mirrors: string[], Secure: boolean) => {
     return { Name, Mirrors, Secure, Official: Name === HUB };
   };

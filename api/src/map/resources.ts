@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import type { Shown } from "@creel/shared/api/common";
 import type {
   DeviceSchema,
   HealthcheckSchema,
@@ -104,7 +105,9 @@ export function toHealthcheck(
 }
 
 /** A health check in Docker's format, which omits fields at their defaults. */
-export function fromHealthcheck(check: Healthcheck | undefined): Record<string, unknown> | undefined {
+export function fromHealthcheck(
+  check: Healthcheck | undefined,
+): Shown<Static<typeof HealthcheckSchema>> | undefined {
   if (!check) return undefined;
   return {
     Test: check.test.length > 0 ? check.test : undefined,

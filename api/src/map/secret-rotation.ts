@@ -1,17 +1,16 @@
+import type { Rotation } from "@creel/shared/api/secrets";
 import type { Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
 import { toServiceStatus } from "./service.ts";
 
-type Json = Record<string, unknown>;
-
 /** The status of a secret's or config's last rotation, with the services that use it. */
-export function toSecretRotation(object: Secret, kind: "secret" | "config", view: ClusterView): Json {
+export function toSecretRotation(object: Secret, kind: "secret" | "config", view: ClusterView): Rotation {
   const { rotation } = object;
   return {
     ID: object.id,
-    Name: object.spec?.name,
+    Name: object.spec?.name ?? "",
     Revision: object.revision,
     From: rotation?.from,
     To: rotation?.to,
@@ -26,7 +25,7 @@ export function toSecretRotation(object: Secret, kind: "secret" | "config", view
   };
 }
 
-function toProgress(service: Service, revision: number, view: ClusterView): Json {
+function toProgress(service: Service, revision: number, view: ClusterView): Rotation["Services"][number] {
   const tasks = view.tasksOfService(service.id);
   const updated = tasks.filter(
     (task) =>
@@ -36,7 +35,7 @@ function toProgress(service: Service, revision: number, view: ClusterView): Json
   );
   return {
     ID: service.id,
-    Name: service.spec?.name,
+    Name: service.spec?.name ?? "",
     Revision: revision,
     UpdateState: service.updateStatus?.state || undefined,
     UpdatedTasks: updated.length,

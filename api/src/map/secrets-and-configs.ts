@@ -1,6 +1,7 @@
 import { CreelError } from "@creel/shared";
-import type { DataBody } from "@creel/shared/api/secrets";
+import type { DataBody, SecretOrConfig } from "@creel/shared/api/secrets";
 import type { ServiceContainer } from "@creel/shared/api/service-spec";
+import type * as Api from "@creel/shared/api/services";
 import type {
   ConfigReference,
   FileTarget,
@@ -11,7 +12,6 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
 
-type Json = Record<string, unknown>;
 type SecretBody = NonNullable<ServiceContainer["Secrets"]>[number];
 type ConfigBody = NonNullable<ServiceContainer["Configs"]>[number];
 
@@ -44,7 +44,7 @@ export function fromBase64(text: string): Buffer {
 }
 
 /** A secret or config in Docker's format; `withData` for configs. */
-export function toSecretOrConfig(object: Secret, withData: boolean): Json {
+export function toSecretOrConfig(object: Secret, withData: boolean): SecretOrConfig {
   const { spec } = object;
   return {
     ID: object.id,
@@ -52,8 +52,8 @@ export function toSecretOrConfig(object: Secret, withData: boolean): Json {
     CreatedAt: fromMillis(object.meta?.createdAt ?? 0),
     UpdatedAt: fromMillis(object.meta?.updatedAt ?? 0),
     Spec: {
-      Name: spec?.name,
-      Labels: spec?.labels,
+      Name: spec?.name ?? "",
+      Labels: spec?.labels ?? {},
       Data: withData ? currentRevision(object)?.data.toString("base64") : undefined,
       Templating: spec?.templating && { Name: spec.templating.name, Options: spec.templating.options },
     },
@@ -77,11 +77,11 @@ export function fromConfigReference({ ConfigID, ConfigName, File, Runtime }: Con
   return { id: ConfigID ?? "", name: ConfigName ?? "", revision: 0, file: fromFile(File) };
 }
 
-export function toSecretReference({ id, name, file }: SecretReference): Json {
+export function toSecretReference({ id, name, file }: SecretReference): Api.SecretReference {
   return { File: file && toFile(file), SecretID: id, SecretName: name };
 }
 
-export function toConfigReference({ id, name, file }: ConfigReference): Json {
+export function toConfigReference({ id, name, file }: ConfigReference): Api.ConfigReference {
   return {
     File: file && toFile(file),
     Runtime: file ? undefined : {},
@@ -95,6 +95,6 @@ function fromFile(file: SecretBody["File"]): FileTarget | undefined {
   return { name: file.Name ?? "", uid: file.UID ?? "", gid: file.GID ?? "", mode: file.Mode ?? 0 };
 }
 
-function toFile({ name, uid, gid, mode }: FileTarget): Json {
+function toFile({ name, uid, gid, mode }: FileTarget): Api.SecretReference["File"] {
   return { Name: name, UID: uid, GID: gid, Mode: mode };
 }

@@ -1,3 +1,4 @@
+import type * as Api from "@creel/shared/api/services";
 import type {
   ContainerSpec,
   EndpointSpec,
@@ -19,10 +20,8 @@ import { toNanos } from "./nanoseconds.ts";
 import { fromDevice, fromHealthcheck } from "./resources.ts";
 import { toConfigReference, toSecretReference } from "./secrets-and-configs.ts";
 
-type Json = Record<string, unknown>;
-
 const nonEmpty = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefined);
-const nonEmptyMap = (map: Record<string, unknown>) => (Object.keys(map).length > 0 ? map : undefined);
+const nonEmptyMap = (map: Record<string, string>) => (Object.keys(map).length > 0 ? map : undefined);
 
 const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 
@@ -43,7 +42,7 @@ export function toService(
   service: Service,
   networkOf: (id: string) => Network | undefined,
   defaults: boolean,
-): Json {
+): Api.Service {
   const { spec, updateStatus: update } = service;
   const published = spec?.endpoint?.ports.length || service.virtualIps.length;
   return {
@@ -82,7 +81,11 @@ export function toService(
  * Counts a service's running and desired tasks. On a node that is not ready, no task counts as running: its containers may
  * have ended since their last report.
  */
-export function toServiceStatus(service: Service, tasks: Task[], isReady: (nodeId: string) => boolean): Json {
+export function toServiceStatus(
+  service: Service,
+  tasks: Task[],
+  isReady: (nodeId: string) => boolean,
+): NonNullable<Api.Service["ServiceStatus"]> {
   const mode = service.spec?.mode;
   const iteration = service.jobStatus?.iteration ?? 0;
   const current = tasks.filter((task) => task.jobIteration === iteration);
@@ -122,7 +125,7 @@ function nodesToRunOn(service: Service, tasks: Task[], isReady: (nodeId: string)
   return wanted.size;
 }
 
-function toServiceSpec(spec: ServiceSpec, defaults: boolean): Json {
+function toServiceSpec(spec: ServiceSpec, defaults: boolean): Api.ServiceSpec {
   return {
     Name: spec.name,
     Labels: spec.labels,
@@ -134,7 +137,7 @@ function toServiceSpec(spec: ServiceSpec, defaults: boolean): Json {
   };
 }
 
-function toMode({ mode }: ServiceSpec): Json {
+function toMode({ mode }: ServiceSpec): Api.ServiceSpec["Mode"] {
   switch (mode?.$case) {
     case "global":
       return { Global: {} };
@@ -152,7 +155,10 @@ function toMode({ mode }: ServiceSpec): Json {
   }
 }
 
-function toUpdateConfig(config: UpdateConfig | undefined, defaults: boolean): Json | undefined {
+function toUpdateConfig(
+  config: UpdateConfig | undefined,
+  defaults: boolean,
+): Api.ServiceSpec["UpdateConfig"] {
   if (!config && !defaults) return undefined;
   return {
     Parallelism: config?.parallelism ?? 1,
@@ -164,12 +170,12 @@ function toUpdateConfig(config: UpdateConfig | undefined, defaults: boolean): Js
   };
 }
 
-function toEndpointSpec(endpoint: EndpointSpec | undefined): Json {
+function toEndpointSpec(endpoint: EndpointSpec | undefined): Api.Service["Endpoint"]["Spec"] {
   return { Mode: endpoint?.mode || "vip", Ports: nonEmpty((endpoint?.ports ?? []).map(toPort)) };
 }
 
 /** A published port in Docker's format. */
-export function toPort(port: PortConfig): Json {
+export function toPort(port: PortConfig): Api.PortConfig {
   return {
     Name: port.name || undefined,
     Protocol: port.protocol || "tcp",
@@ -185,9 +191,9 @@ export function toTemplate(
   task: TaskSpec,
   defaults: boolean,
   { absentSections: absent = [], emptySections: empty = [] }: Partial<ServiceSpec> = {},
-): Json {
+): Api.TaskSpec {
   const { limits, reservations, restart, placement } = task;
-  const section = (name: string, value: Json, hasDefault = false) =>
+  const section = <T>(name: string, value: T, hasDefault = false) =>
     absent.includes(name) && !hasDefault ? undefined : value;
   return {
     ContainerSpec: toContainer(task.container!, defaults, empty),
@@ -253,7 +259,7 @@ export function toTemplate(
   };
 }
 
-function toContainer(container: ContainerSpec, defaults: boolean, empty: string[]): Json {
+function toContainer(container: ContainerSpec, defaults: boolean, empty: string[]): Api.ContainerSpec {
   const { dns } = container;
   const privileged =
     container.noNewPrivileges ||
@@ -319,7 +325,7 @@ function toContainer(container: ContainerSpec, defaults: boolean, empty: string[
   };
 }
 
-function toSeccomp(seccomp: string): Json | undefined {
+function toSeccomp(seccomp: string): { Mode: string; Profile?: string } | undefined {
   if (seccomp === "") return undefined;
   if (seccomp === "unconfined") return { Mode: "unconfined" };
   return { Mode: "custom", Profile: Buffer.from(seccomp).toString("base64") };
@@ -329,10 +335,9 @@ function toSeccomp(seccomp: string): Json | undefined {
  * Reports a service that cannot converge as one whose update is paused: the only state in which clients that wait for
  * convergence stop and show its message. `stuck` is the reason, or empty.
  */
-export function withStuckStatus(json: Json, { updateStatus }: Service, stuck: string): Json {
+export function withStuckStatus(json: Api.Service, { updateStatus }: Service, stuck: string): Api.Service {
   const state = updateStatus?.state ?? "";
   if (stuck === "" || state.includes("paused") || state === "rollback_completed") return json;
-  const status = json.UpdateStatus as Json | undefined;
   const State = state === "rollback_started" ? "rollback_paused" : "paused";
-  return { ...json, UpdateStatus: { ...status, State, Message: `cannot converge: ${stuck}` } };
+  return { ...json, UpdateStatus: { ...json.UpdateStatus, State, Message: `cannot converge: ${stuck}` } };
 }

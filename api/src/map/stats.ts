@@ -1,10 +1,10 @@
+import type { CpuStats, Stats } from "@creel/shared/api/containers";
 import type { ContainerStats, InterfaceStats, IoStats } from "@creel/shared/gen/engine/v1/container.ts";
 import { fromNanos } from "../http/time.ts";
-
-type Json = Record<string, unknown>;
+import type { AtLeast } from "./at-least.ts";
 
 /** The response to GET /containers/{id}/stats; `before` is the previous sample, from which clients compute CPU usage. */
-export function toStats(now: ContainerStats, before: ContainerStats | undefined): Json {
+export function toStats(now: ContainerStats, before: ContainerStats | undefined): AtLeast<Stats> {
   // as dockerd, whose empty lists depend on the version of the kernel's control groups: only version 1 counts by processor
   const none = now.cpuEach.length > 0 ? [] : null;
   const toIo = (list: IoStats[]) =>
@@ -44,7 +44,7 @@ export function toStats(now: ContainerStats, before: ContainerStats | undefined)
   };
 }
 
-function toCpu(stats: ContainerStats | undefined): Json {
+function toCpu(stats: ContainerStats | undefined): AtLeast<CpuStats> {
   const throttling = {
     periods: stats?.throttlePeriods ?? 0,
     throttled_periods: stats?.throttledPeriods ?? 0,
@@ -65,19 +65,20 @@ function toCpu(stats: ContainerStats | undefined): Json {
   };
 }
 
-function toNetworks(interfaces: InterfaceStats[]): Json {
-  const toEntry = ({ name, rxBytes, rxPackets, rxErrors, rxDropped, ...tx }: InterfaceStats) => [
-    name,
-    {
-      rx_bytes: rxBytes,
-      rx_packets: rxPackets,
-      rx_errors: rxErrors,
-      rx_dropped: rxDropped,
-      tx_bytes: tx.txBytes,
-      tx_packets: tx.txPackets,
-      tx_errors: tx.txErrors,
-      tx_dropped: tx.txDropped,
-    },
-  ];
+function toNetworks(interfaces: InterfaceStats[]): Stats["networks"] {
+  const toEntry = ({ name, rxBytes, rxPackets, rxErrors, rxDropped, ...tx }: InterfaceStats) =>
+    [
+      name,
+      {
+        rx_bytes: rxBytes,
+        rx_packets: rxPackets,
+        rx_errors: rxErrors,
+        rx_dropped: rxDropped,
+        tx_bytes: tx.txBytes,
+        tx_packets: tx.txPackets,
+        tx_errors: tx.txErrors,
+        tx_dropped: tx.txDropped,
+      },
+    ] as const;
   return Object.fromEntries(interfaces.map(toEntry));
 }

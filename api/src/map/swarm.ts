@@ -1,10 +1,9 @@
-import type { SwarmSpec } from "@creel/shared/api/swarm";
+import type * as Api from "@creel/shared/api/swarm";
 import type { Cluster, ClusterSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
 import { restOfMillis, toMillis, toNanos } from "./nanoseconds.ts";
 import { clusterTls } from "./tls-info.ts";
 
-type Json = Record<string, unknown>;
 const DEFAULT_TASK_HISTORY = 5;
 const DEFAULT_SNAPSHOT_INTERVAL = 10_000;
 const DEFAULT_HEARTBEAT_MS = 5_000;
@@ -31,7 +30,7 @@ export function swarmWarnings(spec: ClusterSpec | undefined): string[] {
 }
 
 /** The cluster as Docker's `Swarm` without its join tokens. */
-export function toCluster(cluster: Cluster): Json {
+export function toCluster(cluster: Cluster): Api.Cluster {
   return {
     ID: cluster.id,
     Version: { Index: cluster.meta?.version ?? 0 },
@@ -47,7 +46,7 @@ export function toCluster(cluster: Cluster): Json {
 }
 
 /** The response to GET /swarm. Adds the expiry of join tokens to Docker's fields. */
-export function toSwarm(cluster: Cluster): Json {
+export function toSwarm(cluster: Cluster): Api.Swarm {
   const {
     workerToken = "",
     managerToken = "",
@@ -65,7 +64,7 @@ export function toSwarm(cluster: Cluster): Json {
   };
 }
 
-function toSwarmSpec(spec: ClusterSpec | undefined): Json {
+function toSwarmSpec(spec: ClusterSpec | undefined): Api.Cluster["Spec"] {
   return {
     Name: spec?.name || "default",
     Labels: spec?.labels ?? {},
@@ -91,7 +90,7 @@ function toSwarmSpec(spec: ClusterSpec | undefined): Json {
 }
 
 /** Converts Docker's swarm spec; fields that the body omits keep their value in `before`. */
-export function fromSwarmSpec(body: SwarmSpec, before?: ClusterSpec): ClusterSpec {
+export function fromSwarmSpec(body: Api.SwarmSpec, before?: ClusterSpec): ClusterSpec {
   const heartbeat = body.Dispatcher?.HeartbeatPeriod;
   const expiry = body.CAConfig?.NodeCertExpiry;
   const driver = body.TaskDefaults?.LogDriver;

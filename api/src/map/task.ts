@@ -1,10 +1,9 @@
+import type * as Api from "@creel/shared/api/tasks";
 import { CauseKind, type Network, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
 import { toTaskGeneric } from "./generic-resources.ts";
 import { toOverlay } from "./network.ts";
 import { toPort, toTemplate, withPrefixes } from "./service.ts";
-
-type Json = Record<string, unknown>;
 
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, value]) => [
@@ -23,7 +22,7 @@ export function desiredState(task: Task): TaskState {
 }
 
 /** A task in Docker's format. */
-export function toTask(task: Task, networkOf: (id: string) => Network | undefined): Json {
+export function toTask(task: Task, networkOf: (id: string) => Network | undefined): Api.Task {
   const { status } = task;
   const hasRun = status && (status.containerId !== "" || status.exitCode !== 0);
   return {
@@ -73,7 +72,7 @@ function nodeLossError({ stoppedBy, status }: Task): string | undefined {
   return stoppedBy?.kind === CauseKind.CAUSE_NODE_REMOVED ? "node was removed" : undefined;
 }
 
-function attachedNetwork(network: Network): Json {
+function attachedNetwork(network: Network): object {
   const overlay = toOverlay(network);
   // Docker's format differs here from GET /networks
   const ipam = {

@@ -1,8 +1,7 @@
 import { X509Certificate } from "node:crypto";
+import type { TlsInfo } from "@creel/shared/api/swarm";
 import type { Cluster, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { publicKeyOf, subjectOf } from "@creel/shared/tls";
-
-type TlsInfo = Record<"TrustRoot" | "CertIssuerSubject" | "CertIssuerPublicKey", string>;
 
 /** Docker's `TLSInfo` of the cluster: its root CA, or the new one during a CA rotation. */
 export function clusterTls({ rootCa }: Cluster): TlsInfo | undefined {

@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import { maybe, StringMap, Type } from "@creel/shared/api/schema";
+import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
 import { withoutTag } from "@creel/shared/image-reference";
 import type { ImageDistributionProgress } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -7,7 +7,7 @@ import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, errorMessageLine, openStream, writeLine } from "../http/stream.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const readPush = bodyOf(Type.Object({ Name: Type.String(), NodeLabels: maybe(StringMap) }));
+const readPush = bodyOf(PushToNodesSchema);
 
 /** `POST /creel/images/push` distributes an image of this node to other nodes, and reports progress in lines of JSON. */
 export function clusterImageRoutes(routes: RouteTable, { cluster, engine }: ApiContext): void {
@@ -35,7 +35,7 @@ export function clusterImageRoutes(routes: RouteTable, { cluster, engine }: ApiC
   });
 }
 
-function toLine({ nodeId, hostname, state, current, total, error }: ImageDistributionProgress) {
+function toLine({ nodeId, hostname, state, current, total, error }: ImageDistributionProgress): NodeProgress {
   return {
     Node: { ID: nodeId, Hostname: hostname },
     State: state,

@@ -91,6 +91,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
       pause: text(query, "pause") === "" || flag(query, "pause"),
     };
     const { ref } = await containers.commit(request, { timeoutMs: COMMIT_TIMEOUT_MS });
-    return reply.code(201).send({ Id: ref });
+    reply.code(201);
+    return { Id: ref };
   });
 }

@@ -61,7 +61,8 @@ export function containerRoutes(routes: RouteTable, context: ApiContext): void {
       throw CreelError.withText("invalid_parameter", error.message);
     });
     const Warnings = [...createWarnings(body), ...limitWarnings(body.HostConfig ?? {}), ...warnings];
-    return reply.code(201).send({ Id: id, Warnings });
+    reply.code(201);
+    return { Id: id, Warnings };
   });
 
   routes.add("GET /containers/:id/json", { access: "read:container", forwarded: true }, async (request) => {

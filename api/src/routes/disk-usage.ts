@@ -2,11 +2,10 @@ import { CreelError, isCreelError } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { texts } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
-import { fromNanos } from "../http/time.ts";
 import { toBuildCacheEntry } from "../map/build-cache.ts";
 import { toListEntry } from "../map/container-json.ts";
 import { toImageListEntry } from "../map/image.ts";
-import { refCountOf } from "./volumes.ts";
+import { refCountOf, toVolume } from "./volumes.ts";
 
 const TYPES = ["container", "image", "volume", "build-cache"];
 
@@ -51,22 +50,12 @@ export function diskUsageRoutes(routes: RouteTable, context: ApiContext): void {
         : null,
       Volumes:
         volumes?.volumes.map((volume) => ({
-          Name: volume.name,
-          Driver: volume.driver,
-          Mountpoint: volume.mountpoint,
-          Labels: mapOrNull(volume.labels),
-          Scope: "local",
-          Options: mapOrNull(volume.options),
-          CreatedAt: fromNanos(volume.createdNanos),
+          ...toVolume(volume),
           UsageData: { Size: volume.size, RefCount: refCountOf(volume, containers.containers) },
         })) ?? null,
       BuildCache: builds?.records.map(toBuildCacheEntry) ?? null,
     };
   });
-}
-
-function mapOrNull(map: Record<string, string>) {
-  return Object.keys(map).length > 0 ? map : null;
 }
 
 /** The disk space of a container's own files; nothing if it was removed meanwhile. */

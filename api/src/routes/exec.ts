@@ -74,7 +74,8 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
         detachKeys: body.DetachKeys ?? "",
         consoleSize: toConsoleSize(body.ConsoleSize),
       });
-      return reply.code(201).send({ Id: id });
+      reply.code(201);
+      return { Id: id };
     },
   );
 

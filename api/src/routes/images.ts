@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import { maybe, Type } from "@creel/shared/api/schema";
+import { VerifySchema } from "@creel/shared/api/images";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
@@ -11,9 +11,7 @@ import { saveImages } from "./image-archives.ts";
 import { pushImage } from "./pull-push.ts";
 
 const LIST_FILTERS = ["before", "dangling", "label", "reference", "since", "until"];
-const readVerify = bodyOf(
-  Type.Object({ Names: maybe(Type.Array(Type.String())), Repair: maybe(Type.Boolean()) }),
-);
+const readVerify = bodyOf(VerifySchema);
 
 export function imageRoutes(routes: RouteTable, context: ApiContext): void {
   const { images, engine } = context.engine;

@@ -1,7 +1,9 @@
 import { CreelError, isCreelError } from "@creel/shared";
-import { EndpointSchema } from "@creel/shared/api/container-config";
-import { maybe, Type } from "@creel/shared/api/schema";
-import { NetworkCreateSchema } from "@creel/shared/api/swarm";
+import {
+  type Network as DockerNetwork,
+  NetworkConnectSchema,
+  NetworkCreateSchema,
+} from "@creel/shared/api/networks";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
@@ -12,13 +14,7 @@ import { flag, text } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { endpointWarnings } from "../map/container-warnings.ts";
 import { findOne } from "../map/find.ts";
-import {
-  type DockerNetwork,
-  fromLocalCreate,
-  fromOverlayCreate,
-  toLocal,
-  toOverlay,
-} from "../map/network.ts";
+import { fromLocalCreate, fromOverlayCreate, toLocal, toOverlay } from "../map/network.ts";
 import { toNetworkServices } from "../map/network-services.ts";
 import { networkWarnings } from "../map/network-warnings.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
@@ -27,13 +23,7 @@ import { bodyOf } from "../schema/body.ts";
 import { taskInterfaces } from "../task-interfaces.ts";
 
 const readCreate = bodyOf(NetworkCreateSchema);
-const readConnect = bodyOf(
-  Type.Object({
-    Container: maybe(Type.String()),
-    EndpointConfig: maybe(EndpointSchema),
-    Force: maybe(Type.Boolean()),
-  }),
-);
+const readConnect = bodyOf(NetworkConnectSchema);
 const BUILTIN = ["bridge", "host", "none"];
 /** The errors of networks that are in use, or already removed. */
 const NOT_PRUNED = ["network_in_use", "swarm_network_in_use", "network_attached", "no_such_network"] as const;
@@ -156,7 +146,8 @@ export function networkRoutes(routes: RouteTable, context: ApiContext): void {
           )
         ).id
       : (await engine.networks.create(fromLocalCreate(body))).id;
-    return reply.code(201).send({ Id: id, Warning: networkWarnings(body).join("; ") });
+    reply.code(201);
+    return { Id: id, Warning: networkWarnings(body).join("; ") };
   });
 
   routes.add("GET /networks/:id", "read:network", async ({ params, query }) => {

@@ -1,4 +1,4 @@
-import { NodeSpecSchema } from "@creel/shared/api/swarm";
+import { NodeSpecSchema } from "@creel/shared/api/nodes";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";

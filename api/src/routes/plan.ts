@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import { maybe, StringMap, Type } from "@creel/shared/api/schema";
+import { PlanSchema } from "@creel/shared/api/plan";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
 import type { RouteTable } from "../http/route-table.ts";
@@ -12,20 +12,7 @@ import { nodeRoutes } from "./nodes.ts";
 import { serviceRoutes } from "./services.ts";
 
 const MAX_REQUESTS = 1_000;
-const MAX_PATH = 4_096;
-
-const readPlan = bodyOf(
-  Type.Object({
-    Requests: Type.Array(
-      Type.Object({
-        Method: Type.Union([Type.Literal("POST"), Type.Literal("DELETE")]),
-        Path: Type.String({ maxLength: MAX_PATH }),
-        Query: maybe(StringMap),
-        Body: Type.Optional(Type.Unknown()),
-      }),
-    ),
-  }),
-);
+const readPlan = bodyOf(PlanSchema);
 
 /** `POST /creel/plan`: what requests to this API would do to the cluster's services, computed on a copy of its state. */
 export function planRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {

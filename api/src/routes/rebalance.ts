@@ -1,4 +1,4 @@
-import { maybe, Type } from "@creel/shared/api/schema";
+import { RebalanceSchema, type TaskMove } from "@creel/shared/api/tasks";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -6,9 +6,7 @@ import type { RouteTable } from "../http/route-table.ts";
 import { fromMillis } from "../http/time.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const readRebalance = bodyOf(
-  Type.Object({ Max: Type.Integer({ minimum: 1 }), DryRun: maybe(Type.Boolean()) }),
-);
+const readRebalance = bodyOf(RebalanceSchema);
 
 /** `POST /creel/rebalance` starts moving tasks to nodes with fewer tasks; `GET` lists the tasks yet to move. */
 export function rebalanceRoutes(routes: RouteTable, { cluster }: ApiContext): void {
@@ -30,7 +28,7 @@ export function rebalanceRoutes(routes: RouteTable, { cluster }: ApiContext): vo
   });
 }
 
-function toMoves(view: ClusterView, moves: Move[]): Record<string, unknown>[] {
+function toMoves(view: ClusterView, moves: Move[]): TaskMove[] {
   const node = (id: string) => ({ ID: id, Hostname: view.node(id)?.description?.hostname || id });
   return moves.map(({ taskId, fromNodeId, toNodeId }) => {
     const task = view.task(taskId);

@@ -77,7 +77,8 @@ function registerResource(resource: Resource, routes: RouteTable, { cluster }: A
     const { id } = await cluster.control({
       kind: resource.create(fromSecretOrConfigBody(readSpec(request.body))),
     });
-    return reply.code(201).send({ ID: id });
+    reply.code(201);
+    return { ID: id };
   });
 
   routes.add(`GET /${kind}s/:id`, `read:${kind}`, async (request) =>

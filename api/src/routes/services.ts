@@ -1,5 +1,6 @@
 import { CreelError } from "@creel/shared";
 import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
+import type { ServiceNotes } from "@creel/shared/api/services";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -80,7 +81,8 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
     const { id, warnings } = await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "createService", value: { spec } } }),
     );
-    return reply.code(201).send({ ID: id, ...notes(request, image, warnings) });
+    reply.code(201);
+    return { ID: id, ...notes(request, image, warnings) };
   });
 
   routes.add("GET /services/:id", "read:service", async (request) => {
@@ -134,7 +136,7 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
 }
 
 /** The warnings of a response. Where the image is from is one of them for Docker's client, which shows nothing else. */
-function notes(request: FastifyRequest, { source, warnings }: PinResult, more: string[]): object {
+function notes(request: FastifyRequest, { source, warnings }: PinResult, more: string[]): ServiceNotes {
   const all = [...(source !== undefined && isDockerClient(request) ? [source] : []), ...warnings, ...more];
   return {
     Warnings: all.length > 0 ? all : null,

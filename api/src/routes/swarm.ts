@@ -47,7 +47,9 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
     const { SigningCACert, SigningCAKey } = body.Spec?.CAConfig ?? {};
     if ((SigningCACert || SigningCAKey) && !body.ForceNewCluster)
       await changeNewRoot(context, SigningCACert ?? "", SigningCAKey ?? "");
-    return reply.type("application/json").send(JSON.stringify(id));
+    // Fastify sends a string as it is
+    reply.type("application/json");
+    return JSON.stringify(id);
   });
 
   routes.add("POST /swarm/join", "admin:cluster", async (request, reply) => {

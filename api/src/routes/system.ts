@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import { API_VERSION } from "@creel/shared/api/system";
 import { EVENT_FILTERS, eventMatches } from "@creel/shared/filters";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -8,7 +9,7 @@ import { text } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
 import { parseTimestamp } from "../http/time.ts";
-import { dockerVersion, MAX_VERSION, MIN_VERSION } from "../http/version.ts";
+import { dockerVersion, MIN_VERSION } from "../http/version.ts";
 import { goArchitecture } from "../map/architecture.ts";
 import { toEvent } from "../map/event.ts";
 import { toInfo } from "../map/info.ts";
@@ -34,7 +35,7 @@ export function systemRoutes(routes: RouteTable, context: ApiContext): void {
     const info = await engine.engine.info({});
     const architecture = goArchitecture(info.architecture);
     const common = {
-      ApiVersion: MAX_VERSION,
+      ApiVersion: API_VERSION,
       MinAPIVersion: MIN_VERSION,
       GitCommit: facts.commit,
       GoVersion: "",

@@ -1,5 +1,5 @@
 import { isCreelError } from "@creel/shared";
-import { maybe, StringMap, Type } from "@creel/shared/api/schema";
+import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@creel/shared/api/volumes";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -13,18 +13,8 @@ import { findNode } from "../map/find.ts";
 import { pruneTest } from "../map/prune-filter.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const readCreate = bodyOf(
-  Type.Object({
-    Name: maybe(Type.String()),
-    Driver: maybe(Type.String()),
-    DriverOpts: maybe(StringMap),
-    Labels: maybe(StringMap),
-    ClusterVolumeSpec: Type.Unsupported(
-      "cluster volumes need a CSI plugin; create a local volume on each node",
-    ),
-  }),
-);
-const readAdopt = bodyOf(Type.Object({ Node: Type.String() }));
+const readCreate = bodyOf(VolumeCreateSchema);
+const readAdopt = bodyOf(AdoptSchema);
 const ANONYMOUS = "com.docker.volume.anonymous";
 
 export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
@@ -59,7 +49,8 @@ export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
       createdNanos: "0",
       size: -1,
     });
-    return reply.code(201).send(toVolume(volume));
+    reply.code(201);
+    return toVolume(volume);
   });
 
   routes.add("GET /volumes/:name", "read:volume", async (request) => {
@@ -113,7 +104,8 @@ export function refCountOf(volume: Volume, containers: readonly { mounts: readon
   return containers.filter(({ mounts }) => mounts.some(isThis)).length;
 }
 
-function toVolume(volume: Volume) {
+/** A volume in Docker's format. */
+export function toVolume(volume: Volume): DockerVolume {
   return {
     CreatedAt: fromNanos(volume.createdNanos),
     Driver: volume.driver || "local",

@@ -1,11 +1,10 @@
 import { CreelError, messageOf } from "@creel/shared";
+import type { Cause, Explanation } from "@creel/shared/api/why";
 import { type Network, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import type { ClusterBackend, ClusterView } from "../backend.ts";
 import { taskName } from "../map/find.ts";
 import { MAX_TASKS, type TaskInterface, taskInterface } from "../task-interfaces.ts";
-
-type Json = Record<string, unknown>;
 
 /** A service on a network, with those of its tasks that are wanted. */
 interface Found {
@@ -18,7 +17,11 @@ interface Found {
  * Shows where connections to a name or address on the cluster's networks go: the tasks behind it with their addresses, nodes
  * and interfaces, in the format of the other explanations.
  */
-export async function whyEndpoint(cluster: ClusterBackend, view: ClusterView, name: string): Promise<Json> {
+export async function whyEndpoint(
+  cluster: ClusterBackend,
+  view: ClusterView,
+  name: string,
+): Promise<Omit<Explanation, "Now">> {
   const found = findEndpoints(view, name);
   if (found.length === 0) throw new CreelError("no_such_endpoint", { name });
   const all = found.flatMap(({ network, tasks }) => tasks.map((task) => ({ network, task })));
@@ -87,7 +90,7 @@ async function describe(
   view: ClusterView,
   network: Network,
   task: Task,
-): Promise<Json> {
+): Promise<Cause> {
   const node = view.node(task.nodeId)?.description?.hostname || task.nodeId;
   const addresses = addressesOn(network, task.attachments);
   const serves =

@@ -1,4 +1,5 @@
 import { CreelError, type Why } from "@creel/shared";
+import type { Explanation } from "@creel/shared/api/why";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
@@ -54,7 +55,7 @@ function newestTask(view: ClusterView, name: string): Task | undefined {
     );
 }
 
-function toWhy(why: Why): Record<string, unknown> {
+function toWhy(why: Why): Explanation {
   return {
     Kind: why.kind,
     ID: why.id,

@@ -1,9 +1,9 @@
 import { subjects } from "@creel/bus";
+import type { Event } from "@creel/shared/api/system";
 import { EVENT_FILTERS, eventMatches, type Filters } from "@creel/shared/filters";
 import { invalid } from "../invalid.ts";
 import type { BusFlags } from "../options/bus.ts";
 import { filterValues } from "../options/filters.ts";
-import type { Event } from "../rest/event.ts";
 import { dateOf, readMessages } from "./read.ts";
 
 interface Options extends BusFlags {

@@ -4,34 +4,33 @@ import type { Context } from "../context.ts";
 import { invalid } from "../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../output/inspect.ts";
 
-const PATHS: Record<string, string> = {
-  container: "/containers/{}/json",
-  image: "/images/{}/json",
-  volume: "/volumes/{}",
-  network: "/networks/{}",
-  node: "/nodes/{}",
-  service: "/services/{}",
-  secret: "/secrets/{}",
-  config: "/configs/{}",
-  task: "/tasks/{}",
-};
+const ROUTES = {
+  container: "GET /containers/:id/json",
+  image: "GET /images/*name/json",
+  volume: "GET /volumes/:name",
+  network: "GET /networks/:id",
+  node: "GET /nodes/:id",
+  service: "GET /services/:id",
+  secret: "GET /secrets/:id",
+  config: "GET /configs/:id",
+  task: "GET /tasks/:id",
+} as const;
+type Kind = keyof typeof ROUTES;
 
 /** `creel inspect`: the first object of any kind with that name. */
 export function inspect(command: Command, bind: Bind): void {
   inspectOptions(command.argument("<name...>"))
-    .option("--type <kind>", `only ${Object.keys(PATHS).join(", ")}`)
+    .option("--type <kind>", `only ${Object.keys(ROUTES).join(", ")}`)
     .option("-s, --size", "show the sizes of containers")
     .action(
-      bind(
-        async (context: Context, names: string[], o: InspectOptions & { type?: string; size?: boolean }) => {
-          if (o.type !== undefined && PATHS[o.type] === undefined)
-            throw invalid(
-              `"${o.type}" is not a valid value for --type: use one of ${Object.keys(PATHS).join(", ")}`,
-            );
-          const kinds = o.type === undefined ? Object.values(PATHS) : [PATHS[o.type]!];
-          await inspectEach(context, names, o, (name) => findObject(context, name, kinds, o.size));
-        },
-      ),
+      bind(async (context: Context, names: string[], o: InspectOptions & { type?: Kind; size?: boolean }) => {
+        if (o.type !== undefined && !Object.hasOwn(ROUTES, o.type))
+          throw invalid(
+            `"${o.type}" is not a valid value for --type: use one of ${Object.keys(ROUTES).join(", ")}`,
+          );
+        const kinds = o.type === undefined ? (Object.keys(ROUTES) as Kind[]) : [o.type];
+        await inspectEach(context, names, o, (name) => findObject(context, name, kinds, o.size));
+      }),
     );
   examples(command, "creel inspect web", "creel inspect --type service -f '{{json .Spec.Mode}}' web");
 }
@@ -39,14 +38,14 @@ export function inspect(command: Command, bind: Bind): void {
 async function findObject(
   { client }: Context,
   name: string,
-  kinds: string[],
+  kinds: Kind[],
   size: boolean | undefined,
 ): Promise<unknown> {
-  const encoded = encodeURIComponent(name);
+  const params = { id: name, name };
   for (const kind of kinds) {
-    const path = kind.replace("{}", kind.startsWith("/images/") ? encoded.replaceAll("%2F", "/") : encoded);
     try {
-      return await client.get(path, { size: kind.startsWith("/containers/") ? size : undefined });
+      if (kind === "container") return await client.call(ROUTES[kind], { params, query: { size } });
+      return await client.call(ROUTES[kind], { params });
     } catch (error) {
       // 503: this node is no manager, so it has no services, nodes and tasks
       const status = (error as { status?: number }).status;

@@ -1,4 +1,5 @@
 import { createInterface } from "node:readline/promises";
+import type { ResponseOf } from "@creel/shared/api/routes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
@@ -6,17 +7,19 @@ import { invalid } from "../invalid.ts";
 import { filterOption, filterQuery } from "../options/filters.ts";
 import { humanSize } from "../output/format.ts";
 
-interface PruneSpec {
-  path: string;
+type PruneRoute = `POST /${"containers" | "images" | "networks" | "volumes"}/prune`;
+
+interface PruneSpec<K extends PruneRoute> {
+  route: K;
   warning: string;
   filters: string;
-  removed(reply: Record<string, unknown>): string[];
+  removed(reply: ResponseOf<K>): string[] | null;
   /** The filters that `--all` adds. */
   all?: Record<string, string[]>;
 }
 
 /** Defines a command that removes unused objects after a confirmation. */
-export function definePrune(command: Command, bind: Bind, prune: PruneSpec): void {
+export function definePrune<K extends PruneRoute>(command: Command, bind: Bind, prune: PruneSpec<K>): void {
   filterOption(command, prune.filters, "--filter <filter>").option(
     "-f, --force",
     "do not ask for confirmation",
@@ -26,10 +29,9 @@ export function definePrune(command: Command, bind: Bind, prune: PruneSpec): voi
     bind(async ({ client, print }: Context, o: { force?: boolean; all?: boolean; filter?: string[] }) => {
       if (!o.force && !(await confirm(prune.warning))) return;
       const query = filterQuery(o.filter, o.all ? prune.all : {});
-      const reply = await client.post<Record<string, unknown>>(prune.path, query);
-      for (const name of prune.removed(reply)) print(name);
-      if (typeof reply.SpaceReclaimed === "number")
-        print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
+      const reply = await client.call<PruneRoute>(prune.route, { query });
+      for (const name of prune.removed(reply as ResponseOf<K>) ?? []) print(name);
+      if ("SpaceReclaimed" in reply) print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
     }),
   );
   examples(command, `creel ${command.parent!.name()} prune -f`);

@@ -1,6 +1,6 @@
+import type { FilterQuery } from "@creel/shared/api/common";
 import type { Command } from "commander";
 import { invalid } from "../invalid.ts";
-import type { Query } from "../rest/client.ts";
 import { collect } from "./values.ts";
 
 /** Adds `--filter` to a command; `keys` lists the supported filters. */
@@ -9,7 +9,7 @@ export function filterOption(command: Command, keys: string, flags = "-f, --filt
 }
 
 /** Converts `--filter KEY=VALUE` arguments to the API's `filters` parameter. */
-export function filterQuery(filters: string[] | undefined, more: Record<string, string[]> = {}): Query {
+export function filterQuery(filters: string[] | undefined, more: Record<string, string[]> = {}): FilterQuery {
   const values = filterValues(filters, more);
   return Object.keys(values).length > 0 ? { filters: JSON.stringify(values) } : {};
 }

@@ -1,16 +1,11 @@
+import type { ItemOf } from "@creel/shared/api/common";
+import type { ContainerSpec } from "@creel/shared/api/services";
 import { jsonOf } from "@creel/shared/text";
 import { invalid } from "../invalid.ts";
 import { readTextFile } from "./text-files.ts";
 
 /** The fields of a service's container spec that stand for docker's `--security-opt`. */
-export interface SecurityFields {
-  Privileges?: {
-    NoNewPrivileges?: boolean;
-    Seccomp?: { Mode: string; Profile?: string };
-    AppArmor?: { Mode: string };
-  };
-  UnmaskPaths?: boolean;
-}
+export type SecurityFields = Pick<ContainerSpec, "Privileges" | "UnmaskPaths">;
 
 /** Converts options such as `no-new-privileges`, `seccomp=profile.json` or `systempaths=unconfined`. */
 export function securityFields(options: string[]): SecurityFields {
@@ -47,7 +42,7 @@ export function readSeccompProfile(path: string): string {
 }
 
 /** Parses `HOST[:CONTAINER][:PERMISSIONS]`. */
-export function parseDevice(text: string): object {
+export function parseDevice(text: string): ItemOf<ContainerSpec["Devices"]> {
   const [host = "", ...rest] = text.split(":");
   const isAccess = (word: string | undefined) => word !== undefined && /^[rwm]{1,3}$/.test(word);
   const access = isAccess(rest.at(-1)) ? rest.pop() : "rwm";

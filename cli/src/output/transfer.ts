@@ -1,19 +1,9 @@
 import type { Readable } from "node:stream";
 import type { WriteStream } from "node:tty";
+import type { ProgressLine } from "@creel/shared/api/images";
 import { DaemonError } from "../error.ts";
 import { jsonLines } from "../rest/client.ts";
 import { truncate } from "./text-width.ts";
-
-/** A message in the progress stream of a pull or push. */
-interface TransferMessage {
-  status?: string;
-  id?: string;
-  /** A progress bar with sizes. */
-  progress?: string;
-  progressDetail?: { current?: number; total?: number };
-  aux?: unknown;
-  error?: string;
-}
 
 type Output = Pick<WriteStream, "write"> & Partial<Pick<WriteStream, "isTTY" | "columns" | "rows">>;
 
@@ -29,7 +19,7 @@ const WIDE_TERMINAL = 100;
 export async function showTransfer(stream: Readable, output: Output): Promise<void> {
   const layers = output.isTTY && process.env.TERM !== "dumb" ? new LayerLines(output) : undefined;
   try {
-    for await (const message of jsonLines<TransferMessage>(stream)) {
+    for await (const message of jsonLines<ProgressLine>(stream)) {
       const { id, status = "", progress = "", progressDetail, error } = message;
       if (error !== undefined) throw new DaemonError(500, error);
       if (message.aux !== undefined) continue;

@@ -1,16 +1,19 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
+import type { LineOf, RouteKey } from "@creel/shared/api/routes";
+import { API_VERSION } from "@creel/shared/api/system";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
+import { type CallArguments, type ResultOf, resolveCall } from "./calls.ts";
 import { apiPath } from "./path.ts";
 
-const API = "/v1.51";
+const API = `/v${API_VERSION}`;
 // An import statement reads all exports of node:http, which loads its WebSocket client: 40 ms at each start.
 const builtin = process.getBuiltinModule;
 
 /** Query parameters; undefined values are left out. */
-export type Query = Record<string, string | number | boolean | undefined>;
+export type Query = Record<string, string | string[] | number | boolean | undefined>;
 
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
 export class Client {
@@ -47,6 +50,27 @@ export class Client {
   async delete<T>(path: string, query?: Query): Promise<T> {
     const answer = await readText(await this.stream("DELETE", path, query));
     return (answer === "" ? undefined : JSON.parse(answer)) as T;
+  }
+
+  /** Calls a route of the contract, and returns its JSON. */
+  call<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<ResultOf<K>> {
+    const { method, path, query, body, signal } = resolveCall(key, request);
+    if (method === "GET") return this.get(path, query);
+    return method === "DELETE" ? this.delete(path, query) : this.post(path, query, body, signal);
+  }
+  /** Calls a route of the contract, and returns its response as a stream. */
+  open<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<IncomingMessage> {
+    const { method, path, query, body, signal } = resolveCall(key, request);
+    return this.stream(method, path, query, body, signal);
+  }
+  /** Calls a route of the contract that responds with lines of JSON. */
+  async *lines<K extends RouteKey>(key: K, ...request: CallArguments<K>): AsyncGenerator<LineOf<K>> {
+    yield* jsonLines<LineOf<K>>(await this.open(key, ...request));
+  }
+  /** Calls a route of the contract that takes over the connection. */
+  upgrade<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): ReturnType<Client["hijack"]> {
+    const { path, query, body } = resolveCall(key, request);
+    return this.hijack(path, query, body);
   }
 
   /** The response as a stream. `body`: an object, sent as JSON, or a stream of a tar archive. */
@@ -174,7 +198,8 @@ export class Client {
 
 function requestTarget(path: string, query: Query = {}): string {
   const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) search.set(name, String(value));
+  for (const [name, value] of Object.entries(query))
+    for (const each of [value ?? []].flat()) search.append(name, String(each));
   return `${API}${path.replace(/[^!-~]/gu, encodeURIComponent)}${search.size > 0 ? `?${search}` : ""}`;
 }
 

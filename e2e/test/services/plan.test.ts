@@ -71,6 +71,7 @@ describe("the plan of a change", function () {
 
   it("matches the result for new services, scaling, constraints, drains and removals", async () => {
     const create = ["--name", "web", "--replicas", "5", "--update-parallelism", "0"];
+    await plan("service", "create", "--with-registry-auth", ...create, "whoami");
     let made = await plan("service", "create", ...create, "whoami");
     assert.equal((await on().ok("service", "ls", "-q")).trim(), "", "a plan makes nothing");
     assert.deepEqual([made.Services[0]!.Counts.create, made.Fits, made.WithoutANode.Fits], [5, true, true]);

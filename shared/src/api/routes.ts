@@ -1,14 +1,39 @@
-import type { UntypedRoutes } from "./untyped.ts";
+import type { ContainerRoutes } from "./containers.ts";
+import type { ImageRoutes } from "./images.ts";
+import type { NetworkRoutes } from "./networks.ts";
+import type { NodeRoutes } from "./nodes.ts";
+import type { PlanRoutes } from "./plan.ts";
+import type { PluginRoutes } from "./plugins.ts";
+import type { SecretRoutes } from "./secrets.ts";
+import type { ServiceRoutes } from "./services.ts";
+import type { SwarmRoutes } from "./swarm.ts";
+import type { SystemRoutes } from "./system.ts";
+import type { TaskRoutes } from "./tasks.ts";
+import type { VolumeRoutes } from "./volumes.ts";
+import type { WhyRoutes } from "./why.ts";
 
 /**
  * The contract of the REST API: each route by its method and path. In a path, `:id` stands for one segment, and `*name` for a
  * name that may contain slashes. A route has those of these fields that apply:
  * - `query`: its parameters
- * - `body`: the request's JSON
+ * - `body`: the request's JSON, or `upload`: the type of its stream of bytes
  * - `response`: the response's JSON, or `lines`: each line of a stream of JSON, or `media`: the type of a stream of bytes
  * - `status`: that of success, unless it is 200
  */
-export interface Routes extends UntypedRoutes {}
+export interface Routes
+  extends ContainerRoutes,
+    ImageRoutes,
+    NetworkRoutes,
+    NodeRoutes,
+    PlanRoutes,
+    PluginRoutes,
+    SecretRoutes,
+    ServiceRoutes,
+    SwarmRoutes,
+    SystemRoutes,
+    TaskRoutes,
+    VolumeRoutes,
+    WhyRoutes {}
 
 /** Method and path of a route. */
 export type RouteKey = keyof Routes;

@@ -1,3 +1,4 @@
+import type { Shown, Stored, VersionQuery } from "./common.ts";
 import { maybe, Nanos, type Static, StringMap, Type } from "./schema.ts";
 
 const Count = maybe(Type.Integer({ minimum: 0 }));
@@ -63,42 +64,49 @@ export const SwarmJoinSchema = Type.Object({
   Availability,
 });
 
-export const NodeSpecSchema = Type.Object({
-  Name: maybe(Type.String()),
-  Labels: maybe(StringMap),
-  Role: maybe(Type.String()),
-  Availability,
-});
+/** The root certificate that is trusted. */
+export type TlsInfo = Record<"TrustRoot" | "CertIssuerSubject" | "CertIssuerPublicKey", string>;
 
-export const NetworkCreateSchema = Type.Object({
-  Name: maybe(Type.String()),
-  Driver: maybe(Type.String()),
-  Scope: maybe(Type.String()),
-  Internal: maybe(Type.Boolean()),
-  Attachable: maybe(Type.Boolean()),
-  Ingress: maybe(Type.Boolean()),
-  ConfigOnly: maybe(Type.Boolean()),
-  ConfigFrom: maybe(Type.Object({ Network: maybe(Type.String()) })),
-  EnableIPv4: maybe(Type.Boolean()),
-  EnableIPv6: maybe(Type.Boolean()),
-  Options: maybe(StringMap),
-  Labels: maybe(StringMap),
-  IPAM: maybe(
-    Type.Object({
-      Driver: maybe(Type.String()),
-      Options: maybe(StringMap),
-      Config: maybe(
-        Type.Array(
-          Type.Object({
-            Subnet: maybe(Type.String()),
-            IPRange: maybe(Type.String()),
-            Gateway: maybe(Type.String()),
-            AuxiliaryAddresses: maybe(StringMap),
-          }),
-        ),
-      ),
-    }),
-  ),
-});
-/** The body of POST /networks/create. */
-export type NetworkCreate = Static<typeof NetworkCreateSchema>;
+/** The cluster and its settings. */
+export interface Cluster extends Stored {
+  Spec: Shown<SwarmSpec>;
+  TLSInfo?: TlsInfo;
+  RootRotationInProgress: boolean;
+  DefaultAddrPool: string[];
+  SubnetSize: number;
+  DataPathPort: number;
+}
+
+/** The cluster with its join tokens. */
+export interface Swarm extends Cluster {
+  JoinTokens: { Worker: string; Manager: string; WorkerExpiresAt?: string; ManagerExpiresAt?: string };
+}
+
+/** The routes of the cluster as a whole. */
+export interface SwarmRoutes {
+  "GET /swarm": { response: Swarm };
+  /** Returns the node's id. */
+  "POST /swarm/init": { body: Static<typeof SwarmInitSchema>; response: string };
+  "POST /swarm/join": { body: Static<typeof SwarmJoinSchema> };
+  "POST /swarm/leave": { query: { force?: boolean } };
+  "POST /swarm/update": {
+    query: VersionQuery & {
+      rotateWorkerToken?: boolean;
+      rotateManagerToken?: boolean;
+      rotateManagerUnlockKey?: boolean;
+      /** Seconds for which a rotated token is valid. */
+      tokenTTL?: number;
+    };
+    body: SwarmSpec;
+  };
+  "GET /swarm/unlockkey": { response: { UnlockKey: string } };
+  "POST /swarm/unlock": { body: Static<typeof SwarmUnlockSchema> };
+  /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
+  "GET /creel/backup": { media: "application/octet-stream" };
+  /** Makes this node the only manager of the cluster in such a file. The header X-Unlock-Key has the key of an encrypted one. */
+  "POST /creel/restore": {
+    query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
+    upload: "application/octet-stream";
+    response: { NodeID: string };
+  };
+}

@@ -1,3 +1,4 @@
+import type { BuildCacheEntry } from "@creel/shared/api/images";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -7,23 +8,11 @@ import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { confirm } from "../prune.ts";
 
-interface CacheEntry {
-  ID: string;
-  Type: string;
-  Description: string;
-  InUse: boolean;
-  Shared: boolean;
-  Size: number;
-  CreatedAt: string;
-  LastUsedAt: string | null;
-  UsageCount: number;
-}
-
 /** `creel builder du` */
 export function du(command: Command, bind: Bind): void {
   listOptions(command).action(
     bind(async ({ client, print }: Context, o: ListOptions) => {
-      const { BuildCache } = await client.get<{ BuildCache: CacheEntry[] | null }>("/system/df");
+      const { BuildCache } = await client.call("GET /system/df");
       const entries = (BuildCache ?? []).sort((a, b) => b.Size - a.Size);
       for (const line of await formatList(entries, view(o), o)) print(line);
     }),
@@ -49,10 +38,7 @@ export function prune(command: Command, bind: Bind): void {
         if (!o.force && !(await confirm("This removes the build cache: later builds run all steps again.")))
           return;
         const query = { all: o.all, "keep-storage": o.keepStorage, ...filterQuery(o.filter) };
-        const reply = await client.post<{ CachesDeleted: string[] | null; SpaceReclaimed: number }>(
-          "/build/prune",
-          query,
-        );
+        const reply = await client.call("POST /build/prune", { query });
         for (const id of reply.CachesDeleted ?? []) print(id);
         print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
       }),
@@ -64,7 +50,7 @@ export function prune(command: Command, bind: Bind): void {
   );
 }
 
-function view(o: ListOptions): ListView<CacheEntry> {
+function view(o: ListOptions): ListView<BuildCacheEntry> {
   return {
     fields: {
       ID: (entry) => (o.trunc === false ? entry.ID : entry.ID.slice(0, 12)),

@@ -28,8 +28,7 @@ export function backup(command: Command, bind: Bind): void {
       const next = `${path}.${process.pid}`;
       const file = openSync(next, "wx", 0o600);
       try {
-        for await (const chunk of await client.stream("GET", "/creel/backup"))
-          writeAll(file, chunk as Buffer);
+        for await (const chunk of await client.open("GET /creel/backup")) writeAll(file, chunk as Buffer);
         fsyncSync(file);
         renameSync(next, path);
       } catch (error) {

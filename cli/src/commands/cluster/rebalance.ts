@@ -1,20 +1,11 @@
 import { setTimeout as delay } from "node:timers/promises";
+import type { TaskMove } from "@creel/shared/api/tasks";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
 
-interface Node {
-  ID: string;
-  Hostname: string;
-}
-interface Move {
-  TaskID: string;
-  Name: string;
-  From: Node;
-  To: Node;
-}
 interface Options extends ListOptions {
   max: number;
   dryRun?: boolean;
@@ -23,7 +14,7 @@ interface Options extends ListOptions {
 
 const POLL_MS = 250;
 
-const view: ListView<Move> = {
+const view: ListView<TaskMove> = {
   fields: {
     ID: (move) => move.TaskID,
     Name: (move) => move.Name,
@@ -43,16 +34,18 @@ export function rebalance(command: Command, bind: Bind): void {
     .option("--format <format>", "table, table TEMPLATE, json, or a Go template for each")
     .action(
       bind(async ({ client, print }: Context, o: Options) => {
-        const { Moves } = await client.post<{ Moves: Move[] }>("/creel/rebalance", undefined, {
-          Max: o.max,
-          DryRun: o.dryRun === true,
+        const { Moves } = await client.call("POST /creel/rebalance", {
+          body: {
+            Max: o.max,
+            DryRun: o.dryRun === true,
+          },
         });
         if (Moves.length === 0 && o.format === undefined) print("nothing to move: the cluster is even");
         else for (const line of await formatList(Moves, view, { ...o, trunc: true })) print(line);
         if (o.dryRun || o.detach) return;
         // Each move succeeds or is given up after two minutes.
         while (Moves.length > 0) {
-          const left = await client.get<{ Moves: Move[] }>("/creel/rebalance");
+          const left = await client.call("GET /creel/rebalance");
           if (left.Moves.length === 0) return;
           await delay(POLL_MS);
         }

@@ -28,9 +28,11 @@ const STATES: Record<string, string[]> = {
 const containers: FindNames = async ({ client }, command) => {
   const states = STATES[command.name()];
   const filters = states && JSON.stringify({ status: states });
-  const found = await client.get<{ Names: string[]; Image: string }[]>("/containers/json", {
-    all: true,
-    filters,
+  const found = await client.call("GET /containers/json", {
+    query: {
+      all: true,
+      filters,
+    },
   });
   return found.flatMap(({ Names, Image }) =>
     Names.map((name): Candidate => [name.replace(/^\//, ""), Image]),
@@ -39,45 +41,36 @@ const containers: FindNames = async ({ client }, command) => {
 const containerPaths: FindNames = async (context, command) =>
   (await containers(context, command)).map(([name, image]): Candidate => [`${name}:`, image]);
 const images: FindNames = async ({ client }) => {
-  const found = await client.get<{ RepoTags: string[] | null }[]>("/images/json");
+  const found = await client.call("GET /images/json");
   return found.flatMap(({ RepoTags }) => (RepoTags ?? []).map((name): Candidate => [name, ""]));
 };
 const networks: FindNames = async ({ client }) =>
-  (await client.get<{ Name: string; Driver: string }[]>("/networks")).map(({ Name, Driver }) => [
-    Name,
-    Driver,
-  ]);
+  (await client.call("GET /networks")).map(({ Name, Driver }) => [Name, Driver]);
 const volumes: FindNames = async ({ client }) =>
-  ((await client.get<{ Volumes: { Name: string }[] | null }>("/volumes")).Volumes ?? []).map(({ Name }) => [
-    Name,
-    "",
-  ]);
+  ((await client.call("GET /volumes")).Volumes ?? []).map(({ Name }) => [Name, ""]);
 const nodes: FindNames = async ({ client }) =>
-  (await client.get<{ Description: { Hostname: string }; Spec: { Role: string } }[]>("/nodes")).map(
-    (node) => [node.Description.Hostname, node.Spec.Role],
-  );
+  (await client.call("GET /nodes")).map((node) => [node.Description.Hostname, node.Spec.Role]);
 const services: FindNames = async ({ client }) =>
-  (await client.get<ServiceName[]>("/services")).map(({ Spec }) => [
+  (await client.call("GET /services")).map(({ Spec }) => [
     Spec.Name,
     withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
   ]);
 const stacks: FindNames = async ({ client }) => {
   const filters = JSON.stringify({ label: [NAMESPACE] });
-  const found = await client.get<{ Spec: { Labels: Record<string, string> } }[]>("/services", { filters });
-  return [...new Set(found.map(({ Spec }) => Spec.Labels[NAMESPACE]!))].map((name): Candidate => [name, ""]);
+  const found = await client.call("GET /services", { query: { filters } });
+  return [...new Set(found.map(({ Spec }) => Spec.Labels![NAMESPACE]!))].map((name): Candidate => [name, ""]);
 };
 const secretsOrConfigs =
   (kind: "secrets" | "configs"): FindNames =>
   async ({ client }) =>
-    (await client.get<{ Spec: { Name: string } }[]>(`/${kind}`)).map(({ Spec }) => [Spec.Name, ""]);
+    (await client.call(`GET /${kind}`)).map(({ Spec }) => [Spec.Name, ""]);
 const scaleArguments: FindNames = async ({ client }) =>
-  (await client.get<ServiceName[]>("/services")).map(({ Spec }) => [`${Spec.Name}=`, ""]);
+  (await client.call("GET /services")).map(({ Spec }) => [`${Spec.Name}=`, ""]);
 const tasks: FindNames = async ({ client }) => {
-  type Found = { ID: string; ServiceID: string; Slot?: number; Status: { State: string } };
   const filters = JSON.stringify({ "desired-state": ["running", "ready"] });
   const [all, owners] = await Promise.all([
-    client.get<Found[]>("/tasks", { filters }),
-    client.get<(ServiceName & { ID: string })[]>("/services"),
+    client.call("GET /tasks", { query: { filters } }),
+    client.call("GET /services"),
   ]);
   const names = new Map(owners.map(({ ID, Spec }) => [ID, Spec.Name]));
   return all.map(({ ID, ServiceID, Slot, Status }) => [
@@ -85,9 +78,6 @@ const tasks: FindNames = async ({ client }) => {
     Status.State,
   ]);
 };
-interface ServiceName {
-  Spec: { Name: string; TaskTemplate: { ContainerSpec: { Image: string } } };
-}
 const contexts: FindNames = async () => [
   [DEFAULT, "this machine's daemon"],
   ...new ContextStore().list().map((each): Candidate => [each.Name, each.Metadata.Description ?? ""]),

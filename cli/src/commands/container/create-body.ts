@@ -1,4 +1,5 @@
 import { resolve } from "node:path";
+import type { CreateContainer } from "@creel/shared/api/container-config";
 import { invalid } from "../../invalid.ts";
 import { type AddressOptions, type RequestedAddresses, requestedAddresses } from "../../options/addresses.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
@@ -11,7 +12,7 @@ import { parseSize, parseWholeNumber } from "../../options/values.ts";
 import type { RunOptions } from "./run-options.ts";
 
 /** The body of `POST /containers/create` for the options of `run` and `create`. */
-export function createBody(image: string, command: string[], o: RunOptions): object {
+export function createBody(image: string, command: string[], o: RunOptions): CreateContainer {
   const interactive = o.interactive ?? false;
   const attached = o.detach ? [] : (o.attach?.map((name) => name.toLowerCase()) ?? ["stdout", "stderr"]);
   const volumes = o.volume ?? [];

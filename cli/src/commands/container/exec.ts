@@ -7,7 +7,6 @@ import { environment } from "../../options/key-values.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
 import { collect } from "../../options/values.ts";
 import type { Client } from "../../rest/client.ts";
-import { apiPath } from "../../rest/path.ts";
 import { copyOutput, exitForFailure } from "./foreground.ts";
 import { locateContainer } from "./locate.ts";
 import { configuredDetachKeys, followSize, forwardInput, requireTerminal, resize } from "./terminal.ts";
@@ -61,34 +60,40 @@ async function runExec(
   const tty = o.tty ?? false;
   if (tty && o.interactive && !o.detach) requireTerminal();
   const detachKeys = o.detachKeys ?? configuredDetachKeys();
-  const { Id } = await client.post<{ Id: string }>(apiPath("containers", id, "exec"), undefined, {
-    Cmd: command,
-    Env: [...(environment(linesOfFiles(o.envFile)) ?? []), ...(environment(o.env) ?? [])],
-    User: o.user ?? "",
-    WorkingDir: o.workdir ?? "",
-    Privileged: o.privileged ?? false,
-    Tty: tty,
-    AttachStdin: !o.detach && (o.interactive ?? false),
-    AttachStdout: !o.detach,
-    AttachStderr: !o.detach,
-    DetachKeys: detachKeys ?? "",
+  const { Id } = await client.call("POST /containers/:id/exec", {
+    params: { id },
+    body: {
+      Cmd: command,
+      Env: [...(environment(linesOfFiles(o.envFile)) ?? []), ...(environment(o.env) ?? [])],
+      User: o.user ?? "",
+      WorkingDir: o.workdir ?? "",
+      Privileged: o.privileged ?? false,
+      Tty: tty,
+      AttachStdin: !o.detach && (o.interactive ?? false),
+      AttachStdout: !o.detach,
+      AttachStderr: !o.detach,
+      DetachKeys: detachKeys ?? "",
+    },
   });
   if (o.detach) {
-    await client.post(apiPath("exec", Id, "start"), undefined, { Detach: true, Tty: tty });
+    await client.call("POST /exec/:id/start", { params: { id: Id }, body: { Detach: true, Tty: tty } });
     return;
   }
   const { rows, columns } = process.stdout;
   const { socket, head } = await client
-    .hijack(apiPath("exec", Id, "start"), undefined, {
-      Detach: false,
-      Tty: tty,
-      ...(tty && rows && columns && { ConsoleSize: [rows, columns] }),
+    .upgrade("POST /exec/:id/start", {
+      params: { id: Id },
+      body: {
+        Detach: false,
+        Tty: tty,
+        ...(tty && rows && columns && { ConsoleSize: [rows, columns] }),
+      },
     })
     .catch((error: unknown) => exitForFailure(context, error));
   const input = o.interactive ? forwardInput(socket, tty, detachKeys) : undefined;
-  const stopResize = tty ? followSize(client, apiPath("exec", Id)) : () => {};
+  const stopResize = tty ? followSize(client, "exec", Id) : () => {};
   try {
-    if (tty) await resize(client, apiPath("exec", Id));
+    if (tty) await resize(client, "exec", Id);
     await copyOutput(socket, head, tty);
   } finally {
     input?.restore();
@@ -104,9 +109,7 @@ async function runExec(
 async function exitStatus(client: Client, id: string): Promise<number> {
   const until = Date.now() + EXIT_WAIT_MS;
   for (;;) {
-    const { ExitCode, Running } = await client.get<{ ExitCode: number | null; Running: boolean }>(
-      apiPath("exec", id, "json"),
-    );
+    const { ExitCode, Running } = await client.call("GET /exec/:id/json", { params: { id } });
     if (!Running || Date.now() > until) return ExitCode ?? 0;
     await delay(POLL_MS);
   }

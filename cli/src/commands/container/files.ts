@@ -5,7 +5,6 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
-import { apiPath } from "../../rest/path.ts";
 import { splitTag } from "../image/name.ts";
 
 const CHANGE_LETTERS = ["C", "A", "D"];
@@ -14,9 +13,7 @@ const CHANGE_LETTERS = ["C", "A", "D"];
 export function diff(command: Command, bind: Bind): void {
   command.argument("<container>").action(
     bind(async ({ client, print }: Context, container: string) => {
-      const changes = await client.get<{ Path: string; Kind: number }[] | null>(
-        apiPath("containers", container, "changes"),
-      );
+      const changes = await client.call("GET /containers/:id/changes", { params: { id: container } });
       for (const { Path, Kind } of changes ?? []) print(`${CHANGE_LETTERS[Kind]} ${Path}`);
     }),
   );
@@ -32,7 +29,7 @@ export function exportFiles(command: Command, bind: Bind): void {
       bind(async ({ client }: Context, container: string, o: { output?: string }) => {
         if (o.output === undefined && process.stdout.isTTY)
           throw invalid("refusing to write an archive to a terminal: use -o, or `>`");
-        const archive = await client.stream("GET", apiPath("containers", container, "export"));
+        const archive = await client.open("GET /containers/:id/export", { params: { id: container } });
         if (o.output !== undefined) return pipeline(archive, createWriteStream(o.output));
         await pipeline(archive, process.stdout, { end: false });
       }),
@@ -59,18 +56,9 @@ export function commit(command: Command, bind: Bind): void {
     .action(
       bind(
         async ({ client, print }: Context, container: string, name: string | undefined, o: CommitOptions) => {
-          const query = new URLSearchParams((o.change ?? []).map((change) => ["changes", change]));
-          const { repo, tag } = name === undefined ? { repo: undefined, tag: undefined } : splitTag(name);
-          const params = {
-            container,
-            repo,
-            tag,
-            author: o.author,
-            comment: o.message,
-            pause: o.pause ? "1" : "0",
-          };
-          for (const [key, value] of Object.entries(params)) if (value) query.set(key, value);
-          print((await client.post<{ Id: string }>(`/commit?${query}`)).Id);
+          const { change: changes, author, message: comment, pause } = o;
+          const query = { container, ...(name && splitTag(name)), changes, author, comment, pause };
+          print((await client.call("POST /commit", { query })).Id);
         },
       ),
     );

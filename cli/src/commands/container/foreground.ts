@@ -2,7 +2,6 @@ import type { Socket } from "node:net";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { apiPath } from "../../rest/path.ts";
 import { configuredDetachKeys, followSize, forwardInput, resize } from "./terminal.ts";
 
 interface AttachOptions {
@@ -25,28 +24,27 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
   const isShown = (name: string) => o.streams?.includes(name) ?? true;
   const [stdout, stderr] = [isShown("stdout"), isShown("stderr")];
   const query = { stream: true, stdin: o.stdin, stdout, stderr, detachKeys };
-  const { socket, head } = await client.hijack(apiPath("containers", id, "attach"), query);
+  const { socket, head } = await client.upgrade("POST /containers/:id/attach", { params: { id }, query });
   const waiting = new AbortController();
   const condition = o.start ? (o.autoRemove ? "removed" : "next-exit") : "not-running";
-  const ended = client.post<{ StatusCode: number }>(
-    apiPath("containers", id, "wait"),
-    { condition },
-    undefined,
-    waiting.signal,
-  );
+  const ended = client.call("POST /containers/:id/wait", {
+    params: { id },
+    query: { condition },
+    signal: waiting.signal,
+  });
   ended.catch(() => {});
   const input = o.stdin ? forwardInput(socket, o.tty, detachKeys) : undefined;
   const output = copyOutput(socket, head, o.tty);
   output.catch(() => {});
-  const stopResize = o.tty ? followSize(client, apiPath("containers", id)) : () => {};
+  const stopResize = o.tty ? followSize(client, "containers", id) : () => {};
   const stopSignals = o.tty || o.sigProxy === false ? () => {} : forwardSignals(client, id);
   try {
     if (o.start) {
       await client
-        .post(apiPath("containers", id, "start"))
+        .call("POST /containers/:id/start", { params: { id } })
         .catch((error: unknown) => exitForFailure(context, error));
     }
-    if (o.tty) await resize(client, apiPath("containers", id));
+    if (o.tty) await resize(client, "containers", id);
     await output.catch(ignoreDisconnect);
     if (input?.detached()) return;
     const { StatusCode } = await ended;
@@ -76,7 +74,7 @@ export async function copyOutput(socket: Socket, head: Buffer, raw: boolean): Pr
 function forwardSignals(client: Context["client"], id: string): () => void {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
   const listener = (signal: string) =>
-    void client.post(apiPath("containers", id, "kill"), { signal }).catch(() => {});
+    void client.call("POST /containers/:id/kill", { params: { id }, query: { signal } }).catch(() => {});
   for (const signal of signals) process.on(signal, listener);
   return () => {
     for (const signal of signals) process.off(signal, listener);

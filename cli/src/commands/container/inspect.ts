@@ -3,7 +3,6 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
-import { apiPath } from "../../rest/path.ts";
 
 export function inspect(command: Command, bind: Bind): void {
   inspectOptions(command.argument("<container...>"))
@@ -11,7 +10,7 @@ export function inspect(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: InspectOptions & { size?: boolean }) =>
         inspectEach(context, names, o, (name) =>
-          context.client.get(apiPath("containers", name, "json"), { size: o.size }),
+          context.client.call("GET /containers/:id/json", { params: { id: name }, query: { size: o.size } }),
         ),
       ),
     );
@@ -23,10 +22,6 @@ export function inspect(command: Command, bind: Bind): void {
   );
 }
 
-interface Bindings {
-  NetworkSettings: { Ports: Record<string, { HostIp: string; HostPort: string }[] | null> | null };
-}
-
 /** `creel port` */
 export function port(command: Command, bind: Bind): void {
   command
@@ -34,7 +29,7 @@ export function port(command: Command, bind: Bind): void {
     .argument("[port]", "show only this port: PORT[/PROTOCOL]")
     .action(
       bind(async ({ client, print, warn }: Context, name: string, wanted: string | undefined) => {
-        const { NetworkSettings } = await client.get<Bindings>(apiPath("containers", name, "json"));
+        const { NetworkSettings } = await client.call("GET /containers/:id/json", { params: { id: name } });
         const key = wanted === undefined || wanted.includes("/") ? wanted : `${wanted}/tcp`;
         let shown = 0;
         for (const [inside, bound] of Object.entries(NetworkSettings.Ports ?? {})) {

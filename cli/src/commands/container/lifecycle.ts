@@ -2,19 +2,24 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { parseWholeNumber } from "../../options/values.ts";
-import { apiPath } from "../../rest/path.ts";
 import { definePrune } from "../prune.ts";
 
 const containerArguments = (command: Command) => command.argument("<container...>");
 
 /** Defines a command that sends one request for each container and prints its name. */
-function defineAction(command: Command, bind: Bind, name: string): Command {
+function defineAction(
+  command: Command,
+  bind: Bind,
+  name: "stop" | "restart" | "kill" | "pause" | "unpause",
+): Command {
   return containerArguments(command).action(
     bind((context: Context, names: string[], o: { time?: number; timeout?: number; signal?: string }) =>
       forEachName(context, names, async (container) => {
-        await context.client.post(apiPath("containers", container, name), {
-          t: o.time ?? o.timeout,
-          signal: o.signal,
+        const query = { t: o.time ?? o.timeout, signal: o.signal };
+        // the others take a part of its query
+        await context.client.call(`POST /containers/:id/${name as "stop"}`, {
+          params: { id: container },
+          query,
         });
         return container;
       }),
@@ -52,7 +57,7 @@ export function rename(command: Command, bind: Bind): void {
     .argument("<name>")
     .action(
       bind(async ({ client }: Context, container: string, name: string) => {
-        await client.post(apiPath("containers", container, "rename"), { name });
+        await client.call("POST /containers/:id/rename", { params: { id: container }, query: { name } });
       }),
     );
   examples(command, "creel rename web web-old");
@@ -65,7 +70,10 @@ export function rm(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: { force?: boolean; volumes?: boolean }) =>
         forEachName(context, names, async (name) => {
-          await context.client.delete(apiPath("containers", name), { force: o.force, v: o.volumes });
+          await context.client.call("DELETE /containers/:id", {
+            params: { id: name },
+            query: { force: o.force, v: o.volumes },
+          });
           return name;
         }),
       ),
@@ -77,8 +85,9 @@ export function wait(command: Command, bind: Bind): void {
   containerArguments(command).action(
     bind((context: Context, names: string[]) =>
       forEachName(context, names, async (name) => {
-        const path = apiPath("containers", name, "wait");
-        return String((await context.client.post<{ StatusCode: number }>(path)).StatusCode);
+        return String(
+          (await context.client.call("POST /containers/:id/wait", { params: { id: name } })).StatusCode,
+        );
       }),
     ),
   );
@@ -87,9 +96,9 @@ export function wait(command: Command, bind: Bind): void {
 
 export function prune(command: Command, bind: Bind): void {
   definePrune(command, bind, {
-    path: "/containers/prune",
+    route: "POST /containers/prune",
     warning: "This removes all stopped containers.",
     filters: "label, until",
-    removed: (reply) => (reply.ContainersDeleted as string[] | null) ?? [],
+    removed: (reply) => reply.ContainersDeleted,
   });
 }

@@ -1,3 +1,4 @@
+import type { ContainerEntry } from "@creel/shared/api/containers";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -12,24 +13,8 @@ import {
   listOptions,
   shorten,
 } from "../../output/listing.ts";
-import { type Port, portsText } from "./ports.ts";
+import { portsText } from "./ports.ts";
 
-interface Container {
-  Id: string;
-  Names: string[];
-  Image: string;
-  ImageID: string;
-  Command: string;
-  Created: number;
-  State: string;
-  Status: string;
-  Ports: Port[];
-  Labels: Record<string, string> | null;
-  Mounts?: { Name?: string; Source: string }[];
-  NetworkSettings?: { Networks?: Record<string, unknown> };
-  SizeRw?: number;
-  SizeRootFs?: number;
-}
 interface LsOptions extends ListOptions {
   all?: boolean;
   last?: number;
@@ -58,17 +43,20 @@ export function ls(command: Command, bind: Bind): void {
 
 async function listContainers({ client, print }: Context, o: LsOptions): Promise<void> {
   const last = o.latest ? 1 : o.last;
-  const containers = await client.get<Container[]>("/containers/json", {
-    all: o.all || last !== undefined,
-    limit: last,
-    size: o.size,
-    ...filterQuery(o.filter),
+  const containers = await client.call("GET /containers/json", {
+    query: {
+      all: o.all || last !== undefined,
+      limit: last,
+      size: o.size,
+      ...filterQuery(o.filter),
+    },
   });
   for (const line of await formatList(containers, view(o), o)) print(line);
 }
 
-function view(o: LsOptions): ListView<Container> {
-  const names = (container: Container) => container.Names.map((name) => name.replace(/^\//, "")).join(",");
+function view(o: LsOptions): ListView<ContainerEntry> {
+  const names = (container: ContainerEntry) =>
+    container.Names.map((name) => name.replace(/^\//, "")).join(",");
   return {
     fields: {
       ID: (container) => (o.trunc === false ? container.Id : shortId(container.Id)),
@@ -97,7 +85,7 @@ function view(o: LsOptions): ListView<Container> {
         (container.Mounts ?? []).map((mount) => shorten(mount.Name || mount.Source, 15, o)).join(","),
       Networks: (container) => Object.keys(container.NetworkSettings?.Networks ?? {}).join(","),
       LocalVolumes: (container) => String((container.Mounts ?? []).filter((mount) => mount.Name).length),
-      ...labelFields<Container>((container) => container.Labels),
+      ...labelFields<ContainerEntry>((container) => container.Labels),
     },
     headings: {
       ID: "CONTAINER ID",

@@ -1,13 +1,7 @@
+import type { Task } from "@creel/shared/api/tasks";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import type { Client } from "../../rest/client.ts";
-import { apiPath } from "../../rest/path.ts";
-
-interface Task {
-  ID: string;
-  Slot?: number;
-  Status: { State: string; ContainerStatus?: { ContainerID?: string } };
-}
 
 /**
  * Finds a container by its name: one of this node, or else that of a running task on any node, by the name of its service
@@ -18,7 +12,7 @@ export async function locateContainer(
   name: string,
 ): Promise<{ client: Client; container: string }> {
   try {
-    await client.get(apiPath("containers", name, "json"));
+    await client.call("GET /containers/:id/json", { params: { id: name } });
     return { client, container: name };
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== 404) throw error;
@@ -33,7 +27,7 @@ async function findTask(client: Client, name: string): Promise<Task | undefined>
   const running = async (filters: Record<string, string[]>) => {
     const query = { filters: JSON.stringify({ ...filters, "desired-state": ["running"] }) };
     // a node that is no manager knows no tasks
-    const tasks = await client.get<Task[]>("/tasks", query).catch(() => []);
+    const tasks = await client.call("GET /tasks", { query }).catch(() => []);
     return tasks.filter(({ Status }) => Status.State === "running");
   };
   const [, service, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];

@@ -4,7 +4,6 @@ import type { Context } from "../../context.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { apiPath } from "../../rest/path.ts";
 
 export function logs(command: Command, bind: Bind): void {
   busFlags(logOptions(command.argument("<container>")))
@@ -13,10 +12,11 @@ export function logs(command: Command, bind: Bind): void {
       bind(async (context: Context, name: string, o: LogOptions & BusFlags) => {
         if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
         const { client } = context;
-        const { Config } = await client.get<{ Config: { Tty: boolean } }>(
-          apiPath("containers", name, "json"),
-        );
-        const stream = await client.stream("GET", apiPath("containers", name, "logs"), logQuery(o));
+        const { Config } = await client.call("GET /containers/:id/json", { params: { id: name } });
+        const stream = await client.open("GET /containers/:id/logs", {
+          params: { id: name },
+          query: logQuery(o),
+        });
         if (!Config.Tty) return demultiplex(stream, process.stdout, process.stderr);
         for await (const chunk of stream) await write(process.stdout, chunk as Buffer);
       }),

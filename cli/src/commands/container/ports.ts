@@ -1,10 +1,4 @@
-/** A port in the API's lists of containers. */
-export interface Port {
-  IP?: string;
-  PrivatePort: number;
-  PublicPort?: number;
-  Type: string;
-}
+import type { Port } from "@creel/shared/api/containers";
 
 /** Formats ports as Docker does, with consecutive ports as ranges: `0.0.0.0:8080-8081->80-81/tcp, 53/udp`. */
 export function portsText(ports: Port[]): string {

@@ -1,20 +1,15 @@
 import { closeSync, openSync, rmSync, writeSync } from "node:fs";
+import type { Container } from "@creel/shared/api/containers";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { booleanOptions } from "../../options/values.ts";
-import { apiPath } from "../../rest/path.ts";
 import { pullImage } from "../image/pull.ts";
 import { createBody } from "./create-body.ts";
 import { exitForFailure, foreground } from "./foreground.ts";
 import { type RunOptions, runOptions } from "./run-options.ts";
-
-interface CreatedContainer {
-  Id: string;
-  Warnings: string[] | null;
-}
 
 /** `creel run` */
 export function run(command: Command, bind: Bind): void {
@@ -28,7 +23,7 @@ export function run(command: Command, bind: Bind): void {
         );
         if (o.detach) {
           await context.client
-            .post(apiPath("containers", id, "start"))
+            .call("POST /containers/:id/start", { params: { id } })
             .catch((error: unknown) => exitForFailure(context, error));
           return context.print(id);
         }
@@ -70,7 +65,7 @@ async function createContainer(
   const { client, warn } = context;
   const body = createBody(image, args, o);
   const post = () =>
-    client.post<CreatedContainer>("/containers/create", { name: o.name, platform: o.platform }, body);
+    client.call("POST /containers/create", { query: { name: o.name, platform: o.platform }, body });
   // Standard output is for the container, or for its id.
   const pull = () =>
     pullImage(context, image, { platform: o.platform }, o.quiet ? undefined : process.stderr);
@@ -134,7 +129,7 @@ interface StartOptions {
 async function startAll(context: Context, names: string[], o: StartOptions): Promise<void> {
   if (!o.attach && !o.interactive) {
     return forEachName(context, names, async (name) => {
-      await context.client.post(apiPath("containers", name, "start"));
+      await context.client.call("POST /containers/:id/start", { params: { id: name } });
       return name;
     });
   }
@@ -172,11 +167,6 @@ export function attach(command: Command, bind: Bind): void {
   examples(command, "creel attach shell", "creel attach --no-stdin web");
 }
 
-interface ContainerDetails {
-  Config: { Tty: boolean; OpenStdin: boolean };
-  HostConfig: { AutoRemove: boolean };
-  State: { Running: boolean };
-}
-function inspectContainer({ client }: Context, name: string): Promise<ContainerDetails> {
-  return client.get<ContainerDetails>(apiPath("containers", name, "json"));
+function inspectContainer({ client }: Context, name: string): Promise<Container> {
+  return client.call("GET /containers/:id/json", { params: { id: name } });
 }

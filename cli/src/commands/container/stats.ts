@@ -1,11 +1,11 @@
 import { setTimeout as delay } from "node:timers/promises";
+import type { Stats } from "@creel/shared/api/containers";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
 import { formatList, type ListOptions } from "../../output/listing.ts";
-import { apiPath } from "../../rest/path.ts";
-import { type ContainerUsage, type StatsSample, usageBetween, view } from "./usage.ts";
+import { type ContainerUsage, usageBetween, view } from "./usage.ts";
 
 const INTERVAL_MS = 1000;
 /** Limit on concurrent requests. */
@@ -35,7 +35,7 @@ export function stats(command: Command, bind: Bind): void {
 
 async function showStats(context: Context, names: string[], o: StatsOptions): Promise<void> {
   const inPlace = Boolean(process.stdout.isTTY) && o.stream;
-  const samples = new Map<string, StatsSample>();
+  const samples = new Map<string, Stats>();
   for (;;) {
     const startedAt = Date.now();
     const targets = names.length > 0 ? names : await listContainers(context, o.all ?? false);
@@ -59,7 +59,7 @@ async function showStats(context: Context, names: string[], o: StatsOptions): Pr
 }
 
 async function listContainers({ client }: Context, all: boolean): Promise<string[]> {
-  return (await client.get<{ Id: string }[]>("/containers/json", { all })).map(({ Id }) => Id);
+  return (await client.call("GET /containers/json", { query: { all } })).map(({ Id }) => Id);
 }
 
 /** A container's resource usage. Undefined if it does not exist, which is reported if the user named it. */
@@ -67,13 +67,13 @@ async function sample(
   { client, warn }: Context,
   name: string,
   stream: boolean,
-  samples: Map<string, StatsSample>,
+  samples: Map<string, Stats>,
 ): Promise<ContainerUsage | undefined> {
   try {
     // without an earlier sample, the daemon takes two
     const earlier = samples.get(name);
     const query = { stream: false, "one-shot": stream && earlier !== undefined };
-    const now = await client.get<StatsSample>(apiPath("containers", name, "stats"), query);
+    const now = await client.call("GET /containers/:id/stats", { params: { id: name }, query });
     samples.set(name, now);
     return usageBetween(name, now, earlier?.cpu_stats ?? now.precpu_stats);
   } catch (error) {

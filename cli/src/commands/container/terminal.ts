@@ -58,15 +58,21 @@ export function keyBytes(text: string): Buffer {
 }
 
 /** Sets the size of the terminal of a container or exec to that of this one. */
-export async function resize(client: Context["client"], path: string): Promise<void> {
+export async function resize(
+  client: Context["client"],
+  kind: "containers" | "exec",
+  id: string,
+): Promise<void> {
   const { rows, columns } = process.stdout;
   if (!rows || !columns) return;
-  await client.post(`${path}/resize`, { h: rows, w: columns }).catch(() => {});
+  await client
+    .call(`POST /${kind}/:id/resize`, { params: { id }, query: { h: rows, w: columns } })
+    .catch(() => {});
 }
 
 /** Sends the size at each change. Returns a function that ends this. */
-export function followSize(client: Context["client"], path: string): () => void {
-  const listener = () => void resize(client, path);
+export function followSize(client: Context["client"], kind: "containers" | "exec", id: string): () => void {
+  const listener = () => void resize(client, kind, id);
   process.stdout.on("resize", listener);
   return () => process.stdout.off("resize", listener);
 }

@@ -2,13 +2,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { formatTable } from "../../output/text-table.ts";
-import { apiPath } from "../../rest/path.ts";
 import { locateContainer } from "./locate.ts";
-
-interface Processes {
-  Titles: string[];
-  Processes: string[][] | null;
-}
 
 /** `creel top` */
 export function top(command: Command, bind: Bind): void {
@@ -20,7 +14,7 @@ export function top(command: Command, bind: Bind): void {
       bind(async (context: Context, name: string, options: string[]) => {
         const { client, container } = await locateContainer(context, name);
         const query = options.length > 0 ? { ps_args: options.join(" ") } : {};
-        const found = await client.get<Processes>(apiPath("containers", container, "top"), query);
+        const found = await client.call("GET /containers/:id/top", { params: { id: container }, query });
         context.print(formatTable([found.Titles, ...(found.Processes ?? [])]));
       }),
     );

@@ -1,3 +1,4 @@
+import type { BodyOf } from "@creel/shared/api/routes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -9,7 +10,6 @@ import {
   parseSizeOrUnlimited,
   parseWholeNumber,
 } from "../../options/values.ts";
-import { apiPath } from "../../rest/path.ts";
 import { restartPolicy } from "./create-body.ts";
 
 interface UpdateOptions {
@@ -56,12 +56,10 @@ export function update(command: Command, bind: Bind): void {
         if (Object.keys(o).length === 0)
           throw invalid("you must provide one or more flags when using this command");
         await forEachName(context, names, async (name) => {
-          const path = apiPath("containers", name, "update");
-          const { Warnings } = await context.client.post<{ Warnings: string[] | null }>(
-            path,
-            undefined,
-            body(o),
-          );
+          const { Warnings } = await context.client.call("POST /containers/:id/update", {
+            params: { id: name },
+            body: body(o),
+          });
           for (const warning of Warnings ?? []) context.warn(`WARNING: ${warning}`);
           return name;
         });
@@ -74,7 +72,7 @@ export function update(command: Command, bind: Bind): void {
   );
 }
 
-function body(o: UpdateOptions): object {
+function body(o: UpdateOptions): BodyOf<"POST /containers/:id/update"> {
   return {
     BlkioWeight: o.blkioWeight,
     CpuPeriod: o.cpuPeriod,

@@ -1,22 +1,6 @@
+import type { CpuStats, Stats } from "@creel/shared/api/containers";
 import { binarySize, humanSize, shortId } from "../../output/format.ts";
 import type { ListOptions, ListView } from "../../output/listing.ts";
-
-/** The fields of `GET /containers/{id}/stats` that are shown. */
-export interface StatsSample {
-  id: string;
-  name: string;
-  pids_stats: { current?: number };
-  cpu_stats: Cpu;
-  precpu_stats: Cpu;
-  memory_stats: { usage?: number; limit?: number; stats?: Record<string, number> };
-  blkio_stats: { io_service_bytes_recursive: { op: string; value: number }[] | null };
-  networks?: Record<string, { rx_bytes: number; tx_bytes: number }>;
-}
-interface Cpu {
-  cpu_usage: { total_usage: number; percpu_usage?: number[] };
-  system_cpu_usage?: number;
-  online_cpus?: number;
-}
 
 /** A container's resource usage. */
 export interface ContainerUsage {
@@ -36,7 +20,7 @@ export interface ContainerUsage {
 }
 
 /** The usage at a sample; the CPU's is measured since the sample before. */
-export function usageBetween(container: string, now: StatsSample, before: Cpu): ContainerUsage {
+export function usageBetween(container: string, now: Stats, before: CpuStats): ContainerUsage {
   const networks = Object.values(now.networks ?? {});
   const io = now.blkio_stats.io_service_bytes_recursive ?? [];
   const sum = (values: number[]) => values.reduce((total, each) => total + each, 0);
@@ -57,7 +41,7 @@ export function usageBetween(container: string, now: StatsSample, before: Cpu): 
   };
 }
 
-function cpuPercent(now: Cpu, before: Cpu): number {
+function cpuPercent(now: CpuStats, before: CpuStats): number {
   const containerTime = now.cpu_usage.total_usage - before.cpu_usage.total_usage;
   const systemTime = (now.system_cpu_usage ?? 0) - (before.system_cpu_usage ?? 0);
   const cores = now.online_cpus ?? now.cpu_usage.percpu_usage?.length ?? 1;
@@ -65,7 +49,7 @@ function cpuPercent(now: Cpu, before: Cpu): number {
 }
 
 /** Memory without inactive page cache, which the kernel can reclaim at any time. */
-function withoutCache({ usage = 0, stats }: StatsSample["memory_stats"]): number {
+function withoutCache({ usage = 0, stats }: Stats["memory_stats"]): number {
   const cache = stats?.total_inactive_file ?? stats?.inactive_file ?? 0;
   return cache < usage ? usage - cache : usage;
 }

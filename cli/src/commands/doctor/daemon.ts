@@ -15,19 +15,9 @@ export interface DaemonFacts {
 
 export async function fetchDaemonFacts({ client }: Context): Promise<DaemonFacts | Error> {
   try {
-    const ping = await client.stream("GET", "/_ping");
+    const ping = await client.open("GET /_ping");
     ping.resume();
-    type Info = {
-      ServerVersion: string;
-      DockerRootDir: string;
-      Driver: string;
-      Warnings: string[] | null;
-      Swarm: { LocalNodeState: string; Error?: string };
-    };
-    const [info, version] = await Promise.all([
-      client.get<Info>("/info"),
-      client.get<{ Components?: { Name: string; Version: string }[] }>("/version"),
-    ]);
+    const [info, version] = await Promise.all([client.call("GET /info"), client.call("GET /version")]);
     return {
       version: info.ServerVersion,
       engineVersion: version.Components?.find(({ Name }) => Name === "creel-engine")?.Version,

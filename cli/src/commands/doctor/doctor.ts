@@ -1,4 +1,3 @@
-import type { NodeCheck } from "@creel/shared";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -56,7 +55,7 @@ async function run(
   o: { cluster?: boolean; json?: boolean; dataRoot?: string },
 ): Promise<void> {
   const findings = o.cluster
-    ? checkCluster((await context.client.post<{ Nodes: NodeCheck[] }>("/creel/paths")).Nodes)
+    ? checkCluster((await context.client.call("POST /creel/paths")).Nodes)
     : await checkMachine(context, o);
   const missing = findings.filter(({ status }) => status === "missing");
   if (o.json) context.print(JSON.stringify({ ok: missing.length === 0, findings }, undefined, 2));

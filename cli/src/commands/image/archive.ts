@@ -1,20 +1,12 @@
 import { createReadStream, createWriteStream } from "node:fs";
-import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import type { ProgressLine } from "@creel/shared/api/images";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
-import { jsonLines } from "../../rest/client.ts";
 import { splitTag } from "./name.ts";
-
-interface Progress {
-  stream?: string;
-  status?: string;
-  id?: string;
-  error?: string;
-}
 
 /** `creel load` */
 export function load(command: Command, bind: Bind): void {
@@ -28,8 +20,8 @@ export function load(command: Command, bind: Bind): void {
             "requested load from stdin, but stdin is a terminal: name an archive with -i, or use `<`",
           );
         const body = o.input === undefined ? process.stdin : createReadStream(o.input);
-        const query = { quiet: o.quiet ? 1 : 0 };
-        await printProgress(context, await context.client.stream("POST", "/images/load", query, body));
+        const query = { quiet: o.quiet ?? false };
+        await printProgress(context, context.client.lines("POST /images/load", { query, body }));
       }),
     );
   examples(command, "creel load -i whoami.tar", "docker save web | creel load");
@@ -44,8 +36,7 @@ export function save(command: Command, bind: Bind): void {
       bind(async ({ client }: Context, names: string[], o: { output?: string }) => {
         if (o.output === undefined && process.stdout.isTTY)
           throw invalid("refusing to write an archive to a terminal: use -o, or `>`");
-        const query = new URLSearchParams(names.map((name) => ["names", name]));
-        const archive = await client.stream("GET", `/images/get?${query}`);
+        const archive = await client.open("GET /images/get", { query: { names } });
         if (o.output !== undefined) return pipeline(archive, createWriteStream(o.output));
         await pipeline(archive, process.stdout, { end: false });
       }),
@@ -69,23 +60,17 @@ export function importImage(command: Command, bind: Bind): void {
     .option("--platform <platform>", "platform of the image: OS/ARCH[/VARIANT]")
     .action(
       bind(async (context: Context, file: string, name: string | undefined, o: ImportOptions) => {
-        const query = new URLSearchParams((o.change ?? []).map((change) => ["changes", change]));
-        query.set("fromSrc", "-");
-        const { repo, tag } = name === undefined ? { repo: undefined, tag: undefined } : splitTag(name);
-        const params = { repo, tag, message: o.message, platform: o.platform };
-        for (const [key, value] of Object.entries(params)) if (value) query.set(key, value);
+        const { change: changes, message, platform } = o;
+        const query = { fromSrc: "-", ...(name && splitTag(name)), changes, message, platform };
         const body = file === "-" ? process.stdin : createReadStream(file);
-        await printProgress(
-          context,
-          await context.client.stream("POST", `/images/create?${query}`, undefined, body),
-        );
+        await printProgress(context, context.client.lines("POST /images/create", { query, body }));
       }),
     );
   examples(command, "creel import -c 'CMD [\"/app\"]' rootfs.tar app:1.0");
 }
 
-async function printProgress({ print }: Context, stream: Readable): Promise<void> {
-  for await (const line of jsonLines<Progress>(stream)) {
+async function printProgress({ print }: Context, lines: AsyncIterable<ProgressLine>): Promise<void> {
+  for await (const line of lines) {
     if (line.error !== undefined) throw invalid(line.error);
     if (line.stream !== undefined) print(line.stream.trimEnd());
     else if (line.status !== undefined && line.id === undefined) print(line.status);

@@ -1,14 +1,17 @@
+import type { RemovedImage } from "@creel/shared/api/images";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { definePrune } from "../prune.ts";
-import { imagePath, splitTag } from "./name.ts";
+import { splitTag } from "./name.ts";
 
 export function inspect(command: Command, bind: Bind): void {
   inspectOptions(command.argument("<image...>")).action(
     bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => context.client.get(imagePath(name, "json"))),
+      inspectEach(context, names, o, (name) =>
+        context.client.call("GET /images/*name/json", { params: { name } }),
+      ),
     ),
   );
   examples(command, "creel image inspect whoami", "creel image inspect -f '{{.Config.Entrypoint}}' whoami");
@@ -20,7 +23,7 @@ export function tag(command: Command, bind: Bind): void {
     .argument("<target>")
     .action(
       bind(async ({ client }: Context, source: string, target: string) => {
-        await client.post(imagePath(source, "tag"), splitTag(target));
+        await client.call("POST /images/*name/tag", { params: { name: source }, query: splitTag(target) });
       }),
     );
   examples(command, "creel tag whoami:latest whoami:1.0");
@@ -35,7 +38,7 @@ export function rm(command: Command, bind: Bind): void {
       bind((context: Context, names: string[], o: { force?: boolean; prune: boolean }) =>
         forEachName(context, names, async (name) => {
           const query = { force: o.force, ...(!o.prune && { noprune: true }) };
-          const removed = await context.client.delete<RemovedImage[]>(imagePath(name), query);
+          const removed = await context.client.call("DELETE /images/*name", { params: { name }, query });
           return removed.map(removalText).join("\n");
         }),
       ),
@@ -43,19 +46,15 @@ export function rm(command: Command, bind: Bind): void {
   examples(command, "creel rmi whoami:1.0");
 }
 
-interface RemovedImage {
-  Untagged?: string;
-  Deleted?: string;
-}
 const removalText = (change: RemovedImage) =>
   change.Untagged ? `Untagged: ${change.Untagged}` : `Deleted: ${change.Deleted}`;
 
 export function prune(command: Command, bind: Bind): void {
   definePrune(command, bind, {
-    path: "/images/prune",
+    route: "POST /images/prune",
     warning: "This removes images that no container uses.",
     filters: "label, until, dangling",
     all: { dangling: ["false"] },
-    removed: (reply) => ((reply.ImagesDeleted as RemovedImage[] | null) ?? []).map(removalText),
+    removed: (reply) => (reply.ImagesDeleted ?? []).map(removalText),
   });
 }

@@ -1,20 +1,13 @@
+import type { HistoryEntry, ImageEntry } from "@creel/shared/api/images";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { ago, humanSize, shortId } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
-import { imagePath, splitTag } from "./name.ts";
+import { splitTag } from "./name.ts";
 
-interface Image {
-  Id: string;
-  RepoTags: string[] | null;
-  RepoDigests: string[] | null;
-  Created: number;
-  Size: number;
-  Containers?: number;
-}
-type Row = Image & { repo: string; tag: string; digest: string };
+type Row = ImageEntry & { repo: string; tag: string; digest: string };
 interface LsOptions extends ListOptions {
   all?: boolean;
   digests?: boolean;
@@ -31,7 +24,7 @@ export function ls(command: Command, bind: Bind): void {
     .action(
       bind(async ({ client, print }: Context, repository: string | undefined, o: LsOptions) => {
         const query = filterQuery(o.filter, repository === undefined ? {} : { reference: [repository] });
-        const images = await client.get<Image[]>("/images/json", { all: o.all, ...query });
+        const images = await client.call("GET /images/json", { query: { all: o.all, ...query } });
         const rows = images
           .sort((a, b) => b.Created - a.Created)
           .flatMap(o.quiet && !o.format ? unnamedRow : namedRows);
@@ -46,11 +39,11 @@ export function ls(command: Command, bind: Bind): void {
   );
 }
 
-function unnamedRow(image: Image): Row[] {
+function unnamedRow(image: ImageEntry): Row[] {
   return [{ ...image, repo: "<none>", tag: "<none>", digest: "<none>" }];
 }
 
-function namedRows(image: Image): Row[] {
+function namedRows(image: ImageEntry): Row[] {
   const digest = image.RepoDigests?.[0]?.split("@")[1] ?? "<none>";
   const names = image.RepoTags?.filter((name) => name !== "<none>:<none>") ?? [];
   if (names.length === 0) {
@@ -94,21 +87,13 @@ function view(o: LsOptions): ListView<Row> {
   };
 }
 
-interface HistoryLayer {
-  Id: string;
-  Created: number;
-  CreatedBy: string;
-  Size: number;
-  Comment: string;
-}
-
 /** `creel history` */
 export function history(command: Command, bind: Bind): void {
   listOptions(command.argument("<image>")).action(
     bind(async ({ client, print }: Context, name: string, o: ListOptions) => {
-      const layers = await client.get<HistoryLayer[]>(imagePath(name, "history"));
+      const layers = await client.call("GET /images/*name/history", { params: { name } });
       const id = (text: string) => (o.trunc === false ? text : shortId(text));
-      const view: ListView<HistoryLayer> = {
+      const view: ListView<HistoryEntry> = {
         fields: {
           ID: (image) => id(image.Id),
           CreatedSince: (image) => ago(image.Created),

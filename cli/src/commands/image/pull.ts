@@ -5,8 +5,7 @@ import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { booleanOptions, collect } from "../../options/values.ts";
 import { showTransfer } from "../../output/transfer.ts";
-import type { Query } from "../../rest/client.ts";
-import { imagePath, splitTag } from "./name.ts";
+import { splitTag } from "./name.ts";
 import { pushToNodes } from "./push-to-nodes.ts";
 
 interface TransferOptions {
@@ -58,7 +57,10 @@ export function push(command: Command, bind: Bind): void {
         if (o.allTags && tag !== undefined) throw invalid("tag can't be used with --all-tags/-a");
         if (tag === undefined && !o.allTags && !o.quiet) context.print("Using default tag: latest");
         const query = { tag: o.allTags ? undefined : (tag ?? "latest"), platform: platformJson(o.platform) };
-        const stream = await clientWithAuth(context, name).stream("POST", imagePath(repo, "push"), query);
+        const stream = await clientWithAuth(context, name).open("POST /images/*name/push", {
+          params: { name: repo },
+          query,
+        });
         await showTransfer(stream, o.quiet ? { write: () => true } : process.stdout);
         if (o.quiet) context.print(fullName(repo, query.tag));
       }),
@@ -79,12 +81,12 @@ export async function pullImage(
   output: NodeJS.WriteStream | undefined,
 ): Promise<void> {
   const { repo, tag } = splitReference(name);
-  const query: Query = {
+  const query = {
     fromImage: repo,
     tag: o.allTags ? undefined : (tag ?? "latest"),
     platform: o.platform,
   };
-  const stream = await clientWithAuth(context, name).stream("POST", "/images/create", query);
+  const stream = await clientWithAuth(context, name).open("POST /images/create", { query });
   await showTransfer(stream, output ?? { write: () => true });
 }
 

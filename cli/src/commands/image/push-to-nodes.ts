@@ -1,15 +1,7 @@
+import type { NodeProgress } from "@creel/shared/api/images";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { humanSize } from "../../output/format.ts";
-import { jsonLines } from "../../rest/client.ts";
-
-interface NodeProgress {
-  Node?: { ID: string; Hostname: string };
-  State?: "fetching" | "present" | "fetched" | "failed";
-  Current?: number;
-  Error?: string;
-  error?: string;
-}
 
 /** `creel image push --cluster`: copies an image to other nodes of the cluster, and prints a line for each. */
 export async function pushToNodes(
@@ -21,14 +13,12 @@ export async function pushToNodes(
     throw invalid("--cluster cannot be used with --all-tags or --platform");
   const body = { Name: name, NodeLabels: labelsOf(o.nodeLabel ?? []) };
   let failed = 0;
-  for await (const progress of jsonLines<NodeProgress>(
-    await client.stream("POST", "/creel/images/push", undefined, body),
-  )) {
-    if (progress.error !== undefined) throw invalid(progress.error);
+  for await (const progress of client.lines("POST /creel/images/push", { body })) {
+    if ("error" in progress) throw invalid(progress.error);
     if (progress.State === "fetching") continue;
     if (progress.State === "failed") failed++;
     if (!o.quiet || progress.State === "failed")
-      print(`${progress.Node?.Hostname}: ${progressText(progress)}`);
+      print(`${progress.Node.Hostname}: ${progressText(progress)}`);
   }
   if (failed > 0)
     throw invalid(`${name} could not be copied to ${failed} ${failed === 1 ? "node" : "nodes"}`);
@@ -48,5 +38,5 @@ function labelsOf(words: string[]): Record<string, string> {
 function progressText(progress: NodeProgress): string {
   const { State, Current } = progress;
   if (State === "present") return "has it";
-  return State === "fetched" ? `fetched, ${humanSize(Current ?? 0)}` : `failed: ${progress.Error}`;
+  return State === "fetched" ? `fetched, ${humanSize(Current)}` : `failed: ${progress.Error}`;
 }

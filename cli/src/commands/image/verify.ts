@@ -4,12 +4,6 @@ import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { humanSize } from "../../output/format.ts";
 
-interface Verified {
-  Images: number;
-  Bytes: number;
-  Faults: { Image: string; Digest: string; Text: string }[];
-}
-
 /** `creel image verify` */
 export function verify(command: Command, bind: Bind): void {
   command
@@ -18,7 +12,7 @@ export function verify(command: Command, bind: Bind): void {
     .action(
       bind(async ({ client, print }: Context, names: string[], o: { repair?: boolean }) => {
         const body = { Names: names, Repair: o.repair ?? false };
-        const verified = await client.post<Verified>("/creel/images/verify", undefined, body);
+        const verified = await client.call("POST /creel/images/verify", { body });
         for (const { Image, Digest, Text } of verified.Faults) print(`${Image}: ${Digest}: ${Text}`);
         const faults = verified.Faults.length;
         const read = `${verified.Images} image${verified.Images === 1 ? "" : "s"} verified, ${humanSize(verified.Bytes)} read`;

@@ -1,3 +1,4 @@
+import type { Network } from "@creel/shared/api/networks";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -11,21 +12,10 @@ import {
   listOptions,
 } from "../../output/listing.ts";
 
-interface Network {
-  Id: string;
-  Name: string;
-  Created: string;
-  Driver: string;
-  Scope: string;
-  Internal: boolean;
-  EnableIPv6: boolean;
-  Labels: Record<string, string> | null;
-}
-
 export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "driver, id, label, name, scope, type, dangling")).action(
     bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[] }) => {
-      const networks = await client.get<Network[]>("/networks", filterQuery(o.filter));
+      const networks = await client.call("GET /networks", { query: filterQuery(o.filter) });
       networks.sort((a, b) => (a.Name < b.Name ? -1 : 1));
       for (const line of await formatList(networks, view(o), o)) print(line);
     }),

@@ -5,7 +5,6 @@ import { type AddressOptions, requestedAddresses } from "../../options/addresses
 import { keyValues } from "../../options/key-values.ts";
 import { booleanOptions, collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
-import { apiPath } from "../../rest/path.ts";
 import { definePrune } from "../prune.ts";
 
 interface CreateOptions {
@@ -63,17 +62,19 @@ async function createNetwork(
       ...(auxiliary.length > 0 && { AuxiliaryAddresses: Object.fromEntries(auxiliary) }),
     };
   });
-  const { Id, Warning } = await client.post<{ Id: string; Warning?: string }>("/networks/create", undefined, {
-    Name: name,
-    Driver: o.driver,
-    Attachable: o.attachable ?? false,
-    Internal: o.internal ?? false,
-    Ingress: o.ingress ?? false,
-    EnableIPv4: o.ipv4,
-    EnableIPv6: o.ipv6,
-    Labels: keyValues(o.label),
-    Options: keyValues(o.opt),
-    IPAM: { Driver: "default", Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },
+  const { Id, Warning } = await client.call("POST /networks/create", {
+    body: {
+      Name: name,
+      Driver: o.driver,
+      Attachable: o.attachable ?? false,
+      Internal: o.internal ?? false,
+      Ingress: o.ingress ?? false,
+      EnableIPv4: o.ipv4,
+      EnableIPv6: o.ipv6,
+      Labels: keyValues(o.label),
+      Options: keyValues(o.opt),
+      IPAM: { Driver: "default", Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },
+    },
   });
   if (Warning) warn(`WARNING: ${Warning}`);
   print(Id);
@@ -85,7 +86,7 @@ export function inspect(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: InspectOptions & { verbose?: boolean }) =>
         inspectEach(context, names, o, (name) =>
-          context.client.get(apiPath("networks", name), { verbose: o.verbose }),
+          context.client.call("GET /networks/:id", { params: { id: name }, query: { verbose: o.verbose } }),
         ),
       ),
     );
@@ -100,7 +101,7 @@ export function rm(command: Command, bind: Bind): void {
   command.argument("<network...>").action(
     bind((context: Context, names: string[]) =>
       forEachName(context, names, async (name) => {
-        await context.client.delete(apiPath("networks", name));
+        await context.client.call("DELETE /networks/:id", { params: { id: name } });
         return name;
       }),
     ),
@@ -125,12 +126,15 @@ export function connect(command: Command, bind: Bind): void {
           container: string,
           o: AddressOptions & { alias?: string[]; link?: string[] },
         ) => {
-          await client.post(apiPath("networks", network, "connect"), undefined, {
-            Container: container,
-            EndpointConfig: {
-              Aliases: o.alias ?? null,
-              Links: o.link,
-              IPAMConfig: requestedAddresses(o),
+          await client.call("POST /networks/:id/connect", {
+            params: { id: network },
+            body: {
+              Container: container,
+              EndpointConfig: {
+                Aliases: o.alias ?? null,
+                Links: o.link,
+                IPAMConfig: requestedAddresses(o),
+              },
             },
           });
         },
@@ -147,7 +151,7 @@ export function disconnect(command: Command, bind: Bind): void {
     .action(
       bind(async ({ client }: Context, network: string, container: string, o: { force?: boolean }) => {
         const body = { Container: container, Force: o.force ?? false };
-        await client.post(apiPath("networks", network, "disconnect"), undefined, body);
+        await client.call("POST /networks/:id/disconnect", { params: { id: network }, body });
       }),
     );
   examples(command, "creel network disconnect back web");
@@ -155,9 +159,9 @@ export function disconnect(command: Command, bind: Bind): void {
 
 export function prune(command: Command, bind: Bind): void {
   definePrune(command, bind, {
-    path: "/networks/prune",
+    route: "POST /networks/prune",
     warning: "This removes the networks that no container uses.",
     filters: "label, until",
-    removed: (reply) => (reply.NetworksDeleted as string[] | null) ?? [],
+    removed: (reply) => reply.NetworksDeleted,
   });
 }

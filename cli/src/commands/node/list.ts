@@ -1,3 +1,5 @@
+import type { Node } from "@creel/shared/api/nodes";
+import type { SwarmInfo } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -5,7 +7,6 @@ import { filterOption, filterQuery } from "../../options/filters.ts";
 import { capitalize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
-import type { Node } from "./find.ts";
 
 export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "id, label, membership, name, node.label, role"), {
@@ -13,8 +14,8 @@ export function ls(command: Command, bind: Bind): void {
   }).action(
     bind(async (context: Context, o: ListOptions & { filter?: string[] }) => {
       const [nodes, { Swarm }] = await Promise.all([
-        context.client.get<Node[]>("/nodes", filterQuery(o.filter)),
-        context.client.get<Info>("/info"),
+        context.client.call("GET /nodes", { query: filterQuery(o.filter) }),
+        context.client.call("GET /info"),
       ]);
       nodes.sort((a, b) => compareNatural(a.Description.Hostname, b.Description.Hostname));
       const isTable = o.format === undefined || o.format === "table";
@@ -29,19 +30,14 @@ export function ls(command: Command, bind: Bind): void {
   );
 }
 
-/** The part of GET /info that the list shows. */
-interface Info {
-  Swarm: { NodeID: string; Cluster?: { TLSInfo?: object } };
-}
-
 /** Whether the node has a certificate of the cluster's current root, in Docker's words. */
-export function tlsStatus(node: Pick<Node, "Description">, cluster: object | undefined): string {
+export function tlsStatus(node: { Description: { TLSInfo?: object } }, cluster: object | undefined): string {
   const { TLSInfo } = node.Description;
   if (!TLSInfo || !cluster) return "Unknown";
   return JSON.stringify(TLSInfo) === JSON.stringify(cluster) ? "Ready" : "Needs Rotation";
 }
 
-function view({ NodeID: self, Cluster }: Info["Swarm"], marked: boolean): ListView<Node> {
+function view({ NodeID: self, Cluster }: SwarmInfo, marked: boolean): ListView<Node> {
   return {
     fields: {
       ID: (node) => `${node.ID}${marked && node.ID === self ? " *" : ""}`,

@@ -1,3 +1,4 @@
+import type { NodeSpec } from "@creel/shared/api/nodes";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -6,7 +7,7 @@ import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
-import { findNode, type NodeSpec } from "./find.ts";
+import { findNode } from "./find.ts";
 
 interface UpdateOptions {
   availability?: string;
@@ -99,7 +100,10 @@ export function rm(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: { force?: boolean }) =>
         forEachName(context, names, async (name) => {
-          await context.client.delete(`/nodes/${(await findNode(context, name)).ID}`, { force: o.force });
+          await context.client.call("DELETE /nodes/:id", {
+            params: { id: (await findNode(context, name)).ID },
+            query: { force: o.force },
+          });
           return name;
         }),
       ),
@@ -127,6 +131,10 @@ async function updateNode(
   const node = await findNode(context, name);
   const spec = edit(node.Spec);
   if (JSON.stringify(spec) === JSON.stringify(node.Spec)) return false;
-  await context.client.post(`/nodes/${node.ID}/update`, { version: node.Version.Index }, spec);
+  await context.client.call("POST /nodes/:id/update", {
+    params: { id: node.ID },
+    query: { version: node.Version.Index },
+    body: spec,
+  });
   return true;
 }

@@ -1,25 +1,23 @@
+import type { PlannedRequest } from "@creel/shared/api/plan";
 import type { Bind, DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { Client, type Query } from "../../rest/client.ts";
-import { type Plan, planLines } from "./show.ts";
+import { planLines } from "./show.ts";
 
 /** Exit status if some tasks cannot be placed. */
 const DOES_NOT_FIT_STATUS = 2;
 /** Options for waiting, which a plan does not do. */
 const HIDDEN_OPTIONS = new Set(["--detach", "--wait", "--timeout", "--quiet"]);
 
-interface PlannedRequest {
-  Method: string;
-  Path: string;
-  Query?: Record<string, string>;
-  Body?: unknown;
-}
-
 /** A client that sends read requests, and records changes instead of sending them. */
 class PlanningClient extends Client {
   readonly requests: PlannedRequest[] = [];
 
+  /** Plans take no headers, and another client would make the change. */
+  override with(): Client {
+    return this;
+  }
   override async post<T>(path: string, query?: Query, body?: unknown): Promise<T> {
     return this.#record({ Method: "POST", Path: path, Query: stringValues(query), Body: body }) as T;
   }
@@ -58,7 +56,7 @@ async function showPlan(
   requests: PlannedRequest[],
   o: { json?: boolean },
 ): Promise<void> {
-  const plan = await client.post<Plan>("/creel/plan", undefined, { Requests: requests });
+  const plan = await client.call("POST /creel/plan", { body: { Requests: requests } });
   for (const warning of plan.Warnings) warn(warning);
   if (o.json) print(JSON.stringify(plan, undefined, 2));
   else for (const line of planLines(plan)) print(line);

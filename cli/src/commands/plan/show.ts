@@ -1,37 +1,7 @@
+import type { PlanResponse, ServicePlan } from "@creel/shared/api/plan";
 import { plural } from "../../output/format.ts";
 import { terminalWidth } from "../../output/style.ts";
 import { formatTable } from "../../output/text-table.ts";
-
-interface NodeName {
-  ID: string;
-  Hostname: string;
-}
-interface Task {
-  Action: string;
-  Slot?: number;
-  Node?: NodeName;
-  From?: NodeName;
-  Reason?: string;
-}
-interface Service {
-  Name: string;
-  Change: string;
-  Counts: Record<string, number>;
-  Tasks: Task[];
-}
-interface Loss {
-  Node: NodeName;
-  Unplaced: { ServiceName: string; Tasks: number; Reason: string }[];
-}
-/** A plan in the API's format. */
-export interface Plan {
-  Services: Service[];
-  Truncated: boolean;
-  Fits: boolean;
-  WithoutANode: { Fits: boolean; Checked: number; Nodes: number; Losses: Loss[] };
-  Complete: boolean;
-  Warnings: string[];
-}
 
 /** Above this number, the kept tasks of a service are counted but not listed. */
 const MAX_KEPT_SHOWN = 20;
@@ -51,7 +21,7 @@ const CHANGE_TEXTS: Record<string, string> = {
 };
 
 /** Formats a plan: a table for each service, then whether all tasks fit. */
-export function planLines(plan: Plan): string[] {
+export function planLines(plan: PlanResponse): string[] {
   const lines = plan.Services.flatMap((service) => [...serviceLines(service), ""]);
   if (plan.Services.length === 0) lines.push("Nothing would change.", "");
   if (plan.Truncated) lines.push("More tasks change than are listed: see the counts.", "");
@@ -61,7 +31,7 @@ export function planLines(plan: Plan): string[] {
   return lines;
 }
 
-function serviceLines({ Name, Change, Counts, Tasks }: Service): string[] {
+function serviceLines({ Name, Change, Counts, Tasks }: ServicePlan): string[] {
   const counts = Object.entries(ACTION_TEXTS).filter(([action]) => Counts[action]);
   const countsText = counts.map(([action, word]) => `${Counts[action]} ${word}`).join(", ") || "no tasks";
   const head = `Service ${Name} ${CHANGE_TEXTS[Change] ?? Change}: ${countsText}`;
@@ -84,7 +54,7 @@ function serviceLines({ Name, Change, Counts, Tasks }: Service): string[] {
   return [head, ...text.split("\n").map((line) => `  ${line}`)];
 }
 
-function lossLines({ Checked, Nodes, Losses }: Plan["WithoutANode"]): string[] {
+function lossLines({ Checked, Nodes, Losses }: PlanResponse["WithoutANode"]): string[] {
   const checkedText = Checked < Nodes ? ` (looked at ${Checked} of ${Nodes} nodes, the fullest first)` : "";
   if (Losses.length === 0) return [`Fits with any one node fewer: yes${checkedText}`];
   const losses = Losses.map(({ Node, Unplaced }) => {

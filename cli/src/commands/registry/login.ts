@@ -26,14 +26,12 @@ export function login(command: Command, bind: Bind): void {
         const credentials = new Credentials();
         const known = o.username === undefined && !o.passwordStdin ? credentials.find(server) : undefined;
         const auth = known && !o.password ? known : await promptCredentials(server, o, known);
-        const reply = await context.client.post<{ Status: string; IdentityToken?: string }>(
-          "/auth",
-          {},
-          {
+        const reply = await context.client.call("POST /auth", {
+          body: {
             ...auth,
             serveraddress: server,
           },
-        );
+        });
         const { IdentityToken: identitytoken } = reply;
         const helper = credentials.save(server, identitytoken ? { ...auth, identitytoken } : auth);
         if (helper === "")

@@ -1,3 +1,4 @@
+import type { SearchResult } from "@creel/shared/api/images";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -6,13 +7,6 @@ import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
-interface SearchResult {
-  name: string;
-  description: string;
-  star_count: number;
-  is_official: boolean;
-  is_automated: boolean;
-}
 interface SearchOptions extends ListOptions {
   limit?: number;
   filter?: string[];
@@ -28,7 +22,7 @@ export function search(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, term: string, o: SearchOptions) => {
         const query = { term, limit: o.limit, ...filterQuery(o.filter) };
-        const results = await clientWithAuth(context, term).get<SearchResult[]>("/images/search", query);
+        const results = await clientWithAuth(context, term).call("GET /images/search", { query });
         for (const line of await formatList(results, view(o), o)) context.print(line);
       }),
     );

@@ -4,8 +4,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
-import { apiPath } from "../../rest/path.ts";
-import { readValue, type SecretOrConfig, type SecretOrConfigKind } from "./secret-or-config.ts";
+import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 
 interface CreateOptions {
   label?: string[];
@@ -23,11 +22,13 @@ export const create = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
     )
     .action(
       bind(async ({ client, print }: Context, name: string, file: string, o: CreateOptions) => {
-        const { ID } = await client.post<{ ID: string }>(`/${kind}s/create`, undefined, {
-          Name: name,
-          Labels: keyValues(o.label),
-          Data: await readValue(file),
-          ...(o.templateDriver && { Templating: { Name: o.templateDriver } }),
+        const { ID } = await client.call(`POST /${kind}s/create`, {
+          body: {
+            Name: name,
+            Labels: keyValues(o.label),
+            Data: await readValue(file),
+            ...(o.templateDriver && { Templating: { Name: o.templateDriver } }),
+          },
         });
         print(ID);
       }),
@@ -48,14 +49,14 @@ export const update = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
     .action(
       bind(
         async ({ client, print }: Context, name: string, o: { labelAdd?: string[]; labelRm?: string[] }) => {
-          const { ID, Version, Spec } = await client.get<SecretOrConfig>(apiPath(`${kind}s`, name));
+          const { ID, Version, Spec } = await client.call(`GET /${kind}s/:id`, { params: { id: name } });
           const labels = { ...Spec.Labels, ...keyValues(o.labelAdd) };
           for (const key of o.labelRm ?? []) delete labels[key];
-          await client.post(
-            `/${kind}s/${ID}/update`,
-            { version: Version.Index },
-            { ...Spec, Labels: labels },
-          );
+          await client.call(`POST /${kind}s/:id/update`, {
+            params: { id: ID },
+            query: { version: Version.Index },
+            body: { ...Spec, Labels: labels },
+          });
           print(name);
         },
       ),
@@ -66,7 +67,9 @@ export const update = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
 export const inspect = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
   inspectOptions(command.argument(`<${kind}...>`)).action(
     bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => context.client.get(apiPath(`${kind}s`, name))),
+      inspectEach(context, names, o, (name) =>
+        context.client.call(`GET /${kind}s/:id`, { params: { id: name } }),
+      ),
     ),
   );
   examples(
@@ -80,7 +83,7 @@ export const rm = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) =
   command.argument(`<${kind}...>`).action(
     bind((context: Context, names: string[]) =>
       forEachName(context, names, async (name) => {
-        await context.client.delete(apiPath(`${kind}s`, name));
+        await context.client.call(`DELETE /${kind}s/:id`, { params: { id: name } });
         return name;
       }),
     ),

@@ -1,3 +1,4 @@
+import type { SecretOrConfig } from "@creel/shared/api/secrets";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -10,7 +11,7 @@ import {
   labelFields,
   listOptions,
 } from "../../output/listing.ts";
-import type { SecretOrConfig, SecretOrConfigKind } from "./secret-or-config.ts";
+import type { SecretOrConfigKind } from "./secret-or-config.ts";
 
 const view: ListView<SecretOrConfig> = {
   fields: {
@@ -28,7 +29,7 @@ const view: ListView<SecretOrConfig> = {
 export const ls = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
   listOptions(filterOption(command, "id, label, name"), { trunc: false }).action(
     bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[] }) => {
-      const found = await client.get<SecretOrConfig[]>(`/${kind}s`, filterQuery(o.filter));
+      const found = await client.call(`GET /${kind}s`, { query: filterQuery(o.filter) });
       found.sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
       for (const line of await formatList(found, view, { ...o, trunc: false })) print(line);
     }),

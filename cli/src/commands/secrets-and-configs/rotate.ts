@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import type { Rotation } from "@creel/shared/api/secrets";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -6,7 +7,6 @@ import { Exit } from "../../error.ts";
 import { parseDuration } from "../../options/values.ts";
 import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
-import { apiPath } from "../../rest/path.ts";
 import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 
 const POLL_MS = 200;
@@ -18,22 +18,6 @@ interface Options {
   detach?: boolean;
   quiet?: boolean;
   timeout?: number;
-}
-
-interface Rotation {
-  Name: string;
-  Revision: number;
-  From?: number;
-  To?: number;
-  State: string;
-  Message?: string;
-  Services: {
-    Name: string;
-    Revision: number;
-    UpdateState?: string;
-    UpdatedTasks: number;
-    DesiredTasks: number;
-  }[];
 }
 
 export const rotate = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
@@ -50,9 +34,11 @@ export const rotate = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
     .action(
       bind(async (context: Context, name: string, o: Options) => {
         const data = { Data: await readValue(o.from) };
-        const path = apiPath(`creel/${kind}s`, name);
-        const started = await context.client.post<Rotation>(`${path}/rotate`, undefined, data);
-        if (!o.detach) await waitForRotation(context, `${path}/rotation`, kind, started, o);
+        const started = await context.client.call(`POST /creel/${kind}s/:id/rotate`, {
+          params: { id: name },
+          body: data,
+        });
+        if (!o.detach) await waitForRotation(context, kind, started, o);
       }),
     );
   examples(
@@ -65,7 +51,6 @@ export const rotate = (kind: SecretOrConfigKind) => (command: Command, bind: Bin
 /** Shows the progress of a rotation; exits with status 1 and the cause if it is undone. */
 async function waitForRotation(
   context: Context,
-  path: string,
   kind: SecretOrConfigKind,
   started: Rotation,
   o: Options,
@@ -78,7 +63,11 @@ async function waitForRotation(
   process.once("SIGINT", stop);
   const fullName = `${kind} ${started.Name}`;
   try {
-    for (let rotation = started; ; rotation = await context.client.get<Rotation>(path)) {
+    for (
+      let rotation = started;
+      ;
+      rotation = await context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } })
+    ) {
       if (rotation.To !== started.To || rotation.State === "completed") {
         statusLines.finish([`${fullName} is at revision ${started.To}`, ...servicesOf(rotation)]);
         return;

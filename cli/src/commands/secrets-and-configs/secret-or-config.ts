@@ -3,20 +3,6 @@ import { readFile } from "node:fs/promises";
 /** Secrets and configs have the same commands. */
 export type SecretOrConfigKind = "secret" | "config";
 
-/** A secret or config in the API's format. */
-export interface SecretOrConfig {
-  ID: string;
-  Version: { Index: number };
-  CreatedAt: string;
-  UpdatedAt: string;
-  Spec: {
-    Name: string;
-    Labels: Record<string, string> | null;
-    Data?: string;
-    Templating?: { Name: string };
-  };
-}
-
 /** Reads a value from a file, or from standard input for `-`, in base64 as the API expects it. */
 export async function readValue(path: string): Promise<string> {
   if (path !== "-") return (await readFile(path)).toString("base64");

@@ -1,8 +1,5 @@
 import { keyValues } from "../../options/key-values.ts";
 
-/** Fields of a spec. */
-export type Fields = Record<string, unknown>;
-
 /** Adds (`KEY=VALUE`) and removes entries of a map; undefined if nothing is to change. */
 export function changedMap(
   before: Record<string, string> | undefined,
@@ -45,19 +42,18 @@ export function changedByKey<T>(
 }
 
 /** Merges defined fields into `target[key]`, which is created only if there are any. */
-export function merge(target: Fields, key: string, given: Fields): void {
-  const found = defined(given);
-  if (Object.keys(found).length > 0) target[key] = { ...(target[key] as Fields | undefined), ...found };
+export function merge<T, K extends keyof T>(target: T, key: K, given: Partial<NonNullable<T[K]>>): void {
+  const result = merged(target[key], given);
+  if (result) target[key] = result;
 }
 
-/** Merges defined fields into `part[key]`; undefined if there are none. */
-export function merged(part: unknown, key: string, given: Fields): Fields | undefined {
+/** `before` with the defined fields; undefined if there are none. */
+export function merged<T>(before: T, given: Partial<NonNullable<T>>): T | undefined {
   const found = defined(given);
-  if (Object.keys(found).length === 0) return undefined;
-  return { ...((part as Fields | undefined)?.[key] as Fields | undefined), ...found };
+  return Object.keys(found).length === 0 ? undefined : { ...before, ...found };
 }
 
 /** The fields that have a value. */
-export function defined(fields: Fields): Fields {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+export function defined<T extends object>(fields: T): Partial<T> {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Partial<T>;
 }

@@ -1,3 +1,4 @@
+import type { PortConfig, Service, ServiceSpec } from "@creel/shared/api/services";
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -11,12 +12,13 @@ import {
   listOptions,
 } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
-import { modeOf, type PortConfig, type Service } from "./types.ts";
 
 export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "id, label, mode, name")).action(
     bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[] }) => {
-      const services = await client.get<Service[]>("/services", { status: true, ...filterQuery(o.filter) });
+      const services = await client.call("GET /services", {
+        query: { status: true, ...filterQuery(o.filter) },
+      });
       services.sort((a, b) => compareNatural(a.Spec.Name, b.Spec.Name));
       for (const line of await formatList(services, serviceView(o), o)) print(line);
     }),
@@ -45,6 +47,12 @@ export function serviceView(o: ListOptions): ListView<Service> {
     headings: { ID: "ID", Name: "NAME", Mode: "MODE", Replicas: "REPLICAS", Image: "IMAGE", Ports: "PORTS" },
     columns: ["ID", "Name", "Mode", "Replicas", "Image", "Ports"],
   };
+}
+
+function modeOf(spec: ServiceSpec): string {
+  if (spec.Mode.Global) return "global";
+  if (spec.Mode.ReplicatedJob) return "replicated job";
+  return spec.Mode.GlobalJob ? "global job" : "replicated";
 }
 
 /** The address of each node on which the port is published. */

@@ -5,7 +5,6 @@ import type { Context } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { apiPath } from "../../rest/path.ts";
 
 interface Options extends LogOptions {
   raw?: boolean;
@@ -28,10 +27,10 @@ export function logs(command: Command, bind: Bind): void {
 async function run({ client }: Context, name: string, o: Options): Promise<void> {
   const query = logQuery({ ...o, details: !o.raw || o.details === true });
   const stream = await client
-    .stream("GET", apiPath("services", name, "logs"), query)
+    .open("GET /services/:id/logs", { params: { id: name }, query })
     .catch((error: unknown) => {
       if ((error as { status?: number }).status === 404)
-        return client.stream("GET", apiPath("tasks", name, "logs"), query);
+        return client.open("GET /tasks/:id/logs", { params: { id: name }, query });
       throw error;
     });
   const isFramed = stream.headers["content-type"] !== "application/vnd.docker.raw-stream";
@@ -105,12 +104,10 @@ class TaskNames {
   }
 
   async #resolved(id: string, nodeId: string, taskId: string): Promise<string> {
-    const task = await this.#client.get<{ ServiceID: string; Slot?: number; NodeID: string }>(
-      apiPath("tasks", id),
-    );
+    const task = await this.#client.call("GET /tasks/:id", { params: { id } });
     const [service, node] = await Promise.all([
-      this.#client.get<{ Spec: { Name: string } }>(apiPath("services", task.ServiceID)),
-      this.#client.get<{ Description: { Hostname: string } }>(apiPath("nodes", nodeId || task.NodeID)),
+      this.#client.call("GET /services/:id", { params: { id: task.ServiceID } }),
+      this.#client.call("GET /nodes/:id", { params: { id: nodeId || task.NodeID! } }),
     ]);
     const slot = `${service.Spec.Name}.${task.Slot || task.NodeID}`;
     return `${slot}${this.#o.taskIds ? `.${taskId}` : ""}@${node.Description.Hostname}`;

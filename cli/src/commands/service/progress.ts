@@ -1,14 +1,11 @@
+import type { Service } from "@creel/shared/api/services";
+import type { Task } from "@creel/shared/api/tasks";
 import { plural } from "../../output/format.ts";
-import type { Service } from "./types.ts";
 
 /** The fields of a task that show its progress. */
-export interface TaskView {
-  ID: string;
-  Slot?: number;
-  NodeID?: string;
-  DesiredState: string;
-  Status: { State: string; Timestamp?: string; Err?: string; Message?: string };
-}
+export type TaskView = Pick<Task, "ID" | "Slot" | "NodeID" | "DesiredState"> & {
+  Status: Pick<Task["Status"], "State"> & Partial<Task["Status"]>;
+};
 
 /** The progress of a service towards its desired state. */
 export interface Progress {

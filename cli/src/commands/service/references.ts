@@ -1,24 +1,9 @@
+import type { SecretReference } from "@creel/shared/api/services";
 import { invalid } from "../../invalid.ts";
 
-const DEFAULT_MODE = 0o444;
+type File = NonNullable<SecretReference["File"]>;
 
-interface File {
-  Name: string;
-  UID: string;
-  GID: string;
-  Mode: number;
-}
-export interface SecretReference {
-  File?: File;
-  SecretID: string;
-  SecretName: string;
-}
-export interface ConfigReference {
-  File?: File;
-  Runtime?: object;
-  ConfigID: string;
-  ConfigName: string;
-}
+const DEFAULT_MODE = 0o444;
 
 /** A secret or config, and the file at which it is mounted. */
 interface RequestedReference {

@@ -1,15 +1,14 @@
+import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shared/api/services";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
-import { apiPath } from "../../rest/path.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { applyOptions, type FindId } from "./spec.ts";
 import { changeOptions, createOptions, type SpecOptions, specOptions } from "./spec-options.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "./tasks.ts";
-import type { Service, ServiceSpec } from "./types.ts";
 import { type WaitOptions, waitFor, waitOptions } from "./wait.ts";
 
 /** Options for resolving and pulling a service's image. */
@@ -46,7 +45,7 @@ async function createService(context: Context, image: string, args: string[], o:
   const given = o.mode === "replicated" || o.mode === undefined ? o : { ...o, replicas: undefined };
   const spec = await applyOptions(baseSpec, given as SpecOptions, idFinder(context));
   const { client, query } = imageRequest(context, spec, o);
-  const { ID, ...notes } = await client.post<{ ID: string } & Notes>("/services/create", query, spec);
+  const { ID, ...notes } = await client.call("POST /services/create", { query, body: spec });
   showNotes(context, notes, o);
   context.print(ID);
   await waitFor(context, [ID], o);
@@ -153,7 +152,7 @@ export function rm(command: Command, bind: Bind): void {
   command.argument("<service...>").action(
     bind((context: Context, names: string[]) =>
       forEachName(context, names, async (name) => {
-        await context.client.delete(apiPath("services", name));
+        await context.client.call("DELETE /services/:id", { params: { id: name } });
         return name;
       }),
     ),
@@ -166,32 +165,34 @@ function imageRequest(context: Context, { TaskTemplate }: ServiceSpec, o: Option
   const image = TaskTemplate.ContainerSpec.Image ?? "";
   const client = o.withRegistryAuth ? clientWithAuth(context, image) : context.client;
   const resolveImage = o.resolveImage === false ? "never" : o.image === undefined ? "changed" : "always";
-  return { client, query: { resolveImage, details: true } };
+  return { client, query: { resolveImage, details: true } as const };
 }
 
 async function findService({ client }: Context, name: string): Promise<Service> {
-  return await client.get<Service>(apiPath("services", name));
+  return await client.call("GET /services/:id", { params: { id: name } });
 }
 
-/** What the daemon says about a change of a service. */
-interface Notes {
-  Warnings?: string[] | null;
-  ImageSource?: string;
+function postUpdate(
+  { client }: Context,
+  { ID: id, Version }: Service,
+  body: ServiceSpec,
+  more: ImageQuery & { rollback?: "previous" },
+): Promise<ServiceNotes> {
+  return client.call("POST /services/:id/update", {
+    params: { id },
+    query: { version: Version.Index, ...more },
+    body,
+  });
 }
 
-async function postUpdate(context: Context, service: Service, spec: ServiceSpec, more = {}): Promise<Notes> {
-  const query = { version: service.Version.Index, ...more };
-  return (await context.client.post<Notes | undefined>(`/services/${service.ID}/update`, query, spec)) ?? {};
-}
-
-function showNotes(context: Context, { Warnings, ImageSource }: Notes, { quiet }: WaitOptions): void {
+function showNotes(context: Context, { Warnings, ImageSource }: ServiceNotes, { quiet }: WaitOptions): void {
   if (ImageSource !== undefined && !quiet) context.warn(ImageSource);
   for (const warning of Warnings ?? []) context.warn(warning);
 }
 
 function idFinder({ client }: Context): FindId {
   return async (kind, name) => {
-    const found = await client.get<{ Id?: string; ID?: string }>(apiPath(kind, name));
-    return (found.Id ?? found.ID)!;
+    const found = await client.call(`GET /${kind}/:id`, { params: { id: name } });
+    return "Id" in found ? found.Id : found.ID;
   };
 }

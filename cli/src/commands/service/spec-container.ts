@@ -1,3 +1,4 @@
+import type { ContainerSpec } from "@creel/shared/api/services";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { invalid } from "../../invalid.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
@@ -6,25 +7,19 @@ import { parseMount } from "../../options/mounts.ts";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
-import { changedByKey, changedList, changedMap, defined, type Fields, merge } from "./changes.ts";
-import type { Ulimit } from "./limits.ts";
+import { changedByKey, changedList, changedMap, defined, merge } from "./changes.ts";
 import type { SpecOptions } from "./spec-options.ts";
-import type { ServiceSpec } from "./types.ts";
-
-type StringMap = Record<string, string>;
 
 /** Applies the options to a container spec. */
-export function container(before: ServiceSpec["TaskTemplate"]["ContainerSpec"], o: SpecOptions) {
+export function container(before: ContainerSpec, o: SpecOptions): ContainerSpec {
   const result = { ...before };
-  const dns = before.DNSConfig as
-    | { Nameservers?: string[]; Search?: string[]; Options?: string[] }
-    | undefined;
+  const dns = before.DNSConfig;
   const env = changedEnv(
     before.Env,
     [...(linesOfFiles(o.envFile) ?? []), ...(o.env ?? o.envAdd ?? [])],
     o.envRm,
   );
-  const values: Fields = {
+  const values: Partial<ContainerSpec> = {
     Image: o.image === undefined ? undefined : withDefaultTag(o.image),
     Env: env,
     Labels: changedMap(before.Labels, o.containerLabel ?? o.containerLabelAdd, o.containerLabelRm),
@@ -36,14 +31,9 @@ export function container(before: ServiceSpec["TaskTemplate"]["ContainerSpec"], 
     ReadOnly: o.readOnly,
     TTY: o.tty,
     Init: o.init,
-    Groups: changedList(before.Groups as string[] | undefined, o.group, o.groupAdd, o.groupRm),
-    Sysctls: changedMap(before.Sysctls as StringMap | undefined, o.sysctl ?? o.sysctlAdd, o.sysctlRm),
-    Ulimits: changedByKey(
-      before.Ulimits as Ulimit[] | undefined,
-      o.ulimit ?? o.ulimitAdd,
-      o.ulimitRm,
-      ({ Name }) => Name,
-    ),
+    Groups: changedList(before.Groups, o.group, o.groupAdd, o.groupRm),
+    Sysctls: changedMap(before.Sysctls, o.sysctl ?? o.sysctlAdd, o.sysctlRm),
+    Ulimits: changedByKey(before.Ulimits, o.ulimit ?? o.ulimitAdd, o.ulimitRm, ({ Name }) => Name),
     Isolation: o.isolation,
     OomScoreAdj: o.oomScoreAdj,
     ...capabilities(before, o),
@@ -74,19 +64,18 @@ export function container(before: ServiceSpec["TaskTemplate"]["ContainerSpec"], 
 }
 
 /** An added capability is removed from the dropped ones, and the other way round. */
-function capabilities(before: Fields, { capAdd, capDrop }: SpecOptions): Fields {
+function capabilities(before: ContainerSpec, { capAdd, capDrop }: SpecOptions): Partial<ContainerSpec> {
   if (capAdd === undefined && capDrop === undefined) return {};
-  const known = (key: string) => (before[key] as string[] | undefined) ?? [];
-  const joined = (list: string[], more: string[] = [], less: string[] = []) => [
+  const joined = (list: string[] = [], more: string[] = [], less: string[] = []) => [
     ...new Set([...list.filter((each) => !less.includes(each)), ...more]),
   ];
   return {
-    CapabilityAdd: joined(known("CapabilityAdd"), capAdd, capDrop),
-    CapabilityDrop: joined(known("CapabilityDrop"), capDrop, capAdd),
+    CapabilityAdd: joined(before.CapabilityAdd, capAdd, capDrop),
+    CapabilityDrop: joined(before.CapabilityDrop, capDrop, capAdd),
   };
 }
 
-function mountsOf(before: { Target: string }[] | undefined, o: SpecOptions) {
+function mountsOf(before: ContainerSpec["Mounts"], o: SpecOptions) {
   return changedByKey(before, (o.mount ?? o.mountAdd)?.map(parseMount), o.mountRm, ({ Target }) => Target);
 }
 

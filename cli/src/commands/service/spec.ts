@@ -1,3 +1,10 @@
+import type {
+  Attachment,
+  GenericResource,
+  PortConfig,
+  ServiceSpec,
+  TaskSpec,
+} from "@creel/shared/api/services";
 import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import type { PublishedPort } from "../../options/ports.ts";
@@ -5,7 +12,6 @@ import { changedByKey, changedList, changedMap, merge, merged } from "./changes.
 import { changedReferences } from "./references.ts";
 import { container } from "./spec-container.ts";
 import type { SpecOptions } from "./spec-options.ts";
-import type { Attachment, PortConfig, ServiceSpec } from "./types.ts";
 
 /** Finds the id of an object by its name. */
 export type FindId = (kind: "networks" | "secrets" | "configs", name: string) => Promise<string>;
@@ -20,12 +26,12 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
     },
   };
   merge(task, "Resources", {
-    Limits: merged(task.Resources, "Limits", {
+    Limits: merged(task.Resources?.Limits, {
       NanoCPUs: o.limitCpu,
       MemoryBytes: o.limitMemory,
       Pids: o.limitPids,
     }),
-    Reservations: merged(task.Resources, "Reservations", {
+    Reservations: merged(task.Resources?.Reservations, {
       NanoCPUs: o.reserveCpu,
       MemoryBytes: o.reserveMemory,
       GenericResources: genericOf(task.Resources, o),
@@ -43,7 +49,7 @@ export async function applyOptions(spec: ServiceSpec, o: SpecOptions, idOf: Find
       o.placementPref ? undefined : task.Placement?.Preferences,
       (o.placementPref ?? o.placementPrefAdd)?.map(preference),
       o.placementPrefRm?.map((text) => preference(text).Spread.SpreadDescriptor),
-      ({ Spread }) => Spread.SpreadDescriptor,
+      ({ Spread }) => Spread?.SpreadDescriptor ?? "",
     ),
     MaxReplicas: o.replicasMaxPerNode,
   });
@@ -116,23 +122,19 @@ function concurrent(mode: ServiceSpec["Mode"], most: number): ServiceSpec["Mode"
   return { ReplicatedJob: { ...mode.ReplicatedJob, MaxConcurrent: most } };
 }
 
-interface Generic {
-  DiscreteResourceSpec: { Kind: string; Value: number };
-}
-
-function genericOf(resources: unknown, o: SpecOptions): Generic[] | undefined {
-  const before = (resources as { Reservations?: { GenericResources?: Generic[] } } | undefined)?.Reservations;
+function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericResource[] | undefined {
+  const before = resources?.Reservations;
   const added = (o.genericResource ?? o.genericResourceAdd)?.map((text) => {
     const [, Kind, n] = /^([^=]+)=(\d+)$/.exec(text) ?? [];
     if (Kind === undefined) throw invalid(`invalid generic resource "${text}": use KIND=NUMBER`);
     return { DiscreteResourceSpec: { Kind, Value: Number(n) } };
   });
   const removed = o.genericResourceRm?.map((text) => text.split("=")[0]!);
-  return changedByKey(
+  return changedByKey<GenericResource>(
     before?.GenericResources,
     added,
     removed,
-    (resource) => resource.DiscreteResourceSpec.Kind,
+    ({ DiscreteResourceSpec: any, NamedResourceSpec: one }) => any?.Kind ?? `${one?.Kind}=${one?.Value}`,
   );
 }
 

@@ -1,3 +1,4 @@
+import type { Task } from "@creel/shared/api/tasks";
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
@@ -6,26 +7,6 @@ import { capitalize, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions, shorten } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
 
-interface Task {
-  ID: string;
-  ServiceID: string;
-  Slot?: number;
-  NodeID?: string;
-  DesiredState: string;
-  CreatedAt: string;
-  Spec: { ContainerSpec: { Image: string } };
-  Status: {
-    State: string;
-    Timestamp: string;
-    Err?: string;
-    PortStatus?: { Ports?: { PublishedPort: number; TargetPort: number; Protocol: string }[] };
-  };
-}
-interface NamedObject {
-  ID: string;
-  Spec: { Name?: string };
-  Description?: { Hostname: string };
-}
 /** Options of commands that list tasks. */
 export interface TaskListOptions extends ListOptions {
   filter?: string[];
@@ -49,12 +30,12 @@ export async function printTasks(
   o: TaskListOptions,
 ): Promise<void> {
   const [tasks, services, nodes] = await Promise.all([
-    client.get<Task[]>("/tasks", filterQuery(o.filter, apiFilters)),
-    o.resolve ? client.get<NamedObject[]>("/services") : [],
-    o.resolve ? client.get<NamedObject[]>("/nodes") : [],
+    client.call("GET /tasks", { query: filterQuery(o.filter, apiFilters) }),
+    o.resolve ? client.call("GET /services") : [],
+    o.resolve ? client.call("GET /nodes") : [],
   ]);
-  const serviceNames = new Map(services.map((each) => [each.ID, each.Spec.Name ?? each.ID]));
-  const nodeNames = new Map(nodes.map((each) => [each.ID, each.Description?.Hostname ?? each.ID]));
+  const serviceNames = new Map(services.map((each) => [each.ID, each.Spec.Name]));
+  const nodeNames = new Map(nodes.map((each) => [each.ID, each.Description.Hostname]));
   const rows: Row[] = tasks.map((task) => {
     const name = `${serviceNames.get(task.ServiceID) ?? task.ServiceID}.${task.Slot || task.NodeID}`;
     return {

@@ -5,9 +5,8 @@ import { Exit } from "../../error.ts";
 import { booleanOptions, parseDuration } from "../../options/values.ts";
 import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
-import { type Explanation, whyLines } from "../why/why.ts";
+import { whyLines } from "../why/why.ts";
 import { type Progress, progressOf, type TaskView } from "./progress.ts";
-import type { Service } from "./types.ts";
 
 /** How long a service must stay in the desired state to count as converged. */
 const STABLE_MS = 1000;
@@ -107,7 +106,7 @@ async function waitForConvergence(
     }
     if (!progress.done && now - whyCheckedAt >= WHY_INTERVAL_MS) {
       whyCheckedAt = now;
-      const { Stuck, ...why } = await context.client.get<Explanation>("/creel/why", { service: id });
+      const { Stuck, ...why } = await context.client.call("GET /creel/why", { query: { service: id } });
       if (Stuck !== undefined) {
         statusLines.finish([progress.headline]);
         return [`service ${name} cannot converge: ${Stuck}`, ...whyLines(why).slice(0, MAX_CAUSES)].join(
@@ -137,9 +136,9 @@ function detailLines(progress: Progress, isStable: boolean): string[] {
 async function fetchProgress({ client }: Context, id: string, nodes: NodeNames, isRollback: boolean) {
   const taskQuery = (more = {}) => ({ filters: JSON.stringify({ service: [id], ...more }) });
   const [services, tasks, current] = await Promise.all([
-    client.get<Service[]>("/services", { status: true, filters: JSON.stringify({ id: [id] }) }),
-    client.get<TaskView[]>("/tasks", taskQuery()),
-    client.get<TaskView[]>("/tasks", taskQuery({ "_up-to-date": ["true"] })),
+    client.call("GET /services", { query: { status: true, filters: JSON.stringify({ id: [id] }) } }),
+    client.call("GET /tasks", { query: taskQuery() }),
+    client.call("GET /tasks", { query: taskQuery({ "_up-to-date": ["true"] }) }),
   ]);
   const service = services[0];
   if (service === undefined) return undefined;
@@ -157,8 +156,7 @@ class NodeNames {
   }
   async load(tasks: TaskView[]): Promise<void> {
     if (tasks.every(({ NodeID }) => NodeID === undefined || this.#known.has(NodeID))) return;
-    const nodes =
-      await this.#context.client.get<{ ID: string; Description: { Hostname: string } }[]>("/nodes");
+    const nodes = await this.#context.client.call("GET /nodes");
     this.#known = new Map(nodes.map((node) => [node.ID, node.Description.Hostname]));
     for (const { NodeID } of tasks) if (NodeID && !this.#known.has(NodeID)) this.#known.set(NodeID, NodeID);
   }

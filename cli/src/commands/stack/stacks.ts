@@ -1,3 +1,4 @@
+import type { Service } from "@creel/shared/api/services";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
@@ -7,7 +8,6 @@ import { formatList, type ListOptions, listOptions } from "../../output/listing.
 import { compareNatural } from "../../output/natural-order.ts";
 import { serviceView } from "../service/list.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
-import type { Service } from "../service/types.ts";
 import { collectFiles, loadFiles, validStackName } from "./files.ts";
 
 export function config(command: Command, bind: Bind): void {

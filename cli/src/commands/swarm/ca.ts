@@ -6,7 +6,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { parseDuration } from "../../options/values.ts";
-import { type Swarm, withSettings } from "./settings.ts";
+import { withSettings } from "./settings.ts";
 
 const POLL_MS = 200;
 
@@ -40,26 +40,29 @@ async function showRoot(context: Context, { rotate: isRotation, ...o }: CaOption
     if (o.detach) return;
     await waitForRotation(context, o.quiet ?? false);
   }
-  print(((await client.get<Swarm>("/swarm")).TLSInfo?.TrustRoot ?? "").trimEnd());
+  print(((await client.call("GET /swarm")).TLSInfo?.TrustRoot ?? "").trimEnd());
 }
 
 async function rotate({ client }: Context, o: CaOptions): Promise<void> {
-  const { Version, Spec } = await client.get<Swarm>("/swarm");
-  const { ForceRotate = 0, ...config } = (Spec.CAConfig ?? {}) as { ForceRotate?: number };
+  const { Version, Spec } = await client.call("GET /swarm");
+  const { ForceRotate = 0, ...config } = Spec.CAConfig ?? {};
   const root = {
     ...(o.caCert && { SigningCACert: pemOf(readFileSync(o.caCert)).toString() }),
     ...(o.caKey && { SigningCAKey: pemOf(readFileSync(o.caKey)).toString() }),
   };
   const CAConfig = { ...config, ...root, ForceRotate: ForceRotate + 1 };
-  await client.post("/swarm/update", { version: Version.Index }, withSettings({ ...Spec, CAConfig }, o));
+  await client.call("POST /swarm/update", {
+    query: { version: Version.Index },
+    body: withSettings({ ...Spec, CAConfig }, o),
+  });
 }
 
 /** Resolves when every node has a certificate of the new root and trusts only that root. */
 async function waitForRotation({ client, warn }: Context, quiet: boolean): Promise<void> {
   for (let lastLine = ""; ; await delay(POLL_MS)) {
-    const swarm = await client.get<Swarm & { RootRotationInProgress: boolean }>("/swarm");
+    const swarm = await client.call("GET /swarm");
     const expectedTls = JSON.stringify(swarm.TLSInfo);
-    const nodes = await client.get<{ Description: { Hostname: string; TLSInfo?: object } }[]>("/nodes");
+    const nodes = await client.call("GET /nodes");
     const missing = nodes.filter(({ Description }) => JSON.stringify(Description.TLSInfo) !== expectedTls);
     const names = missing.map(({ Description }) => Description.Hostname || "a node that was never here");
     const line = `${nodes.length - missing.length}/${nodes.length} nodes have moved over${names.length > 0 ? `; not yet: ${names.join(", ")}` : ""}`;

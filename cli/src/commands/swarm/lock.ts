@@ -17,10 +17,10 @@ will not be able to restart the manager.`;
 export function unlock(command: Command, bind: Bind): void {
   command.action(
     bind(async ({ client }: Context) => {
-      const { Swarm } = await client.get<{ Swarm: { LocalNodeState: string } }>("/info");
+      const { Swarm } = await client.call("GET /info");
       if (Swarm.LocalNodeState === "inactive") throw invalid("this node is not part of a swarm");
       if (Swarm.LocalNodeState !== "locked") throw invalid("swarm is not locked");
-      await client.post("/swarm/unlock", undefined, { UnlockKey: await readKey() });
+      await client.call("POST /swarm/unlock", { body: { UnlockKey: await readKey() } });
     }),
   );
   examples(command, "creel swarm unlock", "creel swarm unlock < key");
@@ -51,11 +51,14 @@ export function unlockKey(command: Command, bind: Bind): void {
 
 async function showKey({ client, print }: Context, o: { quiet?: boolean; rotate?: boolean }): Promise<void> {
   if (o.rotate) {
-    const { Version, Spec } = await client.get<{ Version: { Index: number }; Spec: object }>("/swarm");
-    await client.post("/swarm/update", { version: Version.Index, rotateManagerUnlockKey: true }, Spec);
+    const { Version, Spec } = await client.call("GET /swarm");
+    await client.call("POST /swarm/update", {
+      query: { version: Version.Index, rotateManagerUnlockKey: true },
+      body: Spec,
+    });
     if (!o.quiet) print("Successfully rotated manager unlock key.\n");
   }
-  const { UnlockKey } = await client.get<{ UnlockKey: string }>("/swarm/unlockkey");
+  const { UnlockKey } = await client.call("GET /swarm/unlockkey");
   if (UnlockKey === "") throw invalid("no unlock key is set");
   print(o.quiet ? UnlockKey : autolockText(UnlockKey));
 }

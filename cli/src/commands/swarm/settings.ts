@@ -1,18 +1,11 @@
+import type { SwarmSpec } from "@creel/shared/api/swarm";
 import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
+import { merge } from "../service/changes.ts";
 import { autolockText } from "./lock.ts";
-
-type Spec = Record<string, object | undefined>;
-/** The response of GET /swarm. */
-export interface Swarm {
-  Version: { Index: number };
-  Spec: Spec;
-  JoinTokens: { Worker: string; Manager: string; WorkerExpiresAt?: string; ManagerExpiresAt?: string };
-  TLSInfo?: { TrustRoot?: string };
-}
 
 /** The cluster's settings on the command line. */
 export interface ClusterSettings {
@@ -49,20 +42,17 @@ export function settingOptions(command: Command): Command {
 }
 
 /** The cluster's spec with the options applied. */
-export function withSettings(spec: Spec, o: ClusterSettings): Spec {
-  const part = (name: string, values: Record<string, unknown>) => {
-    const given = Object.entries(values).filter(([, value]) => value !== undefined);
-    return given.length === 0 ? {} : { [name]: { ...spec[name], ...Object.fromEntries(given) } };
-  };
-  return {
-    ...spec,
-    ...part("Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit }),
-    ...part("Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat }),
-    ...part("CAConfig", { NodeCertExpiry: o.certExpiry, ExternalCAs: o.externalCa?.map((URL) => ({ URL })) }),
-    ...part("Raft", { SnapshotInterval: o.snapshotInterval, KeepOldSnapshots: o.maxSnapshots }),
-    ...part("EncryptionConfig", { AutoLockManagers: o.autolock }),
-    ...part("ServiceConfig", { AllowHostAccess: o.hostAccess }),
-  };
+export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSettings): Spec {
+  const spec: SwarmSpec = { ...before };
+  merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit });
+  merge(spec, "Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat });
+  // the daemon refuses external authorities, and says why
+  const external: object = { ExternalCAs: o.externalCa?.map((URL) => ({ URL })) };
+  merge(spec, "CAConfig", { NodeCertExpiry: o.certExpiry, ...external });
+  merge(spec, "Raft", { SnapshotInterval: o.snapshotInterval, KeepOldSnapshots: o.maxSnapshots });
+  merge(spec, "EncryptionConfig", { AutoLockManagers: o.autolock });
+  merge(spec, "ServiceConfig", { AllowHostAccess: o.hostAccess });
+  return spec as Spec;
 }
 
 /** `creel swarm update` */
@@ -70,12 +60,15 @@ export function update(command: Command, bind: Bind): void {
   settingOptions(command).action(
     bind(async ({ client, print }: Context, o: ClusterSettings) => {
       if (Object.keys(o).length === 0) throw invalid("no setting to change was given: see --help");
-      const { Version, Spec } = await client.get<Swarm>("/swarm");
-      const before = Spec.EncryptionConfig as { AutoLockManagers?: boolean } | undefined;
-      await client.post("/swarm/update", { version: Version.Index }, withSettings(Spec, o));
+      const { Version, Spec } = await client.call("GET /swarm");
+      const before = Spec.EncryptionConfig;
+      await client.call("POST /swarm/update", {
+        query: { version: Version.Index },
+        body: withSettings(Spec, o),
+      });
       print("Swarm updated.");
       if (!o.autolock || before?.AutoLockManagers) return;
-      const { UnlockKey } = await client.get<{ UnlockKey: string }>("/swarm/unlockkey");
+      const { UnlockKey } = await client.call("GET /swarm/unlockkey");
       print(autolockText(UnlockKey));
     }),
   );

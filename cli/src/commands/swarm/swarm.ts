@@ -4,11 +4,7 @@ import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { autolockText } from "./lock.ts";
-import { type ClusterSettings, type Swarm, settingOptions, withSettings } from "./settings.ts";
-
-interface Info {
-  Swarm: { NodeAddr: string; RemoteManagers: { Addr: string; NodeID: string }[] | null; NodeID: string };
-}
+import { type ClusterSettings, settingOptions, withSettings } from "./settings.ts";
 
 interface AddressOptions {
   advertiseAddr: string;
@@ -73,7 +69,7 @@ export function joinToken(command: Command, bind: Bind): void {
 export function leave(command: Command, bind: Bind): void {
   command.option("-f, --force", "leave even if this node is a manager").action(
     bind(async ({ client, print }: Context, o: { force?: boolean }) => {
-      await client.post("/swarm/leave", { force: o.force });
+      await client.call("POST /swarm/leave", { query: { force: o.force } });
       print("Node left the swarm.");
     }),
   );
@@ -81,25 +77,27 @@ export function leave(command: Command, bind: Bind): void {
 }
 
 async function initCluster({ client, print }: Context, o: InitOptions): Promise<void> {
-  const id = await client.post<string>("/swarm/init", undefined, {
-    ListenAddr: o.listenAddr,
-    AdvertiseAddr: o.advertiseAddr,
-    DataPathAddr: o.dataPathAddr,
-    DataPathPort: o.dataPathPort,
-    DefaultAddrPool: o.defaultAddrPool ?? null,
-    SubnetSize: o.defaultAddrPoolMaskLength ?? 0,
-    Availability: o.availability,
-    ForceNewCluster: o.forceNewCluster ?? false,
-    AutoLockManagers: o.autolock ?? false,
-    Spec: withSettings({}, o),
+  const id = await client.call("POST /swarm/init", {
+    body: {
+      ListenAddr: o.listenAddr,
+      AdvertiseAddr: o.advertiseAddr,
+      DataPathAddr: o.dataPathAddr,
+      DataPathPort: o.dataPathPort,
+      DefaultAddrPool: o.defaultAddrPool ?? null,
+      SubnetSize: o.defaultAddrPoolMaskLength ?? 0,
+      Availability: o.availability,
+      ForceNewCluster: o.forceNewCluster ?? false,
+      AutoLockManagers: o.autolock ?? false,
+      Spec: withSettings({}, o),
+    },
   });
   print(`Swarm initialized: current node (${id}) is now a manager.\n`);
-  const { JoinTokens } = await client.get<Swarm>("/swarm");
+  const { JoinTokens } = await client.call("GET /swarm");
   print("To add a worker to this swarm, run the following command:\n");
   print(`    creel swarm join --token ${JoinTokens.Worker} ${await managerAddr(client)}\n`);
   print("To add a manager to this swarm, run 'creel swarm join-token manager' and follow the instructions.");
   if (!o.autolock) return;
-  const { UnlockKey } = await client.get<{ UnlockKey: string }>("/swarm/unlockkey");
+  const { UnlockKey } = await client.call("GET /swarm/unlockkey");
   print(`\n${autolockText(UnlockKey)}`);
 }
 
@@ -108,15 +106,17 @@ async function joinCluster(
   remote: string,
   o: AddressOptions & { token: string },
 ): Promise<void> {
-  await client.post("/swarm/join", undefined, {
-    ListenAddr: o.listenAddr,
-    AdvertiseAddr: o.advertiseAddr,
-    DataPathAddr: o.dataPathAddr,
-    RemoteAddrs: [remote],
-    JoinToken: o.token,
-    Availability: o.availability,
+  await client.call("POST /swarm/join", {
+    body: {
+      ListenAddr: o.listenAddr,
+      AdvertiseAddr: o.advertiseAddr,
+      DataPathAddr: o.dataPathAddr,
+      RemoteAddrs: [remote],
+      JoinToken: o.token,
+      Availability: o.availability,
+    },
   });
-  const { Swarm } = await client.get<Info & { Swarm: { ControlAvailable: boolean } }>("/info");
+  const { Swarm } = await client.call("GET /info");
   print(`This node joined a swarm as a ${Swarm.ControlAvailable ? "manager" : "worker"}.`);
 }
 
@@ -129,13 +129,13 @@ async function showToken(
   if (o.ttl !== undefined && !o.rotate) throw invalid("--ttl can only be used with --rotate");
   const key = role === "worker" ? "Worker" : "Manager";
   if (o.rotate) {
-    const { Version, Spec } = await client.get<Swarm>("/swarm");
+    const { Version, Spec } = await client.call("GET /swarm");
     const tokenTTL = o.ttl === undefined ? undefined : Math.ceil(o.ttl / 1e9);
     const query = { version: Version.Index, [`rotate${key}Token`]: true, tokenTTL };
-    await client.post("/swarm/update", query, Spec);
+    await client.call("POST /swarm/update", { query, body: Spec });
     if (!o.quiet) print(`Successfully rotated ${role} join token.\n`);
   }
-  const { JoinTokens } = await client.get<Swarm>("/swarm");
+  const { JoinTokens } = await client.call("GET /swarm");
   if (o.quiet) return print(JoinTokens[key]);
   print(`To add a ${role} to this swarm, run the following command:\n`);
   print(`    creel swarm join --token ${JoinTokens[key]} ${await managerAddr(client)}\n`);
@@ -146,7 +146,7 @@ async function showToken(
 }
 
 async function managerAddr(client: Context["client"]): Promise<string> {
-  const { Swarm } = await client.get<Info>("/info");
+  const { Swarm } = await client.call("GET /info");
   const self = Swarm.RemoteManagers?.find((manager) => manager.NodeID === Swarm.NodeID);
   return self?.Addr ?? `${Swarm.NodeAddr}:2377`;
 }

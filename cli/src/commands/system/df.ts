@@ -1,18 +1,10 @@
+import type { DiskUsage } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
 
-interface Usage {
-  LayersSize: number;
-  /** Space that removing unused images would free; dockerd does not report it. */
-  ImagesReclaimable?: number;
-  Images: { Size: number; SharedSize?: number; Containers?: number; Id: string }[] | null;
-  Containers: { SizeRw?: number; State: string; ImageID?: string }[] | null;
-  Volumes: { UsageData?: { Size: number; RefCount: number } | null }[] | null;
-  BuildCache: { Size: number; InUse: boolean; Shared: boolean }[] | null;
-}
 interface Row {
   type: string;
   total: number;
@@ -25,13 +17,13 @@ interface Row {
 export function df(command: Command, bind: Bind): void {
   command.option("--format <format>", "table, table TEMPLATE, json, or a Go template for each").action(
     bind(async ({ client, print }: Context, o: ListOptions) => {
-      for (const line of await formatList(rows(await client.get<Usage>("/system/df")), view, o)) print(line);
+      for (const line of await formatList(rows(await client.call("GET /system/df")), view, o)) print(line);
     }),
   );
   examples(command, "creel system df");
 }
 
-function rows(usage: Usage): Row[] {
+function rows(usage: DiskUsage): Row[] {
   const containers = usage.Containers ?? [];
   const images = usage.Images ?? [];
   const volumes = usage.Volumes ?? [];

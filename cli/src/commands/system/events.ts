@@ -1,3 +1,4 @@
+import type { Event } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -5,8 +6,6 @@ import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { absoluteTime } from "../../options/logs.ts";
 import { formatObject } from "../../output/listing.ts";
-import { jsonLines } from "../../rest/client.ts";
-import type { Event } from "../../rest/event.ts";
 
 interface Options extends BusFlags {
   since?: string;
@@ -34,7 +33,7 @@ async function run({ client, print }: Context, o: Options): Promise<void> {
   const query = { since: absoluteTime(o.since), until: absoluteTime(o.until), ...filterQuery(o.filter) };
   const events =
     o.bus === undefined
-      ? jsonLines<Event>(await client.stream("GET", "/events", query))
+      ? client.lines("GET /events", { query })
       : (await import("../../bus/events.ts")).readEvents(o);
   for await (const event of events) {
     print(

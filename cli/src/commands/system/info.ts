@@ -1,62 +1,15 @@
+import type { Info } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { binarySize } from "../../output/format.ts";
 import { formatObject } from "../../output/listing.ts";
 
-interface Info {
-  ID: string;
-  Name: string;
-  ServerVersion: string;
-  Containers: number;
-  ContainersRunning: number;
-  ContainersPaused: number;
-  ContainersStopped: number;
-  Images: number;
-  Driver: string;
-  DriverStatus: [string, string][] | null;
-  LoggingDriver: string;
-  CgroupDriver: string;
-  CgroupVersion: string;
-  Runtimes: Record<string, unknown>;
-  DefaultRuntime: string;
-  SecurityOptions: string[] | null;
-  KernelVersion: string;
-  OperatingSystem: string;
-  OSType: string;
-  Architecture: string;
-  NCPU: number;
-  MemTotal: number;
-  DockerRootDir: string;
-  Labels: string[] | null;
-  RegistryConfig?: {
-    Mirrors: string[] | null;
-    InsecureRegistryCIDRs: string[];
-    IndexConfigs: Record<string, Index>;
-  };
-  Warnings: string[] | null;
-  Swarm: {
-    LocalNodeState: string;
-    NodeID: string;
-    NodeAddr: string;
-    ControlAvailable: boolean;
-    Error?: string;
-    Nodes?: number;
-    Managers?: number;
-    RemoteManagers?: { Addr: string }[] | null;
-    Cluster?: { ID: string };
-  };
-}
-
-interface Index {
-  Secure: boolean;
-}
-
 /** `creel info` */
 export function info(command: Command, bind: Bind): void {
   command.option("-f, --format <format>", "json, or a Go template").action(
     bind(async ({ client, print, warn }: Context, o: { format?: string }) => {
-      const daemon = await client.get<Info>("/info");
+      const daemon = await client.call("GET /info");
       if (o.format !== undefined) return print(await formatObject(daemon, o.format));
       for (const [depth, name, value] of rows(daemon))
         print(`${" ".repeat(depth)}${name}: ${value}`.trimEnd());

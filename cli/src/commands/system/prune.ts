@@ -3,7 +3,6 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { humanSize } from "../../output/format.ts";
-import type { Query } from "../../rest/client.ts";
 import { confirm } from "../prune.ts";
 
 interface Options {
@@ -12,7 +11,6 @@ interface Options {
   volumes?: boolean;
   filter?: string[];
 }
-type Reply = Record<string, unknown> & { SpaceReclaimed?: number };
 
 /** `creel system prune`. Containers are removed first, which frees images, networks and volumes. */
 export function prune(command: Command, bind: Bind): void {
@@ -30,27 +28,26 @@ async function run({ client, print }: Context, o: Options): Promise<void> {
   const warning = `This removes all stopped containers, networks that nothing uses, ${images}, the build cache${volumes}.`;
   if (!o.force && !(await confirm(warning))) return;
   let space = 0;
-  const pruneKind = async (path: string, key: string, query: Query, title = path) => {
-    const reply = await client.post<Reply>(`/${path}/prune`, query);
-    space += reply.SpaceReclaimed ?? 0;
-    const removed =
-      (reply[key] as (string | { Untagged?: string; Deleted?: string })[] | null | undefined) ?? [];
-    if (removed.length > 0) print(`Deleted ${title}:`);
-    for (const each of removed)
-      print(
-        typeof each === "string"
-          ? each
-          : each.Untagged
-            ? `untagged: ${each.Untagged}`
-            : `deleted: ${each.Deleted}`,
-      );
-    if (removed.length > 0) print("");
+  const show = (title: string, removed: string[] | null, freed = 0) => {
+    space += freed;
+    if (removed?.length) print([`Deleted ${title}:`, ...removed, ""].join("\n"));
   };
-  const filters = filterQuery(o.filter);
-  await pruneKind("containers", "ContainersDeleted", filters);
-  await pruneKind("networks", "NetworksDeleted", filters);
-  if (o.volumes) await pruneKind("volumes", "VolumesDeleted", filters);
-  await pruneKind("images", "ImagesDeleted", filterQuery(o.filter, o.all ? { dangling: ["false"] } : {}));
-  await pruneKind("build", "CachesDeleted", { all: o.all, ...filters }, "build cache objects");
+  const query = filterQuery(o.filter);
+  const containers = await client.call("POST /containers/prune", { query });
+  show("containers", containers.ContainersDeleted, containers.SpaceReclaimed);
+  show("networks", (await client.call("POST /networks/prune", { query })).NetworksDeleted);
+  if (o.volumes) {
+    const { VolumesDeleted, SpaceReclaimed } = await client.call("POST /volumes/prune", { query });
+    show("volumes", VolumesDeleted, SpaceReclaimed);
+  }
+  const { ImagesDeleted, SpaceReclaimed } = await client.call("POST /images/prune", {
+    query: filterQuery(o.filter, o.all ? { dangling: ["false"] } : {}),
+  });
+  const removed = (ImagesDeleted ?? []).map(({ Untagged, Deleted }) =>
+    Untagged ? `untagged: ${Untagged}` : `deleted: ${Deleted}`,
+  );
+  show("images", removed, SpaceReclaimed);
+  const cache = await client.call("POST /build/prune", { query: { all: o.all, ...query } });
+  show("build cache objects", cache.CachesDeleted, cache.SpaceReclaimed);
   print(`Total reclaimed space: ${humanSize(space)}`);
 }

@@ -1,23 +1,14 @@
+import { API_VERSION } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { formatObject } from "../../output/listing.ts";
 
-interface Server {
-  Version: string;
-  Components: { Name: string; Version: string }[];
-  ApiVersion: string;
-  MinAPIVersion: string;
-  Os: string;
-  Arch: string;
-  KernelVersion: string;
-  GitCommit: string;
-}
 const CLIENT = {
   Platform: { Name: "Creel" },
   Version: "0.1.0",
-  ApiVersion: "1.51",
-  DefaultAPIVersion: "1.51",
+  ApiVersion: API_VERSION,
+  DefaultAPIVersion: API_VERSION,
   Os: process.platform,
   Arch: process.arch === "x64" ? "amd64" : process.arch,
   NodeVersion: process.versions.node,
@@ -30,7 +21,7 @@ export function version(command: Command, bind: Bind): void {
       const { contextName } = await import("../../rest/host.ts");
       const own = { ...CLIENT, Context: contextName(global) };
       if (o.format !== undefined) {
-        const server = await client.get<Server>("/version");
+        const server = await client.call("GET /version");
         return print(await formatObject({ Client: own, Server: server }, o.format));
       }
       print(
@@ -42,7 +33,7 @@ export function version(command: Command, bind: Bind): void {
           ["Context", own.Context],
         ]),
       );
-      const server = await client.get<Server>("/version");
+      const server = await client.call("GET /version");
       print(
         `\n${section("Server", [
           ["Version", server.Components.find(({ Name }) => Name === "Engine")?.Version ?? server.Version],

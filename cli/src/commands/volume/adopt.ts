@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { apiPath } from "../../rest/path.ts";
 import { findNode } from "../node/find.ts";
 
 export function adopt(command: Command, bind: Bind): void {
@@ -11,7 +10,10 @@ export function adopt(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string, nodeName: string) => {
         const { ID, Description } = await findNode(context, nodeName);
-        await context.client.post(apiPath("creel/volumes", name, "adopt"), undefined, { Node: ID });
+        await context.client.call("POST /creel/volumes/:name/adopt", {
+          params: { name },
+          body: { Node: ID },
+        });
         context.print(
           `Services use volume ${name} of ${Description.Hostname}; if it has none, an empty one is created`,
         );

@@ -1,3 +1,4 @@
+import type { Volume } from "@creel/shared/api/volumes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -12,16 +13,7 @@ import {
   labelFields,
   listOptions,
 } from "../../output/listing.ts";
-import { apiPath } from "../../rest/path.ts";
 import { definePrune } from "../prune.ts";
-
-interface Volume {
-  Name: string;
-  Driver: string;
-  Mountpoint: string;
-  Scope: string;
-  Labels: Record<string, string> | null;
-}
 
 const view: ListView<Volume> = {
   fields: {
@@ -47,7 +39,7 @@ export function ls(command: Command, bind: Bind): void {
     quiet: "print only names",
   }).action(
     bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[] }) => {
-      const { Volumes } = await client.get<{ Volumes: Volume[] | null }>("/volumes", filterQuery(o.filter));
+      const { Volumes } = await client.call("GET /volumes", { query: filterQuery(o.filter) });
       const volumes = (Volumes ?? []).sort((a, b) => (a.Name < b.Name ? -1 : 1));
       for (const line of await formatList(volumes, view, { ...o, trunc: false })) print(line);
     }),
@@ -74,7 +66,7 @@ export function create(command: Command, bind: Bind): void {
             Labels: keyValues(o.label),
             DriverOpts: keyValues(o.opt),
           };
-          print((await client.post<Volume>("/volumes/create", undefined, body)).Name);
+          print((await client.call("POST /volumes/create", { body })).Name);
         },
       ),
     );
@@ -84,7 +76,9 @@ export function create(command: Command, bind: Bind): void {
 export function inspect(command: Command, bind: Bind): void {
   inspectOptions(command.argument("<volume...>")).action(
     bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => context.client.get(apiPath("volumes", name))),
+      inspectEach(context, names, o, (name) =>
+        context.client.call("GET /volumes/:name", { params: { name } }),
+      ),
     ),
   );
   examples(command, "creel volume inspect -f '{{.Mountpoint}}' data");
@@ -97,7 +91,7 @@ export function rm(command: Command, bind: Bind): void {
     .action(
       bind((context: Context, names: string[], o: { force?: boolean }) =>
         forEachName(context, names, async (name) => {
-          await context.client.delete(apiPath("volumes", name), { force: o.force });
+          await context.client.call("DELETE /volumes/:name", { params: { name }, query: { force: o.force } });
           return name;
         }),
       ),
@@ -107,10 +101,10 @@ export function rm(command: Command, bind: Bind): void {
 
 export function prune(command: Command, bind: Bind): void {
   definePrune(command, bind, {
-    path: "/volumes/prune",
+    route: "POST /volumes/prune",
     warning: "This removes the volumes without a name that no container uses.",
     filters: "label",
     all: { all: ["true"] },
-    removed: (reply) => (reply.VolumesDeleted as string[] | null) ?? [],
+    removed: (reply) => reply.VolumesDeleted,
   });
 }

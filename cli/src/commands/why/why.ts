@@ -1,18 +1,8 @@
+import type { Explanation } from "@creel/shared/api/why";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { humanDuration } from "../../output/format.ts";
-
-/** The chain of causes in the API's format. */
-export interface Explanation {
-  Kind: string;
-  Name: string;
-  Now: string;
-  Summary: string;
-  /** Why the service cannot converge without a change. */
-  Stuck?: string;
-  Causes: { Code: string; At?: string; Until?: string; Text: string; Tasks?: string[]; Count?: number }[];
-}
 
 interface Options {
   json?: boolean;
@@ -33,7 +23,7 @@ function why(command: Command, bind: Bind, kind: string, lines: string[]): void 
     .option("--json", "print the causes as JSON")
     .action(
       bind(async ({ client, print }: Context, name: string, o: Options) => {
-        const explanation = await client.get<Explanation>("/creel/why", { [kind]: name });
+        const explanation = await client.call("GET /creel/why", { query: { [kind]: name } });
         if (o.json) print(JSON.stringify(explanation, undefined, 2));
         else for (const line of whyLines(explanation)) print(line);
       }),

@@ -8,7 +8,6 @@ import type { Context } from "../../../context.ts";
 import { invalid } from "../../../invalid.ts";
 import { humanSize } from "../../../output/format.ts";
 import { readText } from "../../../rest/client.ts";
-import { apiPath } from "../../../rest/path.ts";
 import { locateContainer } from "../locate.ts";
 import { packPath } from "./pack.ts";
 import { type CopyPath, isContent, parseCopyPath, resolveLink, statInContainer } from "./paths.ts";
@@ -59,7 +58,8 @@ async function copyOut(
   o: CpOptions,
 ): Promise<number | undefined> {
   const path = o.followLink ? await resolveLink(client, from) : from.path;
-  const archive = () => client.stream("GET", apiPath("containers", from.container!, "archive"), { path });
+  const archive = () =>
+    client.open("GET /containers/:id/archive", { params: { id: from.container! }, query: { path } });
   if (to.path === "-") {
     if (process.stdout.isTTY) throw invalid("refusing to write an archive to a terminal: use `>`");
     await pipeline(await archive(), process.stdout, { end: false });
@@ -88,7 +88,9 @@ async function copyIn(
   const container = to.container!;
   const upload = async (path: string, archive: Readable) => {
     const query = { path, noOverwriteDirNonDir: true, ...(o.archive && { copyUIDGID: true }) };
-    await readText(await client.stream("PUT", apiPath("containers", container, "archive"), query, archive));
+    await readText(
+      await client.open("PUT /containers/:id/archive", { params: { id: container }, query, body: archive }),
+    );
   };
   const path = await resolveLink(client, to);
   const existing = await statInContainer(client, { container, path }).catch((error: { status?: number }) => {

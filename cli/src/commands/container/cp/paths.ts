@@ -1,7 +1,6 @@
 import { posix } from "node:path";
 import { invalid } from "../../../invalid.ts";
 import type { Client } from "../../../rest/client.ts";
-import { apiPath } from "../../../rest/path.ts";
 
 /** A path in a container, which is absolute, or a local path. */
 export interface CopyPath {
@@ -39,7 +38,7 @@ const MODE_SYMLINK = 2 ** 27;
 
 export async function statInContainer(client: Client, { container, path }: CopyPath): Promise<PathStat> {
   const answer = await client
-    .stream("HEAD", apiPath("containers", container!, "archive"), { path })
+    .open("HEAD /containers/:id/archive", { params: { id: container! }, query: { path } })
     .catch((error) => {
       // a response to HEAD has no body with an error message
       if (error.status === 404) error.message = `Could not find the file ${path} in container ${container}`;

@@ -1,0 +1,75 @@
+import type { FilterQuery, Labels, Stored, VersionQuery } from "./common.ts";
+import { maybe, type Static, StringMap, Type } from "./schema.ts";
+import type { GenericResource } from "./services.ts";
+import type { TlsInfo } from "./swarm.ts";
+
+/** The body of POST /nodes/{id}/update. */
+export const NodeSpecSchema = Type.Object({
+  Name: maybe(Type.String()),
+  Labels: maybe(StringMap),
+  Role: maybe(Type.String()),
+  Availability: maybe(Type.String()),
+});
+
+/** What users set of a node. */
+export interface NodeSpec {
+  Name?: string;
+  Labels: Labels;
+  Role: string;
+  Availability: string;
+}
+
+/** A machine of the cluster. */
+export interface Node extends Stored {
+  Spec: NodeSpec;
+  Description: {
+    Hostname: string;
+    Platform: { Architecture: string; OS: string };
+    Resources: { NanoCPUs: number; MemoryBytes: number; GenericResources?: GenericResource[] };
+    Engine: { EngineVersion: string; Labels: Labels; Plugins: { Type: string; Name: string }[] };
+    TLSInfo?: TlsInfo;
+  };
+  Status: { State: string; Message?: string; Addr: string };
+  ManagerStatus?: { Leader?: boolean; Reachability: "reachable" | "unreachable"; Addr: string };
+}
+
+/** The way from one node to another. */
+export interface PathCheck {
+  /** The other node's id. */
+  To: string;
+  /** Whether its port accepts TCP connections. */
+  Connects: boolean;
+  /** The MTU of the ingress network, and the largest packet that came back (0: none). Undefined: the node does not know the other there. */
+  Overlay?: { MTU: number; Passed: number };
+}
+
+/** What `POST /creel/paths` reports of a node. */
+export interface NodeCheck {
+  ID: string;
+  Hostname: string;
+  Version: string;
+  /** host:port at which it serves other nodes. */
+  Addr: string;
+  /** host:port for the packets of overlay networks. */
+  DataPath: string;
+  /** The address from which the leader sees it connect. */
+  SeenFrom: string;
+  /** Why it could not be asked. Then it has no paths. */
+  Error?: string;
+  /** Whether it answers, but is of a release that cannot try paths. */
+  Unsupported?: boolean;
+  BehindNAT: boolean;
+  /** How far its clock is ahead of that of the manager that answers. */
+  ClockOffsetMs?: number;
+  Paths: PathCheck[];
+}
+
+/** The routes of nodes. */
+export interface NodeRoutes {
+  "GET /nodes": { query: FilterQuery; response: Node[] };
+  "GET /nodes/:id": { response: Node };
+  "POST /nodes/:id/update": { query: VersionQuery; body: Static<typeof NodeSpecSchema> };
+  "DELETE /nodes/:id": { query: { force?: boolean } };
+  /** Has each node try its paths to the others. */
+  "POST /creel/paths": { response: { Nodes: NodeCheck[] } };
+}

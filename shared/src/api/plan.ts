@@ -1,0 +1,71 @@
+import type { NodeName } from "./common.ts";
+import { maybe, type Static, StringMap, Type } from "./schema.ts";
+
+const MAX_PATH = 4_096;
+
+const RequestSchema = Type.Object({
+  Method: Type.Union([Type.Literal("POST"), Type.Literal("DELETE")]),
+  Path: Type.String({ maxLength: MAX_PATH }),
+  Query: maybe(StringMap),
+  Body: Type.Optional(Type.Unknown()),
+});
+/** One request to this API that a plan includes. */
+export type PlannedRequest = Static<typeof RequestSchema>;
+
+/** The body of POST /creel/plan. */
+export const PlanSchema = Type.Object({ Requests: Type.Array(RequestSchema) });
+
+/** What a change does to one task; `wait` if no node can run it. */
+export type PlannedAction = "create" | "keep" | "replace" | "move" | "stop" | "wait";
+
+/** What a change does to one service. */
+export interface ServicePlan {
+  ID: string;
+  Name: string;
+  Change: "create" | "update" | "remove" | "none";
+  /** The number of tasks by action, also of those that are not listed. */
+  Counts: Record<string, number>;
+  Tasks: {
+    Action: PlannedAction;
+    Slot?: number;
+    TaskID?: string;
+    /** The node after the change. */
+    Node?: NodeName;
+    /** The current node, if it is another. */
+    From?: NodeName;
+    /** Why no node can run the task. */
+    Reason?: string;
+  }[];
+}
+
+/** What a change to the cluster would do. */
+export interface PlanResponse {
+  /** That of the state from which the plan was computed. */
+  Version: { Index: number };
+  At: string;
+  Services: ServicePlan[];
+  /** Whether more tasks change than are listed. */
+  Truncated: boolean;
+  /** Whether the change leaves no further task without a node. */
+  Fits: boolean;
+  /** Whether all tasks would still fit after the loss of any single node. */
+  WithoutANode: {
+    Fits: boolean;
+    /** Fewer than `Nodes` if the time ran out. */
+    Checked: number;
+    Nodes: number;
+    Losses: {
+      Node: NodeName;
+      Unplaced: { ServiceID: string; ServiceName: string; Tasks: number; Reason: string }[];
+    }[];
+  };
+  /** False if the plan reached its limit before the cluster converged. */
+  Complete: boolean;
+  Warnings: string[];
+}
+
+/** The routes of plans. */
+export interface PlanRoutes {
+  /** Shows what requests that change services, nodes or networks would do, computed on a copy of the cluster's state. */
+  "POST /creel/plan": { body: Static<typeof PlanSchema>; response: PlanResponse };
+}

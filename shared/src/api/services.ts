@@ -1,0 +1,91 @@
+import type { FilterQuery, ItemOf, LogQuery, Output, Shown, Stored, VersionQuery, With } from "./common.ts";
+import type { ServiceBody, ServiceContainer, TaskTemplate } from "./service-spec.ts";
+
+type Container = Shown<ServiceContainer>;
+type Template = Shown<TaskTemplate>;
+type Spec = Shown<ServiceBody>;
+
+/** A secret of a service, and its file. */
+export type SecretReference = With<ItemOf<Container["Secrets"]>, "SecretID" | "SecretName">;
+/** A config of a service, and its file. */
+export type ConfigReference = With<ItemOf<Container["Configs"]>, "ConfigID" | "ConfigName">;
+/** A network of a service's tasks. */
+export type Attachment = With<ItemOf<Template["Networks"]>, "Target">;
+/** A published port of a service. */
+export type PortConfig = With<ItemOf<NonNullable<Spec["EndpointSpec"]>["Ports"]>, "Protocol" | "TargetPort">;
+/** A resource that a node offers or a task reserves, such as a GPU. */
+export type GenericResource = ItemOf<
+  NonNullable<NonNullable<Template["Resources"]>["Reservations"]>["GenericResources"]
+>;
+
+/** The container of a service's tasks. */
+export interface ContainerSpec extends Container {
+  Image: string;
+  Secrets?: SecretReference[];
+  Configs?: ConfigReference[];
+}
+
+/** What a task runs, and where it may run. */
+export interface TaskSpec extends Template {
+  ContainerSpec: ContainerSpec;
+  Networks?: Attachment[];
+}
+
+/** A service's spec as responses have it, which an update can send back. */
+export interface ServiceSpec extends Spec {
+  Name: string;
+  TaskTemplate: TaskSpec;
+  Mode: NonNullable<Spec["Mode"]>;
+  EndpointSpec?: { Mode?: string; Ports?: PortConfig[] };
+}
+
+/** A service. */
+export interface Service extends Stored {
+  Spec: ServiceSpec;
+  PreviousSpec?: ServiceSpec;
+  Endpoint: {
+    Spec: NonNullable<ServiceSpec["EndpointSpec"]>;
+    Ports?: PortConfig[];
+    VirtualIPs?: { NetworkID: string; Addr: string }[];
+  };
+  UpdateStatus?: { State: string; Message: string; StartedAt?: string; CompletedAt?: string };
+  JobStatus?: { JobIteration: { Index: number }; LastExecution: string };
+  /** Only in a list with `status`. */
+  ServiceStatus?: { RunningTasks: number; DesiredTasks: number; CompletedTasks: number };
+}
+
+/** What the daemon says about a change of a service. */
+export interface ServiceNotes {
+  Warnings: string[] | null;
+  /** With `details`: where the image is from. */
+  ImageSource?: string;
+}
+
+/** Creel's own parameters of a change of a service. */
+export type ImageQuery = {
+  /** When the image's tag is looked up; by default if the image has changed. */
+  resolveImage?: "always" | "changed" | "never";
+  details?: boolean;
+};
+
+/** The routes of services. */
+export interface ServiceRoutes {
+  "GET /services": {
+    query: FilterQuery & { status?: boolean; insertDefaults?: boolean };
+    response: Service[];
+  };
+  "POST /services/create": {
+    query: ImageQuery;
+    body: ServiceBody;
+    response: ServiceNotes & { ID: string };
+    status: 201;
+  };
+  "GET /services/:id": { query: { insertDefaults?: boolean }; response: Service };
+  "POST /services/:id/update": {
+    query: VersionQuery & ImageQuery & { rollback?: "previous"; registryAuthFrom?: "spec" | "previous-spec" };
+    body: ServiceBody;
+    response: ServiceNotes;
+  };
+  "DELETE /services/:id": { status: 200 };
+  "GET /services/:id/logs": { query: LogQuery; media: Output };
+}

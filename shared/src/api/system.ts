@@ -1,0 +1,112 @@
+import type { FilterQuery, Labels } from "./common.ts";
+import type { ContainerEntry } from "./containers.ts";
+import type { BuildCacheEntry, ImageEntry } from "./images.ts";
+import type { GenericResource } from "./services.ts";
+import type { Cluster } from "./swarm.ts";
+import type { Volume } from "./volumes.ts";
+
+/** The newest supported version of the Docker Engine API. */
+export const API_VERSION = "1.51";
+
+/** A node's part in its cluster. */
+export interface SwarmInfo {
+  NodeID: string;
+  NodeAddr: string;
+  LocalNodeState: "inactive" | "pending" | "active" | "error" | "locked";
+  /** Whether the node is a manager. Only then the last three are present. */
+  ControlAvailable: boolean;
+  Error: string;
+  RemoteManagers: { NodeID: string; Addr: string }[] | null;
+  Nodes?: number;
+  Managers?: number;
+  Cluster?: Cluster;
+}
+
+/** What a node says of itself, without the fields that only Docker's clients read. */
+export interface Info {
+  ID: string;
+  Name: string;
+  ServerVersion: string;
+  Containers: number;
+  ContainersRunning: number;
+  ContainersPaused: number;
+  ContainersStopped: number;
+  Images: number;
+  Driver: string;
+  DriverStatus: [string, string][];
+  LoggingDriver: string;
+  CgroupDriver: string;
+  CgroupVersion: string;
+  Runtimes: Record<string, { path: string }>;
+  DefaultRuntime: string;
+  SecurityOptions: string[];
+  KernelVersion: string;
+  OperatingSystem: string;
+  OSType: string;
+  Architecture: string;
+  NCPU: number;
+  MemTotal: number;
+  GenericResources: GenericResource[] | null;
+  DockerRootDir: string;
+  Labels: string[];
+  RegistryConfig: {
+    Mirrors: string[];
+    InsecureRegistryCIDRs: string[];
+    IndexConfigs: Record<string, { Name: string; Mirrors: string[]; Secure: boolean; Official: boolean }>;
+  };
+  Swarm: SwarmInfo;
+  Warnings: string[] | null;
+}
+
+/** The versions of a node's programs. */
+export interface Version {
+  Platform: { Name: string };
+  /** `Engine` is creeld. */
+  Components: { Name: string; Version: string; Details: Labels }[];
+  /** A version of Docker, for clients that expect one. */
+  Version: string;
+  ApiVersion: string;
+  MinAPIVersion: string;
+  GitCommit: string;
+  Os: string;
+  Arch: string;
+  KernelVersion: string;
+  BuildTime: string;
+}
+
+/** A change of an object. */
+export interface Event {
+  Type: string;
+  Action: string;
+  Actor: { ID: string; Attributes: Labels };
+  scope?: string;
+  time: number;
+  timeNano: number;
+}
+
+/** What a node's objects take on disk. The kinds that were not asked for are null. */
+export interface DiskUsage {
+  LayersSize: number;
+  /** What removing unused images would free; dockerd does not report it. */
+  ImagesReclaimable?: number;
+  Images: ImageEntry[] | null;
+  Containers: ContainerEntry[] | null;
+  Volumes: Volume[] | null;
+  BuildCache: BuildCacheEntry[] | null;
+}
+
+/** The routes about a node's daemon. */
+export interface SystemRoutes {
+  "GET /_ping": { media: "text/plain" };
+  "HEAD /_ping": { status: 200 };
+  "GET /version": { response: Version };
+  "GET /info": { response: Info };
+  "GET /events": { query: FilterQuery & { since?: string; until?: string }; lines: Event };
+  "GET /system/df": { query: { type?: string[] }; response: DiskUsage };
+  /** The node's metrics in the format of Prometheus. */
+  "GET /metrics": { media: "text/plain" };
+  /** A profile of creeld's processor time, in V8's format. */
+  "GET /debug/profile": { query: { seconds?: number }; media: "application/json" };
+  /** A snapshot of creeld's heap, in V8's format. */
+  "GET /debug/heap": { media: "application/json" };
+}

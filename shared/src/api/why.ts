@@ -1,0 +1,49 @@
+/** A task's interface on a network, with the kernel's counters. */
+export interface TaskEndpoint {
+  ID?: string;
+  NetworkID: string;
+  Address: string;
+  NodeID: string;
+  TaskID: string;
+  Interface?: string;
+  Counters?: Record<string, number>;
+}
+
+/** One cause in the chain that explains a state. */
+export interface Cause {
+  /** The kind of cause, for programs. */
+  Code: string;
+  /** When it occurred. */
+  At?: string;
+  /** When it ends by itself. */
+  Until?: string;
+  Text: string;
+  /** The names of the first few affected tasks. */
+  Tasks?: string[];
+  /** The number of all affected tasks. */
+  Count?: number;
+  Endpoint?: TaskEndpoint;
+}
+
+/** Why an object is in its state. */
+export interface Explanation {
+  Kind: string;
+  ID: string;
+  Name: string;
+  /** The time by the manager's clock. */
+  Now: string;
+  Summary: string;
+  /** Why the service cannot converge without a change. */
+  Stuck?: string;
+  /** The newest first. */
+  Causes: Cause[];
+}
+
+/** The routes that explain. */
+export interface WhyRoutes {
+  /** Explains the state of one service, task or node, or where connections to a name or address go. */
+  "GET /creel/why": {
+    query: { service?: string; task?: string; node?: string; endpoint?: string };
+    response: Explanation;
+  };
+}
