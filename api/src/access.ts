@@ -56,6 +56,15 @@ export interface Caller {
   via: "local" | "tcp" | "task";
   /** The id of the container that a forwarded connection is for. */
   container?: string;
+  /** Finds out more, which for a local socket takes a moment. Never rejects. */
+  origin?(): Promise<Origin>;
+}
+
+/** Who a caller is and where they come from, as the audit log has it. */
+export interface Origin {
+  user: string;
+  via: string;
+  from?: string;
 }
 
 /** Finds out who has sent a request to one listener, before its body is read. Throws to refuse it. */

@@ -1,6 +1,7 @@
 import type { Duplex } from "node:stream";
 import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
+import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
@@ -12,6 +13,7 @@ import type {
   Service,
   Task,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { AuditRequest, User } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
   ContainersServer,
@@ -190,6 +192,31 @@ export interface ClusterBackend {
 
 /** The copy of the cluster that a plan changes. */
 export type PlannedCluster = Pick<ClusterBackend, "view" | "control">;
+
+/** A user to add. `publicKey` is PEM; `addresses` are HOST or HOST:PORT, and none stands for the managers' own. */
+export interface NewUserRequest extends Pick<User, "name" | "role" | "stacks"> {
+  publicKey: string;
+  lifetimeMs: number;
+  addresses: string[];
+  replace: boolean;
+}
+
+/** Changes the cluster's users. */
+export interface UsersBackend {
+  /** Resolves with the user's certificate and the CA's (PEM), and the managers as `tcp://HOST:PORT`. */
+  add(request: NewUserRequest): Promise<{ user: User; certificate: string; ca: string; urls: string[] }>;
+  remove(name: string): Promise<void>;
+}
+
+/** Changes of the cluster, changes of a node's containers and images, and refused requests are kept apart. */
+export type AuditTopic = "cluster" | "node" | "refused";
+
+/** The record of who has changed what. */
+export interface AuditBackend {
+  add(topic: AuditTopic, entry: AuditEntry): void;
+  /** On a manager the entries of all nodes, otherwise this node's. */
+  read(request: AuditRequest): Promise<Audit>;
+}
 
 /** Counts the API's requests, and provides the response to `/metrics`. */
 export interface MetricsBackend {

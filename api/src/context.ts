@@ -3,7 +3,7 @@ import type { Clock, Logger } from "@creel/shared";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
-import type { ClusterBackend, EngineBackend, MetricsBackend } from "./backend.ts";
+import type { AuditBackend, ClusterBackend, EngineBackend, MetricsBackend, UsersBackend } from "./backend.ts";
 import type { EventHub } from "./events.ts";
 
 /** What GET /info and GET /version report besides the engine's own information. */
@@ -26,6 +26,8 @@ export interface ApiContext {
   /** Whether clients may grant builds `security.insecure`. */
   allowInsecureBuilds?: boolean;
   cluster: ClusterBackend;
+  users: UsersBackend;
+  audit: AuditBackend;
   events: EventHub;
   facts: NodeFacts;
   metrics: MetricsBackend;

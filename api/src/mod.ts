@@ -1,5 +1,16 @@
-export { type Call, type Caller, type Guard, type Identify, LOCAL_ADMIN, type Route } from "./access.ts";
+export {
+  type Call,
+  type Caller,
+  type Guard,
+  type Identify,
+  LOCAL_ADMIN,
+  type Origin,
+  type Route,
+} from "./access.ts";
+export { auditGuard } from "./audit.ts";
 export type {
+  AuditBackend,
+  AuditTopic,
   ClusterBackend,
   ClusterEvent,
   ClusterView,
@@ -11,15 +22,19 @@ export type {
   LocalNodeState,
   ManagerStatus,
   MetricsBackend,
+  NewUserRequest,
   NodeImage,
   NodeImages,
   PlannedCluster,
   RestoreRequest,
+  UsersBackend,
 } from "./backend.ts";
 export type { ApiContext, NodeFacts } from "./context.ts";
 export { ClusterObjectEvent, type DockerEvent, EventHub } from "./events.ts";
+export { clientSocket } from "./http/client-socket.ts";
 export { MIN_VERSION } from "./http/version.ts";
 export { toEvent } from "./map/event.ts";
 export { toStats } from "./map/stats.ts";
+export { limitedContext } from "./roles/limited-context.ts";
 export { type Api, createApi } from "./server.ts";
 export { type LogEntry, LogEntryReader, nanosOf } from "./service-logs/entries.ts";

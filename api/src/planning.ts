@@ -8,6 +8,7 @@ import { parseJsonBodies } from "./http/json-body.ts";
 import { RouteTable } from "./http/route-table.ts";
 import { serveRoutes } from "./http/serve-routes.ts";
 import { stripVersion } from "./http/version.ts";
+import { override } from "./override.ts";
 
 /** Runs requests through the regular routes and their check, but on a copy of the cluster. So a plan fails with the same errors. */
 export class PlanningApi {
@@ -50,17 +51,6 @@ export class PlanningApi {
   async close(): Promise<void> {
     await this.#app.close();
   }
-}
-
-/** `target` with some of its methods replaced. */
-function override<T extends object>(target: T, methods: Partial<T>): T {
-  return new Proxy(target, {
-    get(_, name) {
-      if (Object.hasOwn(methods, name)) return methods[name as keyof T];
-      const value = target[name as keyof T];
-      return typeof value === "function" ? value.bind(target) : value;
-    },
-  });
 }
 
 /** The engine, limited to listing networks and resolving images. */

@@ -128,6 +128,8 @@ export async function startApi(
     engine,
     builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
     cluster,
+    users: { add: noCluster.backup as never, remove: noCluster.backup as never },
+    audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
     events,
     facts,
     metrics: { request: () => {}, render: async () => ({ contentType: "text/plain", text: "" }) },

@@ -63,6 +63,7 @@ const swarmCa = () => import("./commands/swarm/ca.ts");
 const swarmLock = () => import("./commands/swarm/lock.ts");
 const swarmSettings = () => import("./commands/swarm/settings.ts");
 const planning = () => import("./commands/plan/planned.ts");
+const users = () => import("./commands/user/users.ts");
 const why = () => import("./commands/why/why.ts");
 const contexts = () => import("./commands/context/contexts.ts");
 const contextFiles = () => import("./commands/context/transfer.ts");
@@ -185,6 +186,7 @@ export const topLevelCommands: CommandEntry[] = [
   ),
   info,
   events,
+  command("audit", "show who has changed what", async () => (await import("./commands/user/audit.ts")).audit),
   command("login", "log in to a registry", async () => (await login()).login),
   command("logout", "remove the credentials for a registry", async () => (await login()).logout),
   command(
@@ -436,6 +438,15 @@ export const groups: CommandGroup[] = [
         async () => (await import("./commands/system/dial-stdio.ts")).dialStdio,
       ),
       command("df", "show disk usage", async () => (await import("./commands/system/df.ts")).df),
+    ],
+  },
+  {
+    name: "user",
+    summary: "people and programs with access to the cluster",
+    commands: [
+      command("add", "add a user, and write their context file", async () => (await users()).add),
+      command("ls", "list users", async () => (await users()).ls, "list"),
+      command("rm", "remove users, and end their connections", async () => (await users()).rm, "remove"),
     ],
   },
   {

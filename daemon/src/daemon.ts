@@ -1,7 +1,7 @@
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { createApi, EventHub } from "@creel/api";
+import { type ApiContext, type AuditBackend, auditGuard, createApi, EventHub } from "@creel/api";
 import { createBuilder } from "@creel/builder";
 import {
   type CreelError,
@@ -12,7 +12,10 @@ import {
   systemRandom,
 } from "@creel/shared";
 import { connectEngine } from "@creel/worker";
+import { AuditLog } from "./audit/audit-log.ts";
+import { identifyAdmins } from "./audit/origins.ts";
 import type { Bus } from "./bus/mod.ts";
+import type { NodeDependencies } from "./cluster/dependencies.ts";
 import { ClusterNode } from "./cluster/node.ts";
 import { TaskApi } from "./cluster/task-api.ts";
 import type { DaemonConfig } from "./config.ts";
@@ -26,6 +29,8 @@ import { checkHosts, listenAll } from "./listen.ts";
 import { Metrics } from "./metrics.ts";
 import { serveMetrics } from "./metrics-server.ts";
 import { writePidfile } from "./pidfile.ts";
+import { UserPort } from "./users/port.ts";
+import { createUsers } from "./users/users.ts";
 
 /** A running daemon. */
 export interface Daemon {
@@ -79,9 +84,14 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       onFatal = resolve;
     });
     const taskApi = new TaskApi(join(config.execRoot, "tasks.sock"));
-    const dependencies = {
+    const auditLog = new AuditLog(join(config.dataRoot, "audit"), logger);
+    cleanups.push(() => auditLog.close());
+    const userPort = new UserPort();
+    const dependencies: NodeDependencies = {
       engine,
       taskApi,
+      auditLog,
+      onManager: (member) => userPort.follow(context, member),
       engineSupervisor,
       facts,
       hostname,
@@ -108,11 +118,18 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     cleanups.push(() => events.close());
     cleanups.push(() => cluster.stop());
     let bus: Bus | undefined;
-    const api = await createApi({
+    const audit: AuditBackend = {
+      add: (topic, entry) => auditLog.add(topic, entry),
+      read: (request) => cluster.readAudit(request),
+    };
+    const context: ApiContext = {
       engine,
       allowInsecureBuilds: config.allowInsecureBuilds,
       builder: createBuilder({ engine, clock, logger, registry }),
       cluster,
+      users: createUsers(cluster, { clock, random }, () => userPort.settled()),
+      audit,
+      guards: [auditGuard({ audit, cluster, clock, hostname })],
       events,
       facts,
       metrics,
@@ -120,12 +137,15 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       warnings: () => [
         ...dataRootWarnings(config.dataRoot),
         ...cluster.warnings(),
+        ...userPort.warnings(),
+        ...auditLog.warnings(),
         ...(bus?.warnings() ?? []),
       ],
       clock,
       logger,
       hostname,
-    });
+    };
+    const api = await createApi(context);
     cleanups.push(() => api.close());
     const { dataRoot } = config;
     const busDependencies = { dataRoot, engineId: facts.id, engine, cluster, events, clock, random, logger };
@@ -137,7 +157,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     };
     await useBus(config.bus);
     cleanups.push(() => useBus(undefined));
-    cleanups.push(await listenAll(api, config));
+    cleanups.push(await listenAll(api, config, identifyAdmins(engine)));
     await taskApi.listen(api);
     if (config.metricsAddr !== "") cleanups.push(await serveMetrics(metrics, config.metricsAddr));
     let stopImageGc = () => {};

@@ -3,7 +3,7 @@ import type { Server } from "node:http";
 import type { ServerOptions as TlsOptions } from "node:https";
 import { connect } from "node:net";
 import { dirname } from "node:path";
-import { type Api, LOCAL_ADMIN } from "@creel/api";
+import type { Api, Identify } from "@creel/api";
 import { CreelError, messageOf } from "@creel/shared";
 import { pemOf } from "@creel/shared/text";
 import type { DaemonConfig } from "./config.ts";
@@ -38,7 +38,7 @@ export function parseHosts(config: DaemonConfig): Host[] {
 }
 
 /** Serves the API at all configured addresses. Resolves with a function that removes the sockets' files. */
-export async function listenAll(api: Api, config: DaemonConfig): Promise<() => void> {
+export async function listenAll(api: Api, config: DaemonConfig, identify: Identify): Promise<() => void> {
   const paths: string[] = [];
   const remove = () => {
     for (const path of paths.splice(0)) unlinkIfThere(path);
@@ -46,15 +46,15 @@ export async function listenAll(api: Api, config: DaemonConfig): Promise<() => v
   try {
     for (const host of parseHosts(config)) {
       if (host.scheme === "unix") {
-        await listenUnix(api.server(), host.path, config.group);
+        await listenUnix(api.server({ identify }), host.path, config.group);
         paths.push(host.path);
       } else if (host.scheme === "tcp") {
         const server = api.server({
+          identify,
           tls: config.tls ? readTls(config) : undefined,
-          identify: () => ({ ...LOCAL_ADMIN, via: "tcp" }),
         });
         await listen(server, { host: host.host, port: host.port }, host.name);
-      } else await listenFds(api);
+      } else await listenFds(api, identify);
     }
     return remove;
   } catch (error) {
@@ -152,7 +152,7 @@ function readTls(config: DaemonConfig): TlsOptions {
   };
 }
 
-async function listenFds(api: Api): Promise<void> {
+async function listenFds(api: Api, identify: Identify): Promise<void> {
   const count = Number(process.env.LISTEN_PID) === process.pid ? Number(process.env.LISTEN_FDS) : 0;
   if (!(count > 0)) {
     throw new CreelError("listen_failed", {
@@ -161,7 +161,8 @@ async function listenFds(api: Api): Promise<void> {
         "systemd has passed no socket (LISTEN_FDS is not set): start creeld with its systemd socket unit",
     });
   }
-  for (let fd = FIRST_FD; fd < FIRST_FD + count; fd++) await listen(api.server(), { fd }, `fd://${fd}`);
+  for (let fd = FIRST_FD; fd < FIRST_FD + count; fd++)
+    await listen(api.server({ identify }), { fd }, `fd://${fd}`);
 }
 
 function listen(

@@ -95,6 +95,12 @@ export function cliWith(program: "docker" | "creel", env: NodeJS.ProcessEnv): Cl
   return cli(program === "creel" ? join(root, "bin/creel") : program, [], env);
 }
 
+/** `docker` or `creel` with a configuration folder of its own, and the context of that name if one is given. */
+export function cliWithConfig(program: "docker" | "creel", config: string, context?: string): Cli {
+  const path = program === "creel" ? join(root, "bin/creel") : program;
+  return cli(path, context === undefined ? [] : ["--context", context], { DOCKER_CONFIG: config });
+}
+
 /** Runs a program of this checkout or of the machine. */
 export function program(
   path: string,

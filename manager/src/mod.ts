@@ -16,3 +16,5 @@ export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/n
 export type { ManagerOptions } from "./startup/options.ts";
 export { type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
 export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";
+export { apiCertificate } from "./users/certificates.ts";
+export { withoutUser, withUser } from "./users/directory.ts";

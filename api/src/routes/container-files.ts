@@ -25,7 +25,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
 
   routes.add(
     "GET /containers/:id/changes",
-    { access: "deploy:container", forwarded: true },
+    { access: "admin:container", forwarded: true },
     async (request) => {
       const { changes } = await containers.changes({ id: request.params.id });
       return changes.length === 0 ? null : changes.map(({ path, kind }) => ({ Path: path, Kind: kind }));
@@ -44,7 +44,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
 
   routes.add(
     "HEAD /containers/:id/archive",
-    { access: "deploy:container", forwarded: true },
+    { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
       await stat({ id: params.id, path: checkPath("path", text(query, "path")) }, reply);
       return reply.code(200).send();
@@ -53,7 +53,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
 
   routes.add(
     "GET /containers/:id/archive",
-    { access: "deploy:container", forwarded: true },
+    { access: "admin:container", forwarded: true },
     async ({ params, query }, reply) => {
       const path = { id: params.id, path: checkPath("path", text(query, "path")) };
       await stat(path, reply);
@@ -63,7 +63,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
 
   routes.add(
     "PUT /containers/:id/archive",
-    { access: "deploy:container", forwarded: true, streamsBody: true },
+    { access: "admin:container", forwarded: true, streamsBody: true },
     async ({ params, query, raw }, reply) => {
       const progress = containers.writeArchive(
         {

@@ -2,6 +2,7 @@ import { CreelError, isCreelError } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { FastifyReply } from "fastify";
+import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
 import { parseFilters } from "../http/filters.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
@@ -76,8 +77,11 @@ export function containerRoutes(routes: RouteTable, context: ApiContext): void {
     await sendStream(reply, type, await connectStreamSocket(socket));
   });
 
-  routes.add("GET /containers/:id/top", { access: "deploy:container", forwarded: true }, async (request) => {
+  routes.add("GET /containers/:id/top", { access: "admin:container", forwarded: true }, async (request) => {
     const psArgs = text(request.query, "ps_args");
+    // rows are chosen by the column PID, so another column of that name would show the node's processes
+    if (callerOf(request).via === "task" && /=.*PID/s.test(psArgs))
+      throw new CreelError("invalid_parameter", { message: "no other column of ps can be named PID" });
     const { titles, processes } = await containers.top({ id: request.params.id, psArgs });
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };
   });

@@ -13,7 +13,7 @@ const TYPES = ["container", "image", "volume", "build-cache"];
 export function diskUsageRoutes(routes: RouteTable, context: ApiContext): void {
   const { engine } = context;
 
-  routes.add("GET /system/df", "read:system", async (request) => {
+  routes.add("GET /system/df", "admin:system", async (request) => {
     const types = texts(request.query, "type");
     const unknown = types.find((type) => !TYPES.includes(type));
     if (unknown !== undefined) {

@@ -49,7 +49,7 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
 
   routes.add(
     "POST /containers/:id/exec",
-    { access: "deploy:container", forwarded: true },
+    { access: "admin:container", forwarded: true },
     async (request, reply) => {
       const body = readCreate(request.body);
       const cmd = toCommand(body.Cmd) ?? [];
@@ -81,7 +81,7 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
 
   routes.upgrade(
     "POST /exec/:id/start",
-    { access: "deploy:exec", forwarded: true },
+    { access: "admin:exec", forwarded: true },
     toStream(({ params, body }) => prepareExec(context, params.id, body), { hasBody: true }),
     async (request, reply) => {
       const start = readStart(request.body);
@@ -96,7 +96,7 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
 
   routes.add(
     "POST /exec/:id/resize",
-    { access: "deploy:exec", forwarded: true, changes: false },
+    { access: "admin:exec", forwarded: true, changes: false },
     async (request, reply) => {
       const { params, query } = request;
       await containers.execResize({
@@ -108,7 +108,7 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
     },
   );
 
-  routes.add("GET /exec/:id/json", { access: "deploy:exec", forwarded: true }, async (request) => {
+  routes.add("GET /exec/:id/json", { access: "admin:exec", forwarded: true }, async (request) => {
     const exec = await containers.execInspect({ id: request.params.id });
     const { spec } = exec;
     return {

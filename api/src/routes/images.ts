@@ -57,12 +57,12 @@ export function imageRoutes(routes: RouteTable, context: ApiContext): void {
     return images.inspect({ ref: name });
   };
 
-  routes.add("GET /images/*name/json", "read:image", async ({ params, query }) => {
+  routes.add("GET /images/*name/json", "deploy:image", async ({ params, query }) => {
     const [image, info] = await Promise.all([inspect(params.name, query), engine.info({})]);
     return toImageInspect(image, info.storageDriver);
   });
 
-  routes.add("GET /images/*name/history", "read:image", async ({ params, query }) =>
+  routes.add("GET /images/*name/history", "deploy:image", async ({ params, query }) =>
     toHistory(await inspect(params.name, query)),
   );
 
@@ -71,11 +71,11 @@ export function imageRoutes(routes: RouteTable, context: ApiContext): void {
     await saveImages(context, [params.name], reply);
   });
 
-  routes.add("POST /images/*name/push", "admin:image", (request, reply) =>
+  routes.add("POST /images/*name/push", "deploy:image", (request, reply) =>
     pushImage(context, request.params.name, request, reply),
   );
 
-  routes.add("POST /images/*name/tag", "admin:image", async (request, reply) => {
+  routes.add("POST /images/*name/tag", "deploy:image", async (request, reply) => {
     const repo = text(request.query, "repo");
     if (repo === "") throw new CreelError("invalid_reference", { ref: repo });
     const tag = text(request.query, "tag");
@@ -83,7 +83,7 @@ export function imageRoutes(routes: RouteTable, context: ApiContext): void {
     return reply.code(201).send();
   });
 
-  routes.add("DELETE /images/*name", "admin:image", async (request) => {
+  routes.add("DELETE /images/*name", "deploy:image", async (request) => {
     const { query } = request;
     const ref = request.params.name;
     for (const platform of texts(query, "platforms")) await checkImagePlatform(context, ref, platform);

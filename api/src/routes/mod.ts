@@ -29,6 +29,7 @@ import { swarmRoutes } from "./swarm.ts";
 import { systemRoutes } from "./system.ts";
 import { taskConnectionRoutes } from "./task-connection.ts";
 import { taskRoutes } from "./tasks.ts";
+import { userRoutes } from "./users.ts";
 import { volumeRoutes } from "./volumes.ts";
 import { whyRoutes } from "./why.ts";
 
@@ -52,6 +53,7 @@ export function registerRoutes(routes: RouteTable, context: ApiContext): void {
   networkRoutes(routes, context);
   volumeRoutes(routes, context);
   swarmRoutes(routes, context);
+  userRoutes(routes, context);
   backupRoutes(routes, context);
   nodeRoutes(routes, context);
   serviceRoutes(routes, context, lookups);

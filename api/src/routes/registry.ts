@@ -17,7 +17,7 @@ const REGISTRY_TIMEOUT_MS = 60_000;
 export function registryRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {
   const { images } = context.engine;
 
-  routes.add("POST /auth", { access: "admin:image", changes: false }, async (request) => {
+  routes.add("POST /auth", { access: "deploy:image", changes: false }, async (request) => {
     const auth = toRegistryAuth(request.body ?? {});
     const { status, identityToken } = await images.login(
       { auth, registry: context.registry() },

@@ -6,8 +6,8 @@ import type { RouteTable } from "../http/route-table.ts";
  * kinds of objects (`docker inspect NAME`) continue with the next.
  */
 export function stubRoutes(routes: RouteTable): void {
-  routes.add("GET /plugins", "read:plugin", () => []);
-  routes.add("GET /plugins/*name/json", "read:plugin", ({ params: { name } }) => {
+  routes.add("GET /plugins", "admin:plugin", () => []);
+  routes.add("GET /plugins/*name/json", "admin:plugin", ({ params: { name } }) => {
     throw new CreelError("no_such_plugin", { name });
   });
 }

@@ -21,7 +21,7 @@ const readSpec = bodyOf(SwarmSpecSchema);
 export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
   const { cluster } = context;
 
-  routes.add("GET /swarm", "admin:cluster", async () =>
+  routes.add("GET /swarm", "read:cluster", async () =>
     toSwarm((await cluster.view({ linearizable: true })).cluster()),
   );
 

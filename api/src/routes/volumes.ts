@@ -62,7 +62,7 @@ export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
     return reply.code(204).send();
   });
 
-  routes.add("POST /creel/volumes/:name/adopt", "admin:volume", async (request, reply) => {
+  routes.add("POST /creel/volumes/:name/adopt", "deploy:volume", async (request, reply) => {
     const { Node } = readAdopt(request.body);
     const { id: nodeId } = findNode(
       await context.cluster.view({ linearizable: true }),

@@ -1,8 +1,11 @@
 import type { NodeFacts } from "@creel/api";
+import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineClient } from "@creel/worker";
+import type { AuditLog } from "../audit/audit-log.ts";
 import type { EngineSupervisor } from "../engine-supervisor.ts";
+import type { NodeAddresses } from "./addresses.ts";
 import type { TaskApi } from "./task-api.ts";
 
 /** What a node's cluster membership depends on. */
@@ -10,6 +13,7 @@ export interface NodeDependencies {
   engine: EngineClient;
   engineSupervisor: EngineSupervisor;
   taskApi: TaskApi;
+  auditLog: AuditLog;
   facts: NodeFacts;
   hostname(): string;
   /** The current settings for registries, which are part of each request to the engine. */
@@ -20,6 +24,8 @@ export interface NodeDependencies {
   clock: Clock;
   random: Random;
   logger: Logger;
+  /** Called when this node's manager has started, and with undefined when it stops. */
+  onManager(member: { manager: Manager; addresses: NodeAddresses } | undefined): void;
   /** Called after each Raft proposal of this node's manager, with its duration. */
   onProposed(ms: number): void;
   /** Called with an error after which the daemon has to exit, such as data of a newer version. */

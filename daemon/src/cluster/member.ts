@@ -20,6 +20,7 @@ import {
   type Worker,
   workerEngine,
 } from "@creel/worker";
+import { serveAudit } from "../audit/nodes.ts";
 import { isLocal } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
@@ -239,6 +240,7 @@ export class Member {
       ),
       { logs: [NodeRole.NODE_ROLE_MANAGER], api: [NodeRole.NODE_ROLE_MANAGER] },
     );
+    serveAudit(this.#server, this.#dependencies.auditLog);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock);
   }
 

@@ -24,9 +24,12 @@ import {
   type Timer,
   type Why,
 } from "@creel/shared";
+import type { Audit } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { Identity } from "@creel/shared/tls";
+import { readAllNodes } from "../audit/nodes.ts";
 import { managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
 import { decodeBackup, encodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
@@ -314,6 +317,13 @@ export class ClusterNode implements ClusterBackend {
     return await (await this.#requireManager()).tryPaths();
   }
 
+  /** On a manager the audit log of all nodes, otherwise that of this one. */
+  async readAudit(request: AuditRequest): Promise<Audit> {
+    const [member, log] = [this.#member, this.#dependencies.auditLog];
+    if (member?.manager) return await readAllNodes(member.manager, member.identity, log, request);
+    return { Entries: await log.read(request), Warnings: [] };
+  }
+
   /** This node's manager; undefined if the node is not a manager. */
   get manager(): Manager | undefined {
     return this.#member?.manager;
@@ -431,6 +441,7 @@ export class ClusterNode implements ClusterBackend {
   async #startMember(stored: StoredIdentity & { state: MembershipState }, mode: StartMode): Promise<void> {
     const member = new Member(this.#dependencies, this.#files, stored);
     member.onManagerChange = (manager) => {
+      this.#dependencies.onManager(manager && { manager, addresses: member.state.addresses });
       this.#unsubscribeEvents();
       this.#unsubscribeEvents = manager?.onEvent((event) => this.#emit(event)) ?? (() => {});
     };

@@ -19,7 +19,8 @@ export interface RootKeys {
   key: string;
 }
 
-function serialNumber(random: Random): string {
+/** A random, positive serial number in hex. */
+export function serialNumber(random: Random): string {
   const bytes = random.bytes(16);
   bytes[0] = (bytes[0]! & 0x7f) | 0x40;
   return Buffer.from(bytes).toString("hex");

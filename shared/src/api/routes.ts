@@ -9,6 +9,7 @@ import type { ServiceRoutes } from "./services.ts";
 import type { SwarmRoutes } from "./swarm.ts";
 import type { SystemRoutes } from "./system.ts";
 import type { TaskRoutes } from "./tasks.ts";
+import type { UserRoutes } from "./users.ts";
 import type { VolumeRoutes } from "./volumes.ts";
 import type { WhyRoutes } from "./why.ts";
 
@@ -32,6 +33,7 @@ export interface Routes
     SwarmRoutes,
     SystemRoutes,
     TaskRoutes,
+    UserRoutes,
     VolumeRoutes,
     WhyRoutes {}
 

@@ -279,6 +279,29 @@ export const registry = {
     hint: "check that both nodes belong to the same cluster, and that their clocks are right",
   },
   permission_denied: { status: 403, grpc: DENIED, text: "permission denied: a {role} may not call {method}" },
+  not_allowed: {
+    status: 403,
+    grpc: DENIED,
+    text: "permission denied: the {role} {user} may not {what}",
+  },
+  authorization_denied: {
+    status: 403,
+    grpc: DENIED,
+    text: "authorization denied by plugin {plugin}: {message}",
+  },
+  not_a_user: {
+    status: 401,
+    grpc: UNAUTHENTICATED,
+    text: "the manager {node} refuses the connection: {reason}",
+    hint: "ask an admin for a new context file, from creel user add",
+  },
+  no_such_user: { status: 404, grpc: NOT_FOUND, text: "no such user: {name}", hint: "see creel user ls" },
+  user_name_taken: {
+    status: 409,
+    grpc: EXISTS,
+    text: "there is already a user {name}",
+    hint: "--replace gives them a new certificate, and ends the old one",
+  },
   wrong_peer: {
     status: 503,
     grpc: UNAUTHENTICATED,

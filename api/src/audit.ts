@@ -1,0 +1,155 @@
+import type { CreelError } from "@creel/shared";
+import type { AuditEntry } from "@creel/shared/api/users";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { withoutDigest } from "@creel/shared/image-reference";
+import type { Call, Guard, ObjectKind, Route } from "./access.ts";
+import type { AuditTopic, ClusterView } from "./backend.ts";
+import type { ApiContext } from "./context.ts";
+import { taskName } from "./map/find.ts";
+
+const MAX_TEXT = 200;
+const NODE_KINDS: ObjectKind[] = ["build", "container", "exec", "image"];
+/** They change nothing, but give away secrets. */
+const RECORDED_READS = /^GET \/(creel\/backup|swarm\/unlockkey|debug\/heap)$/;
+/** Parts of something that has an entry already. */
+const NOT_RECORDED = /^POST \/(session|exec\/.*|containers\/:id\/(wait|resize))$/;
+/** Where the path does not say it as `creel` does. */
+const ACTIONS: Record<string, string> = {
+  "POST /build": "build",
+  "POST /grpc": "build",
+  "POST /images/create": "image pull",
+  "POST /creel/tasks/:id/connect": "task enter",
+  "POST /creel/users": "user add",
+  "PUT /containers/:id/archive": "container cp",
+};
+
+type Subject = Pick<AuditEntry, "Object" | "Detail">;
+
+/** Records each call that changes something or is refused. Of a request it keeps names, and nothing else. */
+export function auditGuard({
+  audit,
+  cluster,
+  clock,
+  hostname,
+}: Pick<ApiContext, "audit" | "cluster" | "clock" | "hostname">): Guard {
+  const subjects = new WeakMap<Call, Subject>();
+  const isRecorded = ({ route, planned, caller }: Call) =>
+    !planned &&
+    caller.via !== "task" &&
+    (route.changes ? !NOT_RECORDED.test(route.key) : RECORDED_READS.test(route.key));
+  return {
+    async request(call) {
+      if (!isRecorded(call)) return;
+      // now, while the client is there and the object has its name
+      void call.caller.origin?.();
+      const isActive = cluster.isManager() && cluster.localState() === "active";
+      const view = isActive && !NODE_KINDS.includes(call.route.kind) ? await cluster.view() : undefined;
+      subjects.set(call, subjectOf(call, view));
+    },
+    finished(call, status, error) {
+      const isRefused =
+        error?.code === "not_allowed" ||
+        error?.code === "permission_denied" ||
+        error?.code === "authorization_denied";
+      if (isRefused ? call.planned : !isRecorded(call)) return;
+      const topic: AuditTopic = isRefused
+        ? "refused"
+        : NODE_KINDS.includes(call.route.kind)
+          ? "node"
+          : "cluster";
+      const subject = subjects.get(call) ?? subjectOf(call, undefined);
+      const entry = {
+        Time: new Date(clock.now()).toISOString(),
+        Node: hostname(),
+        Action: actionOf(call.route),
+        Object: plain(subject.Object),
+        Detail: plain(error ? causeOf(error) : (subject.Detail ?? "")) || undefined,
+        Result: isRefused ? ("refused" as const) : status >= 400 ? ("failed" as const) : ("ok" as const),
+      };
+      void Promise.resolve(call.caller.origin?.()).then((origin) => {
+        const { user = "unknown", via = call.caller.via, from } = origin ?? {};
+        audit.add(topic, { ...entry, User: plain(user), Via: via, From: from });
+      });
+    },
+  };
+}
+
+/** Other errors may quote values of the request. */
+function causeOf({ code, message }: CreelError): string {
+  return code === "not_allowed" ? message.slice(message.indexOf("may not")) : code.replaceAll("_", " ");
+}
+
+/** Short, and without anything that a terminal would act on. */
+function plain(text: string): string {
+  return text.slice(0, MAX_TEXT).replace(/[\p{Cc}\p{Cf}]/gu, "?");
+}
+
+/** `POST /services/:id/update` is `service update`. */
+function actionOf({ key, method, path, kind }: Route): string {
+  const words = path.split("/").filter((word) => !/^($|[:*]|creel$|json$)/.test(word));
+  const [first = kind, ...rest] = words;
+  const verb =
+    method === "DELETE"
+      ? ["rm"]
+      : method === "GET"
+        ? ["read"]
+        : rest.length === 0 && /s$/.test(first)
+          ? ["add"]
+          : [];
+  return ACTIONS[key] ?? [first.replace(/s$/, ""), ...rest, ...verb].join(" ");
+}
+
+function subjectOf({ route, params, query, body }: Call, view: ClusterView | undefined): Subject {
+  const [id] = Object.values(params);
+  const given = [id, field(body, "Name"), query.name, query.t, query.fromImage, query.repo].flat();
+  const name = given.find((value) => typeof value === "string" && value !== "") as string | undefined;
+  const known = view && id !== undefined ? nameOf(view, route.kind, id) : undefined;
+  const service = view?.services().find(({ spec }) => spec?.name === known);
+  const detail =
+    route.kind === "service"
+      ? serviceDetail(body, query.rollback === "previous", service)
+      : route.kind === "user"
+        ? userDetail(body)
+        : "";
+  return { Object: known ?? name ?? "", Detail: detail };
+}
+
+function nameOf(view: ClusterView, kind: ObjectKind, ref: string): string | undefined {
+  if (kind === "task") return view.task(ref) && taskName(view.task(ref)!);
+  if (kind === "node") return view.node(ref)?.description?.hostname;
+  if (kind !== "service" && kind !== "network" && kind !== "secret" && kind !== "config") return undefined;
+  return view[`${kind}s`]().find(({ id, spec }) => id === ref || spec?.name === ref)?.spec?.name;
+}
+
+/** The image and the number of replicas, where they are new. */
+function serviceDetail(body: unknown, isRollback: boolean, existing: Service | undefined): string {
+  if (isRollback) return "rollback";
+  const image = field(body, "TaskTemplate", "ContainerSpec", "Image");
+  const replicas = field(body, "Mode", "Replicated", "Replicas");
+  const { task, mode } = existing?.spec ?? {};
+  const isScaled =
+    typeof replicas === "number" && mode?.$case === "replicated" && replicas !== mode.value.replicas;
+  return [
+    ...(typeof image === "string" && image !== task?.container?.image
+      ? [`image ${withoutDigest(image)}`]
+      : []),
+    ...(isScaled ? [`replicas ${mode.value.replicas} to ${replicas}`] : []),
+  ].join(", ");
+}
+
+function userDetail(body: unknown): string {
+  return [field(body, "Role"), field(body, "Stacks")]
+    .flat()
+    .filter((word) => typeof word === "string")
+    .join(" ");
+}
+
+/** A field of a body, as the schemas find it: in any case, and of two the last. */
+function field(value: unknown, ...path: string[]): unknown {
+  const [name, ...rest] = path;
+  if (name === undefined) return value;
+  if (typeof value !== "object" || value === null) return undefined;
+  const isNamed = (key: string) => key.replaceAll("\u017f", "s").toLowerCase() === name.toLowerCase();
+  const key = Object.keys(value).findLast(isNamed);
+  return key === undefined ? undefined : field((value as Record<string, unknown>)[key], ...rest);
+}

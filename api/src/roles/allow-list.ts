@@ -1,0 +1,51 @@
+import { type Scope, STACK_LABEL } from "./scope.ts";
+
+/** For each field that is allowed: true for any value, or a function that names what is not allowed in the value. */
+export type Allowed<T> = { [K in keyof T]?: true | ((value: NonNullable<T[K]>) => string[]) };
+
+/** What users call the fields that they ask for most often; other fields are named as they are stored. */
+const NAMES: Record<string, string> = {
+  apparmorDisabled: "apparmor=unconfined",
+  cgroupParent: "a cgroup parent",
+  driverOptions: "driver options of a network",
+  hostNetwork: "the network host",
+  pidMode: "pid=host",
+  seccomp: "another seccomp policy",
+  subnet: "a subnet of their choice",
+  unmaskPaths: "systempaths=unconfined",
+  volumeOptions: "driver options of a volume",
+};
+
+/** Names what is set in `object` and not allowed. So a field that is added later is refused until it is listed. */
+export function unlisted<T extends object>(object: T, allowed: Allowed<T>): string[] {
+  return Object.entries(object).flatMap(([field, value]) => {
+    const rule = allowed[field as keyof T];
+    if (rule === true || isUnset(value)) return [];
+    if (rule) return rule(value);
+    return NAMES[field] ?? field.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+  });
+}
+
+function isUnset(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return !value;
+  // a map's keys count, also with empty values
+  return Object.keys(value).length === 0;
+}
+
+/** A rule that allows the values that pass `test`, and names the others as `what VALUE`. */
+export function only(what: string, test: RegExp): (values: string | string[]) => string[] {
+  return (values) => [values].flat().flatMap((value) => (test.test(value) ? [] : `${what} ${value}`));
+}
+
+/** Labels by which Creel or the engine is told something. */
+const RESERVED_LABEL = /^(creel\.|com\.docker\.swarm\.)/;
+/** Those of them that affect nothing but the object that has them. */
+const ALLOWED_LABELS = new Set(["creel.drain", "creel.volumes"]);
+
+/** Names the labels that the user may not set. */
+export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {
+  return Object.entries(labels).flatMap(([name, value]) => {
+    if (name === STACK_LABEL) return scope.user.stacks.includes(value) ? [] : `the label ${name}=${value}`;
+    return RESERVED_LABEL.test(name) && !ALLOWED_LABELS.has(name) ? `the label ${name}` : [];
+  });
+}

@@ -1,0 +1,134 @@
+import { createBuilder } from "@creel/builder";
+import { CreelError } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
+import type { Guard } from "../access.ts";
+import type { ClusterBackend, PlannedCluster } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import type { EventHub } from "../events.ts";
+import { findService, findTask } from "../map/find.ts";
+import { onlyMethods, override } from "../override.ts";
+import { checkChange } from "./changes.ts";
+import { limitedEngine } from "./limited-engine.ts";
+import { redactedView } from "./redact.ts";
+import { type LimitedUser, refusal, Scope } from "./scope.ts";
+import { unlistedInTask } from "./service-spec.ts";
+
+/**
+ * What the routes get when they serve a viewer or a deployer: an engine and a cluster that show and do only what the user may.
+ * So no route has to remember a check, and a new one cannot get around them.
+ */
+export function limitedContext(context: ApiContext, user: LimitedUser): ApiContext {
+  const { clock, logger, registry } = context;
+  const scopeOf = async (cluster: PlannedCluster, linearizable = false) =>
+    new Scope(user, await cluster.view({ linearizable }));
+  const scope = () => scopeOf(context.cluster);
+  const engine = limitedEngine(context.engine, user, scope);
+  return {
+    ...context,
+    guards: [...(context.guards ?? []), streamGuard(() => scopeOf(context.cluster, true))],
+    engine,
+    builder: createBuilder({ engine, clock, logger, registry }),
+    allowInsecureBuilds: false,
+    cluster: limitedCluster(context, user, scopeOf),
+    events: clusterEvents(context.events),
+  };
+}
+
+function limitedCluster(
+  context: ApiContext,
+  user: LimitedUser,
+  scopeOf: (cluster: PlannedCluster, linearizable?: boolean) => Promise<Scope>,
+): ClusterBackend {
+  const { cluster } = context;
+  const limited = (state: PlannedCluster): PlannedCluster => ({
+    view: async (options) => redactedView(await scopeOf(state, options?.linearizable)),
+    control: async (request) => {
+      await checkChange(await scopeOf(state, true), context, request);
+      return await state.control(request);
+    },
+  });
+  return onlyMethods<ClusterBackend>(
+    {
+      ...limited(cluster),
+      localState: () => cluster.localState(),
+      nodeId: () => cluster.nodeId(),
+      nodeAddr: () => cluster.nodeAddr(),
+      error: () => cluster.error(),
+      isManager: () => cluster.isManager(),
+      remoteManagers: () => cluster.remoteManagers(),
+      managerStatus: (id) => cluster.managerStatus(id),
+      stuck: (id) => cluster.stuck(id),
+      findImages: (ref) => cluster.findImages(ref),
+      onEvent: (listener) => cluster.onEvent(listener),
+      plan: (change) => cluster.plan((planned) => change(limited(planned))),
+      why: async (kind, id) => {
+        const scope = await scopeOf(cluster);
+        if (kind === "service") checkLogs(scope, id);
+        if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);
+        return await cluster.why(kind, id);
+      },
+      async *taskLogs(request, signal) {
+        const scope = await scopeOf(cluster);
+        checkLogs(scope, scope.view.task(request.taskId)?.serviceId);
+        yield* cluster.taskLogs(request, signal);
+      },
+      connectToTask: async (id) => {
+        checkEnter(await scopeOf(cluster), id);
+        return await cluster.connectToTask(id);
+      },
+      async *distributeImage(request, signal) {
+        (await scopeOf(cluster)).checkImageName(request.image);
+        yield* cluster.distributeImage(request, signal);
+      },
+    },
+    (call) => refusal(user, `do this with the cluster: ${call}`),
+  );
+}
+
+/** Refuses streams before their response begins. The cluster would refuse them too, but too late for a status. */
+function streamGuard(currentScope: () => Promise<Scope>): Guard {
+  return {
+    async request({ route: { key }, params: { id = "" } }) {
+      if (!["GET /services/:id/logs", "GET /tasks/:id/logs", "POST /creel/tasks/:id/connect"].includes(key))
+        return;
+      const scope = await currentScope();
+      if (key === "GET /services/:id/logs") checkLogs(scope, findService(scope.view, id).id);
+      else if (key === "GET /tasks/:id/logs") checkLogs(scope, findTask(scope.view, id).serviceId);
+      else checkEnter(scope, findTask(scope.view, id).id);
+    },
+  };
+}
+
+/** A viewer reads what all services write, a deployer only what their own do. */
+function checkLogs(scope: Scope, serviceId: string | undefined): void {
+  if (scope.user.role === "viewer") return;
+  const service = scope.view.service(serviceId ?? "");
+  if (!service) throw new CreelError("no_such_task", { id: serviceId ?? "" });
+  scope.checkOwns("look into the service", service.spec);
+}
+
+/** Refuses to enter a task of another stack, or one that an admin has given more than the user could. */
+function checkEnter(scope: Scope, taskId: string): void {
+  const task = scope.view.task(taskId);
+  if (!task) throw new CreelError("no_such_task", { id: taskId });
+  scope.checkOwns("enter the service", scope.view.service(task.serviceId)?.spec);
+  // earlier releases let a connection to one task reach the others that are entered at the time
+  const node = scope.view.node(task.nodeId);
+  if (node && levelOf(node) < 2)
+    throw new CreelError("nodes_outdated", {
+      what: "a deployer's access to a task",
+      nodes: node.description!.hostname,
+    });
+  const granted = unlistedInTask(scope, task.spec!);
+  if (granted.length > 0)
+    throw scope.refuse(`enter the service ${task.serviceName}: an admin has given it ${granted.join(", ")}`);
+}
+
+/** The events of the cluster's objects. Those of a node's containers have the commands that are run in them. */
+function clusterEvents(events: EventHub): EventHub {
+  return override(events, {
+    async *read(...call) {
+      for await (const event of events.read(...call)) if (event.scope === "swarm") yield event;
+    },
+  });
+}

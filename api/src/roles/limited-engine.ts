@@ -1,0 +1,175 @@
+import { createHash } from "node:crypto";
+import type { RunStepRequest, StepRecord } from "@creel/shared/gen/engine/v1/build.ts";
+import type { EngineBackend } from "../backend.ts";
+import { onlyMethods } from "../override.ts";
+import { only, unlisted } from "./allow-list.ts";
+import { hideValues, redactedContainer } from "./redact.ts";
+import { type LimitedUser, refusal, type Scope } from "./scope.ts";
+import { RESOURCES } from "./service-spec.ts";
+
+type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
+
+/** The engine for a viewer or deployer. It has only the calls that are listed here. */
+export function limitedEngine(
+  engine: EngineBackend,
+  user: LimitedUser,
+  scope: () => Promise<Scope>,
+): EngineBackend {
+  const { containers, networks, volumes, images } = engine;
+  const isDeployer = user.role === "deployer";
+  const hide = <V extends { options: Record<string, string> }>(volume: V) => ({
+    ...volume,
+    options: hideValues(volume.options),
+  });
+  const parts: { [K in keyof EngineBackend]?: Part<K> } = {
+    engine: { info: engine.engine.info },
+    networks: { list: networks.list, inspect: networks.inspect },
+    volumes: {
+      list: async (...call) => ({ volumes: (await volumes.list(...call)).volumes.map(hide) }),
+      inspect: async (...call) => hide(await volumes.inspect(...call)),
+    },
+    containers: {
+      list: async (...call) => ({
+        containers: (await containers.list(...call)).containers.map(redactedContainer),
+      }),
+      inspect: async (...call) => redactedContainer(await containers.inspect(...call)),
+      stats: containers.stats,
+      size: containers.size,
+      // a deployer reads those of their own services
+      ...(!isDeployer && { logs: containers.logs }),
+    },
+    images: { list: images.list, ...(isDeployer && deployerImages(engine, user, scope)) },
+    ...(isDeployer && { builds: deployerBuilds(engine, user, scope) }),
+  };
+  return new Proxy({} as EngineBackend, {
+    get: (_, part: keyof EngineBackend) =>
+      onlyMethods<object>(parts[part] ?? {}, (call) =>
+        refusal(user, `do this with a node's ${String(part)}: ${call}`),
+      ),
+  });
+}
+
+/**
+ * A key of the build cache, as the user's stacks have it. Their builds share nothing with others', whose results they could
+ * otherwise read or choose: by an inline cache, a cache mount, or an entry in /etc/hosts.
+ */
+function ownKey({ stacks }: LimitedUser, key: string): string {
+  return (
+    key &&
+    createHash("sha256")
+      .update(JSON.stringify([stacks, key]))
+      .digest("hex")
+  );
+}
+
+function deployerImages(
+  { images }: EngineBackend,
+  user: LimitedUser,
+  scope: () => Promise<Scope>,
+): Part<"images"> {
+  /** Also refuses the beginning of an id. */
+  const inspect: EngineBackend["images"]["inspect"] = async (request, options) => {
+    const image = await images.inspect(request, options);
+    const current = await scope();
+    const id = request.ref.replace(/^sha256:/, "");
+    const isById = image.id.replace(/^sha256:/, "").startsWith(id);
+    if (!isById) current.checkImageUse(request.ref);
+    else if (!image.repoTags.some((name) => current.ownsImage(name))) current.checkImageUse(image.id);
+    return image;
+  };
+  /** Refuses all but an existing name of the user's images. */
+  const checkOwn = async (ref: string) => {
+    (await scope()).checkImageName(ref);
+    await inspect({ ref });
+  };
+  return {
+    inspect,
+    resolve: images.resolve,
+    login: images.login,
+    getManifest: async (request, options) => {
+      await inspect(request);
+      return await images.getManifest(request, options);
+    },
+    tag: async (request, options) => {
+      await inspect({ ref: request.source });
+      (await scope()).checkImageName(request.target);
+      return await images.tag(request, options);
+    },
+    remove: async (request, options) => {
+      await checkOwn(request.ref);
+      return await images.remove(request, options);
+    },
+    async *push(request, options) {
+      (await scope()).checkImageName(request.ref);
+      yield* images.push(request, options);
+    },
+    async *pull(request, options) {
+      // a build's base image goes to the cache, and changes no name
+      if (request.cacheKey === "") (await scope()).checkImageName(request.ref);
+      yield* images.pull({ ...request, cacheKey: ownKey(user, request.cacheKey) }, options);
+    },
+  };
+}
+
+function deployerBuilds(
+  { builds }: EngineBackend,
+  user: LimitedUser,
+  scope: () => Promise<Scope>,
+): Part<"builds"> {
+  const own = <R extends { record?: StepRecord | undefined }>(request: R): R => ({
+    ...request,
+    record: request.record && { ...request.record, key: ownKey(user, request.record.key) },
+  });
+  const { begin, credentials, checkPolicy, receiveFiles, receiveArchive } = builds;
+  const { readFile, listFiles, checksum, exportFiles } = builds;
+  return {
+    ...{ begin, credentials, checkPolicy, receiveFiles, receiveArchive },
+    ...{ readFile, listFiles, checksum, exportFiles },
+    openSession: (request, options) =>
+      builds.openSession({ ...request, sharedKey: ownKey(user, request.sharedKey) }, options),
+    findStep: (request, options) => builds.findStep({ ...request, key: ownKey(user, request.key) }, options),
+    writeFiles: (request, options) => builds.writeFiles(own(request), options),
+    rebase: (request, options) => builds.rebase(own(request), options),
+    importStep: (request, options) => builds.importStep(own(request), options),
+    async *run(request, options) {
+      const found = unlistedInStep(request);
+      if (found.length > 0) throw refusal(user, `give a build: ${found.join(", ")}`);
+      const mounts = request.mounts.map((mount) =>
+        mount.type === "cache" ? { ...mount, id: ownKey(user, mount.id || mount.target) } : mount,
+      );
+      yield* builds.run({ ...own(request), mounts }, options);
+    },
+    // The node fetches these itself, from its own network and as root.
+    async *fetchUrl(request, options) {
+      if (request.checksum === "")
+        throw refusal(
+          user,
+          "have the node download a URL without --checksum: add one, or download it in a RUN step",
+        );
+      yield* builds.fetchUrl(request, options);
+    },
+    fetchGit: () => {
+      throw refusal(user, "have the node clone a repository: send the files, or clone it in a RUN step");
+    },
+    createImage: async (request, options) => {
+      const current = await scope();
+      for (const name of request.names) current.checkImageName(name);
+      return await builds.createImage(request, options);
+    },
+  };
+}
+
+function unlistedInStep({ spec }: RunStepRequest): string[] {
+  return unlisted(spec!, {
+    cmd: true,
+    env: true,
+    workingDir: true,
+    hostname: true,
+    extraHosts: true,
+    shmSize: true,
+    networkMode: only("the network", /^none$/),
+    networks: (networks) => networks.map(({ network }) => `the network ${network}`),
+    security: (security) => unlisted(security, {}),
+    resources: (resources) => unlisted(resources, RESOURCES),
+  });
+}

@@ -1,0 +1,142 @@
+import type {
+  Cluster,
+  Config,
+  Service,
+  ServiceSpec,
+  Task,
+  TaskSpec,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  Container,
+  ContainerSpec,
+  type Healthcheck,
+  type Mount,
+} from "@creel/shared/gen/engine/v1/container.ts";
+import type { ClusterView } from "../backend.ts";
+import type { Scope } from "./scope.ts";
+
+/** What stands for a value that the user may not see. */
+const HIDDEN = "<hidden>";
+
+const hideEnv = (env: string[]) => env.map((entry) => `${entry.split("=", 1)[0]}=${HIDDEN}`);
+/** Compose files put passwords into commands as often as into variables. */
+const hideWords = (words: string[]) => (words.length > 0 ? [HIDDEN] : []);
+const hideCheck = (check: Healthcheck | undefined) => check && { ...check, test: hideWords(check.test) };
+const hideMounts = (mounts: Mount[]) =>
+  mounts.map((mount) => ({ ...mount, volumeOptions: hideValues(mount.volumeOptions) }));
+
+/** The names of options, without their values. */
+export function hideValues(options: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(Object.keys(options).map((name) => [name, HIDDEN]));
+}
+
+/** The cluster's objects as a user sees them: no tokens or credentials, and values only of their own stacks. */
+export function redactedView(scope: Scope): ClusterView {
+  const { view } = scope;
+  // the tasks of a service share their spec
+  const hidden = new Map<TaskSpec, TaskSpec>();
+  const taskSpec = (spec: TaskSpec | undefined, isOwn: boolean) => {
+    if (!spec) return undefined;
+    if (!hidden.has(spec)) hidden.set(spec, hideTaskSpec(spec, isOwn));
+    return hidden.get(spec);
+  };
+  const service = (each: Service): Service => {
+    const isOwn = scope.owns(each.spec);
+    const hide = (spec: ServiceSpec | undefined) => spec && { ...spec, task: taskSpec(spec.task, isOwn) };
+    return { ...each, spec: hide(each.spec), previousSpec: hide(each.previousSpec) };
+  };
+  const task = (each: Task): Task => ({
+    ...each,
+    spec: taskSpec(each.spec, scope.owns(view.service(each.serviceId)?.spec)),
+  });
+  const config = (each: Config): Config =>
+    scope.mayUse(each.spec)
+      ? each
+      : { ...each, revisions: each.revisions.map((revision) => ({ ...revision, data: Buffer.alloc(0) })) };
+  const one = <T>(found: T | undefined, hide: (object: T) => T) => found && hide(found);
+  // without the store's other methods
+  return {
+    nodes: () => view.nodes(),
+    node: (id) => view.node(id),
+    networks: () => view.networks(),
+    network: (id) => view.network(id),
+    secrets: () => view.secrets(),
+    of: (kind) => view.of(kind),
+    serviceByName: (name) => one(view.serviceByName(name), service),
+    cluster: () => hideCluster(view.cluster()),
+    services: () => view.services().map(service),
+    service: (id) => one(view.service(id), service),
+    tasks: () => view.tasks().map(task),
+    task: (id) => one(view.task(id), task),
+    tasksOfService: (id) => view.tasksOfService(id).map(task),
+    configs: () => view.configs().map(config),
+  };
+}
+
+function hideCluster(cluster: Cluster): Cluster {
+  const { rootCa, spec } = cluster;
+  return {
+    ...cluster,
+    unlockKey: "",
+    networkKeys: [],
+    spec: spec?.logDriver
+      ? { ...spec, logDriver: { ...spec.logDriver, options: hideValues(spec.logDriver.options) } }
+      : spec,
+    rootCa: rootCa && {
+      ...rootCa,
+      key: Buffer.alloc(0),
+      workerToken: HIDDEN,
+      managerToken: HIDDEN,
+      rotation: rootCa.rotation && {
+        ...rootCa.rotation,
+        key: Buffer.alloc(0),
+        workerToken: "",
+        managerToken: "",
+      },
+    },
+  };
+}
+
+function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
+  const container = { ...spec.container!, registryAuth: undefined };
+  if (isOwn) return { ...spec, container };
+  return {
+    ...spec,
+    logDriver: spec.logDriver && { ...spec.logDriver, options: hideValues(spec.logDriver.options) },
+    container: {
+      ...container,
+      env: hideEnv(container.env),
+      command: hideWords(container.command),
+      args: hideWords(container.args),
+      healthcheck: hideCheck(container.healthcheck),
+      mounts: hideMounts(container.mounts),
+    },
+  };
+}
+
+/** A container as a user sees it. It is made of the fields that are known to have no secrets. */
+export function redactedContainer(container: Container): Container {
+  const { id, name, createdNanos, imageId, image, state, endpoints, ports, restartCount, networks } =
+    container;
+  const spec = container.spec!;
+  const { tty, labels, resources, restart, networkMode, readOnly, exposedPorts, security } = spec;
+  return Container.fromPartial({
+    ...{ id, name, createdNanos, imageId, image, endpoints, ports, restartCount, networks },
+    state: { ...state, healthLog: [] },
+    path: HIDDEN,
+    hostname: container.hostname,
+    mounts: hideMounts(container.mounts),
+    mergedEnv: hideEnv(container.mergedEnv),
+    mergedLabels: container.mergedLabels,
+    mergedExposedPorts: container.mergedExposedPorts,
+    mergedHealthcheck: hideCheck(container.mergedHealthcheck),
+    spec: ContainerSpec.fromPartial({
+      ...{ tty, labels, resources, restart, networkMode, readOnly, exposedPorts, security },
+      image: spec.image,
+      ports: spec.ports,
+      networks: spec.networks,
+      mounts: hideMounts(spec.mounts),
+      log: { driver: spec.log?.driver ?? "" },
+    }),
+  });
+}

@@ -1,0 +1,197 @@
+import type {
+  ContainerSpec,
+  NetworkAttachmentConfig,
+  PortConfig,
+  SecretReference,
+  ServiceSpec,
+  TaskSpec,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
+import type { Scope } from "./scope.ts";
+
+/** Those that every container has. Services add them again after dropping ALL. */
+const CAPABILITIES =
+  /^(CAP_)?(AUDIT_WRITE|CHOWN|DAC_OVERRIDE|FOWNER|FSETID|KILL|MKNOD|NET_BIND_SERVICE|NET_RAW|SETFCAP|SETGID|SETPCAP|SETUID|SYS_CHROOT)$/i;
+/** The other drivers write a container's output, as root, to any socket of the node. */
+const LOG_DRIVERS = /^(json-file|local|none)$/;
+const LOG_OPTIONS = /^(max-size|max-file|compress|tag|labels(-regex)?|env(-regex)?|mode|max-buffer-size)$/;
+const ULIMITS = /^(nofile|nproc|memlock|stack|core|fsize)$/;
+/** In a volume's name, templates whose values the user does not choose. */
+const PLAIN_TEMPLATE = /\{\{ ?\.(Task\.Slot|Task\.ID|Node\.ID|Node\.Hostname) ?\}\}/g;
+/** The ports of the API and between nodes, by default. */
+const CREEL_PORTS = [2375, 2376, 2377, 2378];
+const DATA_PATH_PORT = 4789;
+
+/** The limits that a deployer's containers may have. */
+export const RESOURCES: Allowed<Resources> = {
+  nanoCpus: true,
+  cpuShares: true,
+  cpuQuota: true,
+  cpuPeriod: true,
+  cpusetCpus: true,
+  cpusetMems: true,
+  memory: true,
+  memoryReservation: true,
+  memorySwap: true,
+  memorySwappiness: true,
+  pidsLimit: true,
+  blkioWeight: true,
+  ulimits: (ulimits) => only("the ulimit", ULIMITS)(ulimits.map(({ name }) => name)),
+};
+
+/**
+ * Names all in a service's spec that a deployer may not ask for. Ports and labels that `existing` has may stay: they give its
+ * containers no more rights.
+ */
+export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: ServiceSpec): string[] {
+  const isNew = ([name, value]: [string, string]) => existing?.labels[name] !== value;
+  const found = unlisted(spec, {
+    name: true,
+    mode: true,
+    update: true,
+    rollback: true,
+    absentSections: true,
+    emptySections: true,
+    imageByTag: true,
+    labels: (labels) => unlistedLabels(scope, Object.fromEntries(Object.entries(labels).filter(isNew))),
+    task: (task) => unlistedInTask(scope, task),
+    endpoint: (endpoint) =>
+      unlisted(endpoint, {
+        mode: true,
+        ports: (ports) => ports.flatMap((port) => inPort(scope, port, existing)),
+      }),
+  });
+  return [...new Set(found)];
+}
+
+/** Names all in a task's spec that gives its container more than the user's stacks have. */
+export function unlistedInTask(scope: Scope, task: TaskSpec): string[] {
+  return unlisted(task, {
+    restart: true,
+    placement: true,
+    forceUpdate: true,
+    container: (container) => inContainer(scope, container),
+    limits: (limits) => unlisted(limits, RESOURCES),
+    reservations: (reserved) =>
+      unlisted(reserved, { nanoCpus: true, memoryBytes: true, generic: true, named: true }),
+    networks: (networks) => networks.flatMap((network) => inAttachment(scope, network)),
+    logDriver: (driver) =>
+      unlisted(driver, {
+        name: only("the log driver", LOG_DRIVERS),
+        options: (options) => only("the log option", LOG_OPTIONS)(Object.keys(options)),
+      }),
+  });
+}
+
+function inContainer(scope: Scope, container: ContainerSpec): string[] {
+  const files = (kind: "secret" | "config") => (references: SecretReference[]) => {
+    const all = kind === "secret" ? scope.view.secrets() : scope.view.configs();
+    return references.flatMap(({ id, name }) => {
+      // one that a deployment is about to create has no id yet
+      const spec = id === "" ? { name, labels: {} } : all.find((object) => object.id === id)?.spec;
+      return scope.mayUse(spec) ? [] : `the ${kind} ${spec?.name ?? name}`;
+    });
+  };
+  return unlisted(container, {
+    image: true,
+    command: true,
+    args: true,
+    hostname: true,
+    env: true,
+    dir: true,
+    user: true,
+    groups: true,
+    tty: true,
+    openStdin: true,
+    readOnly: true,
+    stopSignal: true,
+    stopGracePeriod: true,
+    stopGracePeriodNanos: true,
+    healthcheck: true,
+    hosts: true,
+    dns: true,
+    init: true,
+    capDrop: true,
+    noNewPrivileges: true,
+    registryAuth: true,
+    shmSize: true,
+    labels: (labels) => unlistedLabels(scope, labels),
+    mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, mount)),
+    secrets: files("secret"),
+    configs: files("config"),
+    capAdd: only("the capability", CAPABILITIES),
+    ipcMode: only("ipc", /^(private|shareable|none)$/),
+    ulimits: RESOURCES.ulimits!,
+    // a container has a network of its own
+    sysctls: (sysctls) => only("the sysctl", /^net\.[\w.-]+$/)(Object.keys(sysctls).map(withoutParents)),
+    oomScoreAdj: (score) => (score < 0 ? ["a negative OOM score"] : []),
+  });
+}
+
+const withoutParents = (name: string) => name.replaceAll("..", "/../");
+
+function inMount(scope: Scope, mount: Mount): string[] {
+  const common = { type: true, target: true, readOnly: true } as const;
+  if (mount.type === "tmpfs")
+    return unlisted(mount, {
+      ...common,
+      tmpfsSize: true,
+      tmpfsMode: true,
+      tmpfsOptions: only("the tmpfs option", /^(exec|noexec|nosuid|nodev|[ug]id=\d+)$/),
+    });
+  if (mount.type !== "volume") return [`the ${mount.type} mount of ${mount.source}`];
+  return unlisted(mount, {
+    ...common,
+    noCopy: true,
+    subpath: true,
+    source: (name) => (ownsVolume(scope, name) ? [] : [`the volume ${name}`]),
+    volumeDriver: only("the volume driver", /^local$/),
+    volumeLabels: (labels) => unlistedLabels(scope, labels),
+  });
+}
+
+/** Whether the volume has a name of the user's stacks, and no service of another stack mounts it. */
+export function ownsVolume(scope: Scope, source: string): boolean {
+  const name = source.replace(PLAIN_TEMPLATE, "0");
+  if (!/^[\w.-]+$/.test(name) || !scope.ownsName(name)) return false;
+  const mounts = (spec: ServiceSpec | undefined) =>
+    spec?.task?.container?.mounts.some((mount) => mount.type === "volume" && mount.source === source);
+  return !scope.view.services().some(({ spec }) => mounts(spec) && !scope.owns(spec));
+}
+
+function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string[] {
+  return unlisted(attachment, {
+    aliases: true,
+    target: (target) => {
+      const { view } = scope;
+      // in the order in which the leader looks for it
+      const network = view.network(target) ?? view.networks().find(({ spec }) => spec?.name === target);
+      const spec = network?.spec ?? { name: target, labels: {} };
+      return scope.mayUse(spec) ? [] : [`the network ${spec.name}`];
+    },
+  });
+}
+
+function inPort(scope: Scope, port: PortConfig, existing: ServiceSpec | undefined): string[] {
+  const { view } = scope;
+  const dataPath = view.cluster().dataPathPort || DATA_PATH_PORT;
+  const ofNodes = view.nodes().flatMap(({ description }) => description?.port || []);
+  const taken = [...CREEL_PORTS, ...[dataPath, ...ofNodes].flatMap((each) => [each, each + 1])];
+  const check = (number: number) => {
+    const isKept = existing?.endpoint?.ports.some(
+      (other) => (other.publishedPort || other.awaitedPort) === number && other.protocol === port.protocol,
+    );
+    const isFree = number === 80 || number === 443 || (number >= 1024 && !taken.includes(number));
+    return isKept || isFree ? [] : [`the published port ${number}`];
+  };
+  return unlisted(port, {
+    name: true,
+    protocol: true,
+    targetPort: true,
+    publishMode: true,
+    hostIp: true,
+    publishedPort: check,
+    awaitedPort: check,
+  });
+}

@@ -1,0 +1,161 @@
+import { generateKeyPairSync } from "node:crypto";
+import { accessSync, constants, existsSync } from "node:fs";
+import { dirname } from "node:path";
+import { ROLES, type User, type UserCredentials } from "@creel/shared/api/users";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { packContext } from "../../config/context-archive.ts";
+import { withHosts } from "../../config/contexts.ts";
+import { writeAtomically } from "../../config/files.ts";
+import { type Context, forEachName } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { collect, parseDuration } from "../../options/values.ts";
+import { ago, humanDuration } from "../../output/format.ts";
+import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+
+interface AddOptions {
+  role: string;
+  stack?: string[];
+  output?: string;
+  expires?: number;
+  address?: string[];
+  replace?: boolean;
+}
+
+/** `creel user add` */
+export function add(command: Command, bind: Bind): void {
+  command
+    .argument("<name>")
+    .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).makeOptionMandatory())
+    .option("--stack <name>", "stack that a deployer may change; can be given several times", collect)
+    .option("-o, --output <file>", "context file to write; - for standard output (default: NAME.context)")
+    .option(
+      "--expires <duration>",
+      "lifetime of the certificate, such as 12h or 90d (default: 365d)",
+      seconds,
+    )
+    .option(
+      "--address <host[:port]>",
+      "where the user reaches a manager; can be given several times (default: the managers' own addresses)",
+      collect,
+    )
+    .option("--replace", "replace a user of this name, whose old file stops working")
+    .action(bind(addUser));
+  examples(
+    command,
+    "creel user add ci --role deployer --stack shop --output ci.context",
+    "creel user add anna --role viewer --expires 90d --address cluster.example.com",
+  );
+}
+
+async function addUser({ client, print, warn }: Context, name: string, o: AddOptions): Promise<void> {
+  const path = o.output ?? `${name}.context`;
+  if (path !== "-") checkWritable(path, o.replace ?? false);
+  else if (process.stdout.isTTY)
+    throw invalid("the context file is an archive: redirect the output, or name a file");
+  const { publicKey, privateKey } = generateKeyPairSync("ec", {
+    namedCurve: "P-256",
+    publicKeyEncoding: { type: "spki", format: "pem" },
+    privateKeyEncoding: { type: "pkcs8", format: "pem" },
+  });
+  const user = await client.call("POST /creel/users", {
+    body: {
+      Name: name,
+      Role: o.role,
+      Stacks: o.stack,
+      PublicKey: publicKey,
+      LifetimeSeconds: o.expires,
+      Addresses: o.address,
+      Replace: o.replace,
+    },
+  });
+  const file = await contextFile(user, privateKey);
+  if (path === "-") return void process.stdout.write(file);
+  try {
+    writeAtomically(path, file, 0o600);
+  } catch (error) {
+    throw invalid(
+      `${name} was added, but ${path} was not written: ${(error as Error).message}: add them again with --replace`,
+    );
+  }
+  print(`Added ${name} as ${describeRole(user)}, until ${user.ExpiresAt.slice(0, 10)}.`);
+  print(`${path} has their key: keep it like a password. They use it with`);
+  print(`  creel context import NAME ${path}    (or docker context import)`);
+  warn(`They must be able to reach one of: ${user.Hosts.join(", ")}`);
+}
+
+function checkWritable(path: string, replace: boolean): void {
+  if (existsSync(path) && !replace)
+    throw invalid(`${path} exists already: name another file with --output, or use --replace`);
+  try {
+    accessSync(dirname(path), constants.W_OK);
+  } catch (error) {
+    throw invalid(`cannot write ${path}: ${(error as Error).message}`);
+  }
+}
+
+/** An archive as `docker context export` writes it. Docker's client knows only the first manager. */
+function contextFile(user: UserCredentials, key: string): Promise<Buffer> {
+  const context = {
+    Name: user.Name,
+    Metadata: { Description: `${user.Name}, ${describeRole(user)}` },
+    Endpoints: {},
+  };
+  const tls = {
+    ca: Buffer.from(user.CACertificate),
+    cert: Buffer.from(user.Certificate),
+    key: Buffer.from(key),
+  };
+  return packContext(withHosts(context, user.Hosts), tls);
+}
+
+function describeRole({ Role, Stacks }: User): string {
+  return Stacks.length > 0 ? `${Role} of ${Stacks.join(", ")}` : Role;
+}
+
+function seconds(text: string): number {
+  const days = /^(\d{1,5})d$/.exec(text)?.[1];
+  const value = days === undefined ? Math.floor(parseDuration(text) / 1e9) : Number(days) * 86_400;
+  if (value < 1) throw new InvalidArgumentError("a duration of at least a second is needed (12h, 90d)");
+  return value;
+}
+
+const view: ListView<User> = {
+  fields: {
+    Name: (user) => user.Name,
+    Role: (user) => user.Role,
+    Stacks: (user) => user.Stacks.join(","),
+    CreatedAt: (user) => ago(user.CreatedAt),
+    ExpiresAt: (user) => user.ExpiresAt,
+    Expires: ({ ExpiresAt }) => {
+      const left = Date.parse(ExpiresAt) - Date.now();
+      return left > 0 ? `in ${humanDuration(left).toLowerCase()}` : "expired";
+    },
+  },
+  headings: { Name: "NAME", Role: "ROLE", Stacks: "STACKS", CreatedAt: "CREATED", Expires: "EXPIRES" },
+  columns: ["Name", "Role", "Stacks", "CreatedAt", "Expires"],
+  quiet: "Name",
+};
+
+/** `creel user ls` */
+export function ls(command: Command, bind: Bind): void {
+  listOptions(command, { trunc: false, quiet: "print only names" }).action(
+    bind(async ({ client, print }: Context, o: ListOptions) => {
+      for (const line of await formatList(await client.call("GET /creel/users"), view, o)) print(line);
+    }),
+  );
+  examples(command, "creel user ls", "creel user ls --format '{{.Name}} {{.ExpiresAt}}'");
+}
+
+/** `creel user rm` */
+export function rm(command: Command, bind: Bind): void {
+  command.argument("<name...>").action(
+    bind((context: Context, names: string[]) =>
+      forEachName(context, names, async (name) => {
+        await context.client.call("DELETE /creel/users/:name", { params: { name } });
+        return name;
+      }),
+    ),
+  );
+  examples(command, "creel user rm ci");
+}

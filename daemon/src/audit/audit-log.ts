@@ -1,0 +1,109 @@
+import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { AuditTopic } from "@creel/api";
+import { type Logger, messageOf } from "@creel/shared";
+import type { AuditEntry } from "@creel/shared/api/users";
+import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
+
+/** Each topic has a file of this size and the one before it: more than 10,000 entries. */
+const MAX_BYTES = 2 << 20;
+const TOPICS: AuditTopic[] = ["cluster", "node", "refused"];
+
+/** This node's entries, as lines of JSON. Topics have files of their own, so that many of one do not push out the others. */
+export class AuditLog {
+  readonly #dir: string;
+  readonly #logger: Logger;
+  readonly #maxBytes: number;
+  readonly #files = new Map<AuditTopic, { descriptor: number; size: number }>();
+  #error = "";
+
+  constructor(dir: string, logger: Logger, maxBytes = MAX_BYTES) {
+    this.#dir = dir;
+    this.#logger = logger;
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Never throws: a full disk must not keep an admin from making room. The entry then goes to creeld's log. */
+  add(topic: AuditTopic, entry: AuditEntry): void {
+    try {
+      const file = this.#fileOf(topic);
+      // the line break comes first, and so ends a line that a crash or a full disk has cut off
+      const line = Buffer.from(`\n${JSON.stringify(entry)}`);
+      for (let written = 0; written < line.length; ) written += writeSync(file.descriptor, line, written);
+      file.size += line.length;
+      this.#error = "";
+    } catch (error) {
+      this.#error = messageOf(error);
+      this.#logger.warn({ error: this.#error, entry }, "could not write to the audit log");
+    }
+  }
+
+  /** The newest entries that match, oldest first. */
+  async read({ since, user, limit }: AuditRequest): Promise<AuditEntry[]> {
+    const found: AuditEntry[] = [];
+    for (const topic of TOPICS) {
+      const end = found.length + limit;
+      for (const name of [`${topic}.log`, `${topic}.log.1`]) {
+        if (found.length === end) break;
+        const lines = (await readIfThere(join(this.#dir, name))).split("\n");
+        for (let i = lines.length - 1; i >= 0 && found.length < end; i--) {
+          const entry = parseEntry(lines[i]!);
+          if (entry && Date.parse(entry.Time) >= since && (user === "" || entry.User === user))
+            found.push(entry);
+        }
+      }
+    }
+    return newest(found.reverse(), limit);
+  }
+
+  /** For `docker info`. */
+  warnings(): string[] {
+    return this.#error === "" ? [] : [`WARNING: the audit log cannot be written: ${this.#error}`];
+  }
+
+  close(): void {
+    for (const { descriptor } of this.#files.values()) closeSync(descriptor);
+    this.#files.clear();
+  }
+
+  #fileOf(topic: AuditTopic): { descriptor: number; size: number } {
+    const path = join(this.#dir, `${topic}.log`);
+    const open = this.#files.get(topic);
+    if (open && open.size < this.#maxBytes) return open;
+    if (open) {
+      this.#files.delete(topic);
+      closeSync(open.descriptor);
+      renameSync(path, `${path}.1`);
+    }
+    mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
+    const descriptor = openSync(path, "a", 0o600);
+    const file = { descriptor, size: fstatSync(descriptor).size };
+    this.#files.set(topic, file);
+    return file;
+  }
+}
+
+/** The last `limit` entries by their time. */
+export function newest(entries: AuditEntry[], limit: number): AuditEntry[] {
+  return entries.toSorted((a, b) => Date.parse(a.Time) - Date.parse(b.Time)).slice(-limit);
+}
+
+/** Undefined for a line that is no entry. */
+export function parseEntry(line: string): AuditEntry | undefined {
+  try {
+    const entry = JSON.parse(line) as AuditEntry;
+    return Number.isNaN(Date.parse(entry.Time)) ? undefined : entry;
+  } catch {
+    return undefined;
+  }
+}
+
+async function readIfThere(path: string): Promise<string> {
+  try {
+    return await readFile(path, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return "";
+    throw error;
+  }
+}

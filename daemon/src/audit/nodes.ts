@@ -1,0 +1,82 @@
+import { type Manager, nodeAddress } from "@creel/manager";
+import { createPromiseClient, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import type { Audit, AuditEntry } from "@creel/shared/api/users";
+import { levelOf } from "@creel/shared/features";
+import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type AuditRequest,
+  NodeAuditClient,
+  type NodeAuditServer,
+  NodeAuditService,
+} from "@creel/shared/gen/cluster/v1/users.ts";
+import { connect, type IdentitySource, type NodeServer } from "@creel/shared/tls";
+import { type AuditLog, newest, parseEntry } from "./audit-log.ts";
+
+const TIMEOUT_MS = 10_000;
+const AT_ONCE = 16;
+
+/** Lets managers read this node's audit log. */
+export function serveAudit(server: NodeServer, log: AuditLog): void {
+  const service: NodeAuditServer = {
+    read: ({ request }, done) =>
+      log.read(request).then(
+        (entries) => done(null, { entries: entries.map((entry) => JSON.stringify(entry)) }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+  };
+  server.add(NodeAuditService, service, { read: [NodeRole.NODE_ROLE_MANAGER] });
+}
+
+/** The newest entries of all nodes. Those that cannot be asked are named. */
+export async function readAllNodes(
+  manager: Manager,
+  identity: IdentitySource,
+  own: AuditLog,
+  request: AuditRequest,
+): Promise<Audit> {
+  const turns = new Semaphore(AT_ONCE);
+  const audit: Audit = { Entries: await own.read(request), Warnings: [] };
+  const add = async (node: Node) => {
+    const name = node.description?.hostname || node.id;
+    const found = await turns.run(() => readNode(node, identity, request));
+    if (typeof found === "string") audit.Warnings.push(`the entries of ${name} are missing: ${found}`);
+    // a node speaks only for itself
+    else
+      audit.Entries = newest(
+        [...audit.Entries, ...found.map((entry) => ({ ...entry, Node: name }))],
+        request.limit,
+      );
+  };
+  const others = manager
+    .view()
+    .nodes()
+    .filter(({ id }) => id !== manager.nodeId);
+  await Promise.all(others.map(add));
+  audit.Warnings.sort();
+  return audit;
+}
+
+/** A node's entries, or why they cannot be had. */
+async function readNode(
+  node: Node,
+  identity: IdentitySource,
+  request: AuditRequest,
+): Promise<AuditEntry[] | string> {
+  const addr = nodeAddress(node);
+  if (node.status?.state === NodeState.NODE_STATE_DOWN || addr === "") return "it is down";
+  if (levelOf(node) < 2) return "its release keeps none";
+  const client = connect(NodeAuditClient, addr, identity, { nodeId: node.id });
+  try {
+    const { entries } = await createPromiseClient<NodeAuditServer>(
+      client,
+      NodeAuditService,
+      addr,
+      TIMEOUT_MS,
+    ).read(request);
+    return entries.slice(-request.limit).flatMap((line) => parseEntry(line) ?? []);
+  } catch (error) {
+    return messageOf(error);
+  } finally {
+    client.close();
+  }
+}

@@ -1,0 +1,74 @@
+import { readFile } from "node:fs/promises";
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
+import { type Caller, clientSocket, type EngineBackend, type Identify, type Origin } from "@creel/api";
+
+const ENGINE_TIMEOUT_MS = 2_000;
+/** In /proc/PID/loginuid of a process that belongs to no login. */
+const NO_LOGIN = 4_294_967_295;
+/** sudo hides sshd's variables from what it starts, but has them itself. */
+const MAX_ANCESTORS = 4;
+
+/** Identifies the callers on creeld's own addresses, who are all admins: by their certificate, or by their account. */
+export function identifyAdmins(engine: EngineBackend): Identify {
+  const callers = new WeakMap<Socket, Caller>();
+  const callerOn = (socket: Socket): Caller => {
+    const from = socket.remoteAddress;
+    const name =
+      socket instanceof TLSSocket && socket.authorized
+        ? `${socket.getPeerCertificate().subject.CN ?? ""}`
+        : "";
+    let origin: Promise<Origin> | undefined;
+    // looked up only for connections that change something
+    const find = async () =>
+      from === undefined ? localOrigin(engine, socket) : { user: name || "unknown", via: "tcp", from };
+    return {
+      name,
+      role: "admin",
+      stacks: [],
+      via: from === undefined ? "local" : "tcp",
+      origin: () => (origin ??= find()),
+    };
+  };
+  return ({ socket }) => {
+    if (!callers.has(socket)) callers.set(socket, callerOn(socket));
+    return callers.get(socket)!;
+  };
+}
+
+/** The account at the other end of a UNIX socket, as the kernel has it. Root counts as the account that has logged in. */
+async function localOrigin({ engine }: EngineBackend, socket: Socket): Promise<Origin> {
+  try {
+    const { uid, pid } = await (
+      engine as never as { peerOf(...call: unknown[]): Promise<{ uid: number; pid: number }> }
+    ).peerOf(clientSocket(socket)!, { timeoutMs: ENGINE_TIMEOUT_MS });
+    const [login, command] = await Promise.all([ofProcess(pid, "loginuid"), ofProcess(pid, "cmdline")]);
+    const user = await accountName(uid === 0 && Number(login) !== NO_LOGIN ? Number(login) : uid);
+    return command.includes("dial-stdio")
+      ? { user, via: "ssh", from: await sshClient(pid) }
+      : { user, via: "socket" };
+  } catch {
+    // the client has left, or the engine does not answer
+    return { user: "unknown", via: "socket" };
+  }
+}
+
+async function sshClient(first: number): Promise<string | undefined> {
+  for (let pid = first, i = 0; pid > 1 && i < MAX_ANCESTORS; i++) {
+    const address = /(?:^|\0)SSH_CONNECTION=([\da-fA-F.:]{2,45}) /.exec(await ofProcess(pid, "environ"))?.[1];
+    if (address !== undefined) return address;
+    pid = Number(/^PPid:\s(\d+)/m.exec(await ofProcess(pid, "status"))?.[1]);
+  }
+  return undefined;
+}
+
+/** Empty if the process has ended. */
+function ofProcess(pid: number, file: string): Promise<string> {
+  return readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+}
+
+async function accountName(uid: number): Promise<string> {
+  const accounts = (await readFile("/etc/passwd", "utf8").catch(() => "")).split("\n");
+  const fields = accounts.map((line) => line.split(":")).find(([, , id]) => id === `${uid}`);
+  return fields?.[0] ?? `uid ${uid}`;
+}

@@ -1,0 +1,182 @@
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import { networkInterfaces } from "node:os";
+import { createServer, type Server, type TLSSocket } from "node:tls";
+import type { ApiContext } from "@creel/api";
+import { apiCertificate } from "@creel/manager";
+import { CreelError, messageOf, messageWithHint, systemRandom, type Timer } from "@creel/shared";
+import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { Guests } from "@creel/shared/tls";
+import { FailedHandshakes } from "./failed-handshakes.ts";
+import { UserSession } from "./session.ts";
+
+/** Connections that have not shown a user's certificate. The oldest makes room for a new one. */
+const MAX_GUESTS = 256;
+const MAX_GUEST_MS = 10_000;
+/** How long the port stays open after the last user is removed, to tell them so. */
+const LINGER_MS = 24 * 60 * 60_000;
+const RETRY_MS = 5_000;
+const TCP_KEEP_ALIVE_MS = 30_000;
+
+/** Where this manager listens for users, and the address that it advertises. */
+export interface UsersEndpoint {
+  host: string;
+  port: number;
+  advertised: string;
+}
+
+/** A manager's TLS port for users. It is open only while the cluster has some. */
+export class UserListener {
+  readonly #context: ApiContext;
+  readonly #endpoint: UsersEndpoint;
+  readonly #guests: Guests;
+  readonly #failures: FailedHandshakes;
+  /** By the fingerprint of the user's certificate. */
+  readonly #sessions = new Map<string, UserSession>();
+  #directory: UserDirectory | undefined;
+  #server: Server | undefined;
+  /** What the server's certificate was made of. */
+  #certified = "";
+  #pending: Promise<void> = Promise.resolve();
+  #timer: Timer | undefined;
+  #error = "";
+
+  constructor(context: ApiContext, endpoint: UsersEndpoint) {
+    this.#context = context;
+    this.#endpoint = endpoint;
+    this.#guests = new Guests(context.clock, MAX_GUESTS, MAX_GUEST_MS);
+    this.#failures = new FailedHandshakes(context.clock);
+  }
+
+  /** For `docker info`. */
+  warnings(): string[] {
+    return this.#error === "" ? [] : [`WARNING: users cannot connect to this manager: ${this.#error}`];
+  }
+
+  /** Serves these users from now on, and no others. Undefined closes the port. Resolves when the port is as it should be. */
+  update(directory: UserDirectory | undefined): Promise<void> {
+    this.#directory = directory;
+    for (const [fingerprint, session] of this.#sessions)
+      if (!directory?.users.some((user) => user.fingerprint === fingerprint)) session.end();
+    this.#pending = this.#pending.then(() => this.#reconcile());
+    return this.#pending;
+  }
+
+  async #reconcile(): Promise<void> {
+    const { clock, logger } = this.#context;
+    const directory = this.#directory;
+    const again = (ms: number) => {
+      this.#timer = clock.after(ms, () => void this.update(this.#directory));
+    };
+    this.#timer?.cancel();
+    const openFor =
+      directory?.users.length === 0 ? directory.lastRemoval + LINGER_MS - clock.now() : undefined;
+    if (!directory || (openFor !== undefined && openFor <= 0)) return this.#close();
+    try {
+      await this.#open(directory);
+      this.#error = "";
+      if (openFor !== undefined) again(openFor);
+    } catch (error) {
+      if (this.#error === "") logger.error({ error: messageOf(error) }, "cannot serve users; retrying");
+      this.#error = messageOf(error);
+      again(RETRY_MS);
+    }
+  }
+
+  async #open(directory: UserDirectory): Promise<void> {
+    const { caCertificate: ca, caKey } = directory;
+    const hosts = this.#hosts(directory);
+    const certified = JSON.stringify([ca, hosts]);
+    if (this.#server && certified === this.#certified) return;
+    const own = await apiCertificate(
+      { certificate: ca, key: caKey },
+      hosts,
+      this.#context.clock.now(),
+      systemRandom,
+    );
+    const secure = { ...own, ca, minVersion: "TLSv1.3" as const };
+    if (this.#server) this.#server.setSecureContext(secure);
+    else {
+      // who is no user gets a sentence in place of a TLS alert
+      const options = { requestCert: true, rejectUnauthorized: false, noDelay: true };
+      const server = createServer({ ...secure, ...options }, (socket) => this.#admit(socket));
+      server.prependListener("connection", (socket: Socket) => this.#greet(socket));
+      server.on("tlsClientError", (_, socket) => socket.destroy());
+      const { host, port } = this.#endpoint;
+      await once(server.listen({ host, port }), "listening");
+      // a connection that cannot be accepted, for lack of file descriptors, does not end the listener
+      server.on("error", () => {});
+      this.#server = server;
+    }
+    this.#certified = certified;
+  }
+
+  #close(): void {
+    this.#server?.close();
+    this.#server = undefined;
+    this.#error = "";
+    this.#guests.closeAll();
+  }
+
+  /** All names under which users may know this manager. */
+  #hosts({ users }: UserDirectory): string[] {
+    const { advertised } = this.#endpoint;
+    const local = Object.values(networkInterfaces()).flatMap((addresses) =>
+      (addresses ?? []).filter(({ family }) => family === "IPv4").map(({ address }) => address),
+    );
+    const named = users.flatMap(({ hosts }) => hosts);
+    return [...new Set([advertised, this.#context.hostname(), "localhost", ...local, ...named])].sort();
+  }
+
+  #greet(socket: Socket): void {
+    const address = socket.remoteAddress ?? "";
+    if (!this.#failures.begin(address)) return void socket.destroy();
+    this.#guests.add(socket);
+  }
+
+  #admit(socket: TLSSocket): void {
+    socket.on("error", () => socket.destroy());
+    const user = this.#userOf(socket);
+    if (typeof user === "string") {
+      this.#refuse(socket, user);
+      return;
+    }
+    this.#guests.release(socket);
+    this.#failures.succeeded(socket.remoteAddress ?? "");
+    // attached clients close their side and read on
+    socket.allowHalfOpen = true;
+    socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
+    const { fingerprint } = user;
+    const session =
+      this.#sessions.get(fingerprint) ??
+      new UserSession(user, this.#context, () => this.#sessions.delete(fingerprint));
+    this.#sessions.set(fingerprint, session);
+    session.add(socket).catch((error: unknown) => {
+      this.#context.logger.error({ user: user.name, error: messageOf(error) }, "cannot serve a user");
+      session.end();
+    });
+  }
+
+  /** The user whose very certificate the client has proved to have, or why there is none. */
+  #userOf(socket: TLSSocket): User | string {
+    const { fingerprint256, subject } = socket.getPeerCertificate();
+    if (fingerprint256 === undefined) return "the client has sent no certificate";
+    const users = this.#directory?.users ?? [];
+    const user = users.find(({ fingerprint }) => fingerprint === fingerprint256);
+    if (user && user.expiresAt > this.#context.clock.now()) return user;
+    if (user)
+      return `the certificate of the user ${user.name} expired at ${new Date(user.expiresAt).toISOString()}`;
+    if (!socket.authorized) return "the client's certificate is not that of a user of this cluster";
+    const isReplaced = users.some(({ name }) => name === subject.CN);
+    return `the user ${subject.CN} ${isReplaced ? "has a newer certificate" : "was removed"}`;
+  }
+
+  /** Answers without reading the request, so that nothing of the API is open to strangers. */
+  #refuse(socket: TLSSocket, reason: string): void {
+    const error = new CreelError("not_a_user", { node: this.#context.hostname(), reason });
+    const body = JSON.stringify({ message: messageWithHint(error) });
+    const head = `HTTP/1.1 401 Unauthorized\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n`;
+    // clients take no response before their request
+    socket.once("data", (start: Buffer) => socket.end(start.includes("HEAD /") ? head : head + body));
+  }
+}

@@ -1,0 +1,81 @@
+import type { Server } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { type Api, type ApiContext, type Caller, createApi, limitedContext } from "@creel/api";
+import type { Timer } from "@creel/shared";
+import type { User } from "@creel/shared/gen/cluster/v1/users.ts";
+
+/** Of one user to one manager. */
+const MAX_CONNECTIONS = 256;
+/** How long a user's API is kept without connections: a client's requests build on each other. */
+const IDLE_MS = 5 * 60_000;
+
+/**
+ * One user's connections to this manager, and the API that serves them. Each user has an API of their own, so that they share
+ * no builds or sessions, and a limited user's routes never get the whole engine or cluster.
+ */
+export class UserSession {
+  readonly user: User;
+  readonly #context: ApiContext;
+  readonly #onEnd: () => void;
+  readonly #sockets = new Set<TLSSocket>();
+  readonly #served: Promise<{ api: Api; server: Server }>;
+  #timer: Timer | undefined;
+  #hasEnded = false;
+
+  /** `onEnd` is called once: when the user has been idle or has expired, or at {@link end}. */
+  constructor(user: User, context: ApiContext, onEnd: () => void) {
+    this.user = user;
+    this.#context = context;
+    this.#onEnd = onEnd;
+    this.#served = this.#serve();
+  }
+
+  /** Serves a connection on which the user has shown their certificate. */
+  async add(socket: TLSSocket): Promise<void> {
+    if (this.#sockets.size >= MAX_CONNECTIONS) return void socket.destroy();
+    this.#sockets.add(socket);
+    socket.once("close", () => {
+      this.#sockets.delete(socket);
+      this.#plan();
+    });
+    this.#plan();
+    const { server } = await this.#served;
+    if (!socket.destroyed) server.emit("connection", socket);
+  }
+
+  /** Ends all of the user's connections at once, and with them their builds, logs and terminals. */
+  end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#timer?.cancel();
+    for (const socket of this.#sockets) socket.destroy();
+    this.#served.then(({ api }) => api.close(0)).catch(() => {});
+    this.#onEnd();
+  }
+
+  async #serve(): Promise<{ api: Api; server: Server }> {
+    const { name, stacks } = this.user;
+    const role = this.user.role === "admin" || this.user.role === "deployer" ? this.user.role : "viewer";
+    const context = role === "admin" ? this.#context : limitedContext(this.#context, { name, role, stacks });
+    const api = await createApi(context);
+    const server = api.server({
+      identify: ({ socket }): Caller => ({
+        ...{ name, role, stacks, via: "tcp" },
+        origin: async () => ({ user: name, via: "tls", from: socket.remoteAddress }),
+      }),
+    });
+    // it gets its connections from us, but enforces its time limits only from this event on
+    server.emit("listening");
+    return { api, server };
+  }
+
+  #plan(): void {
+    this.#timer?.cancel();
+    if (this.#hasEnded) return;
+    const { clock } = this.#context;
+    const left = this.user.expiresAt - clock.now();
+    if (left <= 0) this.end();
+    else if (this.#sockets.size === 0) this.#timer = clock.after(IDLE_MS, () => this.end());
+    else this.#timer = clock.after(left, () => this.#plan());
+  }
+}

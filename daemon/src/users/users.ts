@@ -1,0 +1,70 @@
+import { isIP } from "node:net";
+import type { ClusterBackend, NewUserRequest, UsersBackend } from "@creel/api";
+import { withoutUser, withUser } from "@creel/manager";
+import { type Clock, CreelError, isCreelError, type Random } from "@creel/shared";
+import type { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
+
+/** How often a change is tried while others change the users too. */
+const ATTEMPTS = 10;
+
+/** Where a manager serves users: on the port after the one for nodes. `addr` is host:port. */
+export function usersAddress(addr: string): { host: string; port: number } {
+  const at = addr.lastIndexOf(":");
+  return { host: addr.slice(0, at), port: Number(addr.slice(at + 1)) + 1 };
+}
+
+/** Adds and removes the cluster's users. `settled` resolves when this manager's port has followed a change. */
+export function createUsers(
+  cluster: ClusterBackend,
+  tools: { clock: Clock; random: Random },
+  settled: () => Promise<void>,
+): UsersBackend {
+  const currentView = () => cluster.view({ linearizable: true });
+
+  async function change<T extends { directory: UserDirectory }>(
+    make: (view: Awaited<ReturnType<typeof currentView>>) => Promise<T>,
+  ): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      const view = await currentView();
+      const made = await make(view);
+      try {
+        await cluster.control(write([USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT)]));
+        await settled();
+        return made;
+      } catch (error) {
+        if (attempt === ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
+      }
+    }
+  }
+
+  return {
+    async add({ addresses, ...request }: NewUserRequest) {
+      await cluster.view();
+      const managers = cluster.remoteManagers().map(({ addr }) => usersAddress(addr));
+      const given = addresses.map((address) => parseAddress(address, managers[0]!.port));
+      const hosts = given.map(({ host }) => host);
+      const { directory, user, certificate } = await change((view) =>
+        withUser(directoryOf(view), view.cluster(), { ...request, hosts }, tools),
+      );
+      const urls = (given.length > 0 ? given : managers).map(
+        ({ host, port }) => `tcp://${isIP(host) === 6 ? `[${host}]` : host}:${port}`,
+      );
+      return { user, certificate, ca: directory.caCertificate, urls };
+    },
+    async remove(name) {
+      await change(async (view) => ({ directory: withoutUser(directoryOf(view), name, tools.clock.now()) }));
+    },
+  };
+}
+
+function parseAddress(address: string, defaultPort: number): { host: string; port: number } {
+  const [, bracketed, plain, digits] =
+    /^(?:tcp:\/\/)?(?:\[([^\]]+)\]|([^:]+))(?::(\d{1,5}))?$/.exec(address) ?? [];
+  const [host, port] = [bracketed ?? plain, Number(digits ?? defaultPort)];
+  if (host !== undefined && port >= 1 && port <= 65_535) return { host, port };
+  throw new CreelError("invalid_parameter", {
+    message: `invalid address "${address}": use HOST or HOST:PORT`,
+  });
+}

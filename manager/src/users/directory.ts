@@ -1,0 +1,85 @@
+import { createHash, X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
+import { type Clock, CreelError, type Random } from "@creel/shared";
+import { ROLES } from "@creel/shared/api/users";
+import type { Cluster } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { DIRECTORY_ID } from "@creel/shared/kinds/users";
+import { newRoot } from "../ca/certificates.ts";
+import { invalid } from "../control/validation.ts";
+import { userCertificate } from "./certificates.ts";
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+const MAX_LIFETIME_MS = 10 * 365 * DAY_MS;
+const MAX_USERS = 500;
+const MAX_STACKS = 100;
+const MAX_HOSTS = 10;
+const USER_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,62}$/;
+const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+const HOST_NAME = /^[a-zA-Z0-9][a-zA-Z0-9.-]{0,252}$/;
+
+/** A user to add. */
+export interface NewUser extends Pick<User, "name" | "role" | "stacks" | "hosts"> {
+  /** PEM */
+  publicKey: string;
+  lifetimeMs: number;
+  replace: boolean;
+}
+
+/** The directory with one more user, and the user's certificate. */
+export async function withUser(
+  existing: UserDirectory | undefined,
+  cluster: Cluster,
+  request: NewUser,
+  { clock, random }: { clock: Clock; random: Random },
+): Promise<{ directory: UserDirectory; user: User; certificate: string }> {
+  check(request);
+  const { name, role, hosts, publicKey } = request;
+  const others = (existing?.users ?? []).filter((user) => user.name !== name);
+  if (others.length !== (existing?.users.length ?? 0) && !request.replace)
+    throw new CreelError("user_name_taken", { name });
+  if (others.length >= MAX_USERS) throw invalid(`a cluster can have ${MAX_USERS} users: remove one first`);
+  const now = clock.now();
+  const rootDigest = createHash("sha256").update(cluster.rootCa!.certificate).digest("hex");
+  let directory = existing;
+  if (!directory || (directory.users.length === 0 && directory.rootDigest !== rootDigest)) {
+    const { certificate: caCertificate, key: caKey } = await newRoot(cluster.id, now, random);
+    directory = UserDirectory.fromPartial({ id: DIRECTORY_ID, caCertificate, caKey, rootDigest });
+  }
+  // certificates count in seconds
+  const expiresAt = Math.ceil((now + request.lifetimeMs) / 1000) * 1000;
+  const ca = { certificate: directory.caCertificate, key: directory.caKey };
+  const certificate = await userCertificate(ca, name, publicKey, expiresAt, now, random);
+  const fingerprint = new X509Certificate(certificate).fingerprint256;
+  const stacks = [...new Set(request.stacks)].sort();
+  const user = { name, role, stacks, hosts, fingerprint, createdAt: now, expiresAt };
+  return { directory: { ...directory, users: [...others, user] }, user, certificate };
+}
+
+/** The directory without a user. */
+export function withoutUser(directory: UserDirectory | undefined, name: string, now: number): UserDirectory {
+  const users = directory?.users.filter((user) => user.name !== name) ?? [];
+  if (!directory || users.length === directory.users.length) throw new CreelError("no_such_user", { name });
+  return { ...directory, users, lastRemoval: now };
+}
+
+function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
+  if (!USER_NAME.test(name))
+    throw invalid(`invalid user name "${name}": use letters, digits and the signs _ . @ -, at most 63`);
+  if (!ROLES.some((known) => known === role))
+    throw invalid(`unknown role "${role}": use viewer, deployer or admin`);
+  if (role === "deployer" && stacks.length === 0)
+    throw invalid("a deployer needs a stack to deploy: name it with --stack");
+  if (role !== "deployer" && stacks.length > 0)
+    throw invalid(`only a deployer is limited to stacks: the role ${role} is for the whole cluster`);
+  if (stacks.length > MAX_STACKS) throw invalid(`a deployer can have at most ${MAX_STACKS} stacks`);
+  for (const stack of stacks)
+    if (!STACK_NAME.test(stack))
+      throw invalid(`invalid stack name "${stack}": use letters, digits and the signs _ . -, at most 63`);
+  if (hosts.length > MAX_HOSTS) throw invalid(`a user can have at most ${MAX_HOSTS} addresses of managers`);
+  for (const host of hosts)
+    if (!isIP(host) && !HOST_NAME.test(host))
+      throw invalid(`invalid address "${host}": use a host name or an IP address, with or without a port`);
+  if (!(lifetimeMs >= 1000 && lifetimeMs <= MAX_LIFETIME_MS))
+    throw invalid("a user's certificate must last between a second and ten years");
+}

@@ -1,0 +1,83 @@
+import { maybe, type Static, Type } from "./schema.ts";
+
+/** What a user may do, least first. */
+export const ROLES = ["viewer", "deployer", "admin"] as const;
+export type Role = (typeof ROLES)[number];
+
+/** The label by which an admin lets the deployers of other stacks use a network, secret or config: their names, with commas. */
+export const SHARED_LABEL = "creel.stacks";
+
+export const UserCreateSchema = Type.Object({
+  Name: Type.String(),
+  Role: Type.String(),
+  Stacks: maybe(Type.Array(Type.String())),
+  /** The key of the user's certificate, PEM. The private key stays with the client. */
+  PublicKey: Type.String({ maxLength: 4096 }),
+  /** Default: a year. */
+  LifetimeSeconds: maybe(Type.Integer()),
+  /** HOST or HOST:PORT at which the user reaches managers. Default: the addresses that they advertise. */
+  Addresses: maybe(Type.Array(Type.String({ maxLength: 300 }))),
+  /** Replaces a user of that name, whose certificate is refused from then on. */
+  Replace: maybe(Type.Boolean()),
+});
+
+export interface User {
+  Name: string;
+  Role: Role;
+  /** Those that a deployer may change. */
+  Stacks: string[];
+  /** RFC 3339 */
+  CreatedAt: string;
+  /** RFC 3339 */
+  ExpiresAt: string;
+}
+
+/** What a new user needs to connect, besides the private key. */
+export interface UserCredentials extends User {
+  /** PEM */
+  Certificate: string;
+  /** PEM: the CA of the managers' API. */
+  CACertificate: string;
+  /** The managers, each as `tcp://HOST:PORT`. */
+  Hosts: string[];
+}
+
+/** A request that changed something, or was refused. */
+export interface AuditEntry {
+  /** RFC 3339 */
+  Time: string;
+  /** A user of the cluster, the common name of another certificate, or an account of the node. */
+  User: string;
+  /** `tls`: a user of the cluster. `socket`, `ssh`: an account of the node. `tcp`: an address of creeld's `--host`. */
+  Via: string;
+  /** The client's address, where it has one. */
+  From?: string;
+  /** The host name of the node that was asked. */
+  Node: string;
+  /** For example `service update`. */
+  Action: string;
+  /** The name of what it was about; may be empty. */
+  Object: string;
+  /** What was changed, or why it was refused. Never a secret or the value of a variable. */
+  Detail?: string;
+  /** `ok`, `refused`, or `failed`. A stream counts as `ok` once it has begun. */
+  Result: "ok" | "refused" | "failed";
+}
+
+export interface Audit {
+  /** Oldest first. */
+  Entries: AuditEntry[];
+  /** The nodes whose entries are missing, each with the cause. */
+  Warnings: string[];
+}
+
+export interface UserRoutes {
+  /** Lists the cluster's users. */
+  "GET /creel/users": { response: User[] };
+  /** Adds a user, and signs a certificate for their key. */
+  "POST /creel/users": { body: Static<typeof UserCreateSchema>; response: UserCredentials; status: 201 };
+  /** Removes a user. All managers end the user's connections. */
+  "DELETE /creel/users/:name": { status: 204 };
+  /** Who has changed what: on a manager the newest entries of all nodes, otherwise of this node. */
+  "GET /creel/audit": { query: { since?: string; user?: string; limit?: number }; response: Audit };
+}
