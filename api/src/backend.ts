@@ -137,7 +137,7 @@ export interface ClusterView {
 
 /**
  * What the API needs of the cluster; the daemon implements it with its manager and worker. All methods reject with
- * errors of the registry: `not_in_swarm`, `not_a_manager`, `worker_not_manager`, `no_leader`, ...
+ * Creel's errors: `not_in_swarm`, `not_a_manager`, `worker_not_manager`, `no_leader`, ...
  */
 export interface ClusterBackend {
   localState(): LocalNodeState;
@@ -226,7 +226,7 @@ export interface MetricsBackend {
   render(): Promise<{ contentType: string; text: string }>;
 }
 
-/** The gRPC services of creel-engine that the API uses. All methods reject with errors of the registry. */
+/** The gRPC services of creel-engine that the API uses. All methods reject with Creel's errors. */
 export interface EngineBackend {
   engine: PromiseClient<EngineServer>;
   images: PromiseClient<ImagesServer>;

@@ -3,7 +3,6 @@ import { hasLabel } from "@creel/shared/filters";
 import { booleanFilter, nameMatches, parseFilters } from "../src/http/filters.ts";
 import { fromNanos, parseTimestamp } from "../src/http/time.ts";
 import { isBefore } from "../src/http/version.ts";
-import { humanDuration } from "../src/map/duration.ts";
 
 describe("filters, times and versions", () => {
   it("parses filters in both formats", () => {
@@ -38,18 +37,5 @@ describe("filters, times and versions", () => {
   it("compares versions numerically", () => {
     assert.ok(isBefore("1.9", "1.24"));
     assert.ok(!isBefore("1.51", "1.51"));
-  });
-
-  it("formats durations like docker ps", () => {
-    assert.deepEqual([0, 1, 59, 61, 3599, 3700, 90_000, 20 * 86_400].map(humanDuration), [
-      "Less than a second",
-      "1 second",
-      "59 seconds",
-      "About a minute",
-      "59 minutes",
-      "About an hour",
-      "25 hours",
-      "2 weeks",
-    ]);
   });
 });

@@ -1,5 +1,6 @@
 import querystring from "node:querystring";
 import { CreelError } from "@creel/shared";
+import { durationInMillis } from "@creel/shared/duration";
 import { sizeInBytes } from "@creel/shared/text";
 
 /** What a node publishes. */
@@ -32,7 +33,6 @@ export interface BusOptions {
 
 const FILES = ["creds", "nkey", "tlscacert", "tlscert", "tlskey"] as const;
 const NAMES = [...FILES, "cluster", "publish", "stats-interval", "max-age", "max-size"];
-const UNITS: Record<string, number> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Parses the settings `bus` (URLs of the servers, separated by commas) and `bus-opts` (each NAME=VALUE). */
 export function busOptions(urls: string, entries: string[]): BusOptions {
@@ -114,9 +114,8 @@ function sourcesOf(text: string): Source[] {
 
 function duration(name: string, text: string): number {
   if (text === "0") return 0;
-  const parts = [...text.matchAll(/(\d{1,9})([smhd])/g)];
-  const total = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS[unit!]!, 0);
-  if (total <= 0 || total > 1e12 || parts.map(([part]) => part).join("") !== text)
+  const total = durationInMillis(text);
+  if (!total || total > 1e12)
     throw invalid(`${name}=${text}: use a duration, such as 10s, 24h or 7d, or 0 for none`);
   return total;
 }

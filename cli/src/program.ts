@@ -2,6 +2,7 @@ import { Command } from "commander";
 import { type Bind, fullName, loadCommand, loadLater } from "./command.ts";
 import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
 import type { GlobalOptions } from "./global-options.ts";
+import { VERSION } from "./version.ts";
 
 /**
  * The whole command line, in Docker's grammar. A command's file is loaded when the command is used or its help is shown.
@@ -17,7 +18,7 @@ export function makeProgram(): Command {
     .option("--tlscacert <file>", "CA certificate that signed the daemon's certificate")
     .option("--tlscert <file>", "certificate of the client")
     .option("--tlskey <file>", "key of the certificate")
-    .version("Creel version 0.1.0", "-v, --version")
+    .version(`Creel version ${VERSION}`, "-v, --version")
     .enablePositionalOptions()
     .showSuggestionAfterError()
     .exitOverride()

@@ -8,6 +8,7 @@ import { fullName, loadCommand } from "../src/command.ts";
 import { candidatesFor } from "../src/commands/completion/candidates.ts";
 import type { Context } from "../src/context.ts";
 import { makeProgram } from "../src/program.ts";
+import { VERSION } from "../src/version.ts";
 
 const creel = new URL("../../bin/creel", import.meta.url).pathname;
 
@@ -136,7 +137,7 @@ describe("bin/creel", function () {
   const run = (...args: string[]) =>
     spawnSync(creel, ["-H", "unix:///nowhere/creel.sock", ...args], { encoding: "utf8" });
   it("ends with docker's exit statuses", () => {
-    assert.equal(run("--version").stdout, "Creel version 0.1.0\n");
+    assert.equal(run("--version").stdout, `Creel version ${VERSION}\n`);
     assert.equal(run("ps", "--help").status, 0);
     assert.match(run("help", "service", "scale").stdout, /^Usage: creel service scale /);
     assert.match(run("help", "service", "nope").stderr, /unknown command 'nope'/);

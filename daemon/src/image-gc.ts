@@ -1,4 +1,5 @@
 import { type Clock, CreelError, type Logger, messageOf, type Timer } from "@creel/shared";
+import { durationInMillis } from "@creel/shared/duration";
 import type { EngineClient } from "@creel/worker";
 
 /** When images that no container uses are removed automatically. */
@@ -10,7 +11,6 @@ export interface ImageGcPolicy {
   intervalMs: number;
 }
 
-const UNITS: Record<string, number> = { s: 1, m: 60, h: 3600 };
 const DEFAULT_INTERVAL = "10m";
 
 /** Parses the setting `image-gc`, with entries like `max-age=720h`. Without entries, no images are removed. */
@@ -38,10 +38,8 @@ function invalid(message: string): CreelError {
 }
 
 function seconds(name: string, text: string): number {
-  const parts = [...text.matchAll(/(?<!\d)(\d+)([hms])/g)];
-  const total = parts.reduce((sum, [, number, unit]) => sum + Number(number) * (UNITS[unit ?? ""] ?? 0), 0);
-  if (total <= 0 || total > 1e9 || parts.map(([part]) => part).join("") !== text)
-    throw invalid(`${name}=${text}: use a duration, as 720h or 1h30m`);
+  const total = Math.ceil((durationInMillis(text) ?? 0) / 1000);
+  if (total <= 0 || total > 1e9) throw invalid(`${name}=${text}: use a duration, such as 30d or 1h30m`);
   return total;
 }
 

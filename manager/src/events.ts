@@ -7,6 +7,7 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { type Change, type ChangeSet, isFinished, type StoreView, type TaskRecord } from "./store/mod.ts";
 import { creationText, stopText, taskName } from "./why/format.ts";
 
@@ -46,12 +47,7 @@ export function eventsOf(changes: ChangeSet, view: () => StoreView): ClusterEven
       events.push({ sequence: sequence(), timeNanos, type, action, id, attributes });
     }
   };
-  add(
-    "node",
-    changes.nodes,
-    (node) => node.spec?.name || node.description?.hostname || node.id,
-    nodeDifferences,
-  );
+  add("node", changes.nodes, (node) => node.spec?.name || hostnameOf(node), nodeDifferences);
   add("service", changes.services, (service) => service.spec?.name ?? "", serviceDifferences);
   add(
     "network",

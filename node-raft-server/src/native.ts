@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { CreelError, type ErrorCode, messageOf, registry } from "@creel/shared";
+import { CreelError, ERRORS, type ErrorCode, messageOf } from "@creel/shared";
 import type { Peer, RaftStatus } from "./types.ts";
 
 export interface NativeOptions {
@@ -114,7 +114,7 @@ function addon(): Addon {
 
 /** Converts an error of the native side. */
 export function errorOf(code: string, text: string): CreelError {
-  return CreelError.withText(code in registry ? (code as ErrorCode) : "internal", text);
+  return CreelError.withText(code in ERRORS ? (code as ErrorCode) : "internal", text);
 }
 
 function load(): Addon {

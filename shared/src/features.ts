@@ -6,6 +6,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "./gen/creel/cluster/v1/objects.ts";
+import { hostnameOf } from "./node-name.ts";
 
 /** The feature level of this release, which nodes report. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
 export const FEATURE_LEVEL = 2;
@@ -103,7 +104,7 @@ export function nodesWithout(feature: Feature, nodes: Node[]): Node[] {
 /** Throws `managers_outdated` or `nodes_outdated` with the names of the nodes to upgrade, if one of the features needs that. */
 export function requireFeatures(features: Feature[], nodes: Node[]): void {
   for (const feature of features) {
-    const names = nodesWithout(feature, nodes).map(({ id, description }) => description?.hostname || id);
+    const names = nodesWithout(feature, nodes).map(hostnameOf);
     if (names.length === 0) continue;
     const code = feature.everywhere ? "nodes_outdated" : "managers_outdated";
     throw new CreelError(code, { what: feature.what, nodes: names.sort().join(", ") });

@@ -1,16 +1,69 @@
-import { CreelError } from "./errors/mod.ts";
+import { CreelError } from "./errors/error.ts";
 
 const PATH = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*$/;
 const HOST = /^(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::\d+)?$/;
 const TAG = /^\w[\w.-]{0,127}$/;
-const MAX_REPOSITORY = 255;
+const DIGEST = /^[a-z0-9+._-]+:[a-fA-F0-9]{32,}$/;
+const MAX_PATH = 255;
+
+/** An image's name with its parts. */
+export interface Reference {
+  /** `docker.io` for Docker Hub. */
+  domain: string;
+  path: string;
+  tag: string;
+  digest: string;
+}
+
+/** Splits a reference as it is written, without checking it. Parts that it does not have are undefined. */
+export function splitReference(ref: string): { repository: string; tag?: string; digest?: string } {
+  const [name = "", digest] = ref.split(/@(.*)/s);
+  // a colon before a slash belongs to the registry's port
+  const colon = name.lastIndexOf(":");
+  if (colon <= name.lastIndexOf("/")) return { repository: name, digest };
+  return { repository: name.slice(0, colon), tag: name.slice(colon + 1), digest };
+}
+
+/** The host of the registry with which a reference begins; undefined if it names none. */
+export function registryHostOf(ref: string): string | undefined {
+  const first = ref.slice(0, Math.max(ref.indexOf("/"), 0));
+  return /[.:A-Z]/.test(first) || first === "localhost" ? first : undefined;
+}
+
+/**
+ * Parses a reference as the docker client does: `alpine` is `docker.io/library/alpine`. Without a tag and a digest the tag is
+ * `latest`. Undefined if it is not valid.
+ */
+export function parseReference(ref: string): Reference | undefined {
+  const { repository, tag, digest } = splitReference(ref);
+  const host = registryHostOf(repository);
+  const path = host ? repository.slice(host.length + 1) : repository;
+  const domain = !host || host === "index.docker.io" ? "docker.io" : host;
+  if (path.length > MAX_PATH || !PATH.test(path) || !HOST.test(domain)) return undefined;
+  if ((tag !== undefined && !TAG.test(tag)) || (digest !== undefined && !DIGEST.test(digest)))
+    return undefined;
+  return {
+    domain,
+    path: domain === "docker.io" && !path.includes("/") ? `library/${path}` : path,
+    tag: tag ?? (digest ? "" : "latest"),
+    digest: digest ?? "",
+  };
+}
+
+/** The whole name: `docker.io/library/alpine:latest`. */
+export function formatReference({ domain, path, tag, digest }: Reference): string {
+  return `${domain}/${path}${tag && `:${tag}`}${digest && `@${digest}`}`;
+}
+
+/** The short name that `--build-context` uses: `alpine`, `alpine:3.20`. */
+export function familiarName(ref: string): string {
+  if (!parseReference(ref)) return ref;
+  return `${repositoryOf(ref)}${ref.slice(withoutTag(ref).length)}`.replace(/:latest$/, "");
+}
 
 /** An image reference without its tag and digest. */
 export function withoutTag(ref: string): string {
-  const [name = ""] = ref.split("@");
-  // a colon before a slash belongs to the registry's port
-  const colon = name.lastIndexOf(":");
-  return colon > name.lastIndexOf("/") ? name.slice(0, colon) : name;
+  return splitReference(ref).repository;
 }
 
 /** Replaces the tag of `name` with `tag`, which may be a digest; returns `name` unchanged if `tag` is empty. */
@@ -28,21 +81,16 @@ export function repositoryOf(ref: string): string {
 
 /** Checks a name for a new image, and returns it in its familiar form with a tag: `app` becomes `app:latest`. */
 export function newImageName(ref: string): string {
-  const invalid = () => new CreelError("invalid_reference", { ref });
   if (ref.includes("@"))
     throw new CreelError("invalid_parameter", { message: `build tag ${ref} cannot contain a digest` });
-  const repository = withoutTag(ref);
-  const tag = ref === repository ? "latest" : ref.slice(repository.length + 1);
-  const [first = "", ...rest] = repository.split("/");
-  const hasHost = rest.length > 0 && (/[.:A-Z]/.test(first) || first === "localhost");
-  const path = hasHost ? rest.join("/") : repository;
+  const reference = parseReference(ref);
+  if (reference) return `${repositoryOf(ref)}:${reference.tag}`;
+  const path = withoutTag(ref).slice((registryHostOf(ref)?.length ?? -1) + 1);
   if (PATH.test(path.toLowerCase()) && path !== path.toLowerCase())
     throw new CreelError("invalid_parameter", {
       message: `invalid reference format: repository name (${path}) must be lowercase`,
     });
-  if (!PATH.test(path) || (hasHost && !HOST.test(first)) || !TAG.test(tag)) throw invalid();
-  if (repository.length > MAX_REPOSITORY) throw invalid();
-  return `${repositoryOf(repository)}:${tag}`;
+  throw new CreelError("invalid_reference", { ref });
 }
 
 /** The full name of an image, with its registry and tag: `docker.io/library/busybox:latest` for `busybox`. */
@@ -52,8 +100,7 @@ export function fullName(ref: string): string {
 
 /** Whether the reference begins with the host of a registry. */
 export function hasRegistry(ref: string): boolean {
-  const [first = ""] = ref.split("/");
-  return ref.includes("/") && (/[.:]/.test(first) || first === "localhost");
+  return registryHostOf(ref) !== undefined;
 }
 
 /** Adds Docker's default tag to a reference without tag or digest. */
@@ -63,8 +110,7 @@ export function withDefaultTag(ref: string): string {
 
 /** The digest of `name:tag@digest`; undefined if it has none. */
 export function digestOf(ref: string): string | undefined {
-  const at = ref.indexOf("@");
-  return at === -1 ? undefined : ref.slice(at + 1);
+  return splitReference(ref).digest;
 }
 
 /** An image reference without its digest. */

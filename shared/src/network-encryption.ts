@@ -1,4 +1,5 @@
 import type { Network, Node } from "./gen/creel/cluster/v1/objects.ts";
+import { hostnameOf } from "./node-name.ts";
 
 /** Whether the user wants packets between nodes to be encrypted: `docker network create --opt encrypted`. */
 export function isEncryptionRequested({ spec }: Network): boolean {
@@ -12,9 +13,7 @@ export function canEncrypt({ description }: Pick<Node, "description">): boolean 
 
 /** Why packets of encrypted networks cannot be encrypted: the nodes that cannot do it; undefined if all can. */
 export function encryptionObstacle(nodes: Node[]): string | undefined {
-  const names = nodes
-    .filter((node) => !canEncrypt(node))
-    .map((node) => node.description?.hostname || node.id);
+  const names = nodes.filter((node) => !canEncrypt(node)).map(hostnameOf);
   if (names.length === 0) return undefined;
   const shown =
     names.length > 3 ? `${names.slice(0, 3).join(", ")} and ${names.length - 3} more` : names.join(", ");

@@ -32,7 +32,7 @@ type Translate = (error: unknown) => CreelError;
 type Method = MethodDefinition<unknown, unknown>;
 
 /**
- * Creates a client of one service over `client`. Calls reject with errors of the registry, into which `translate`
+ * Creates a client of one service over `client`. Calls reject with Creel's errors, into which `translate`
  * converts gRPC's; `target` names the server in them. Unary calls time out after `timeoutMs` (default:
  * `defaultTimeoutMs`). Streams end when their reader stops or `signal` aborts.
  */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { CreelError, fromGrpc, isCreelError, messageWithHint, registry, toGrpc } from "@creel/shared";
+import { CreelError, ERRORS, fromGrpc, isCreelError, messageWithHint, toGrpc } from "@creel/shared";
 
 describe("errors", () => {
   it("have the text with its parameters, and the HTTP status", () => {
@@ -29,7 +29,7 @@ describe("errors", () => {
     );
   });
   it("have a valid HTTP status", () => {
-    for (const [code, entry] of Object.entries(registry)) {
+    for (const [code, entry] of Object.entries(ERRORS)) {
       assert.ok(entry.status >= 300 && entry.status < 600, code);
     }
   });

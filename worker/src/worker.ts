@@ -3,7 +3,7 @@ import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { applyAssignments } from "./assignments.ts";
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
-import type { DispatcherConnector, Engine } from "./ports.ts";
+import type { DispatcherConnector, Engine } from "./dependencies.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";

@@ -55,7 +55,7 @@ export function pathOf(url: string): string {
   return url.split("?")[0]!.slice(0, MAX_LOGGED_PATH);
 }
 
-/** The registry's error for anything that a route throws. */
+/** Creel's error for anything that a route throws. */
 export function toCreelError(error: unknown): CreelError {
   if (isCreelError(error)) return error;
   const { statusCode, message } = error as FastifyError;

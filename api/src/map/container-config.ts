@@ -5,7 +5,7 @@ import { isAddress } from "./addresses.ts";
 import { CONFIG_ANNOTATION } from "./container-spec.ts";
 import { toDockerMount } from "./mounts.ts";
 import { isPort } from "./ports.ts";
-import { fromDevice, fromHealthcheck } from "./resources.ts";
+import { fromDevice, fromHealthcheck, fromUlimit } from "./resources.ts";
 
 /** The body of the request that created the container; empty if it was not created through the API. */
 export function originalBody(spec: ContainerSpec): CreateContainer {
@@ -120,9 +120,7 @@ export function toHostConfig(container: Container): Api.Container["HostConfig"] 
     MemorySwappiness: null,
     OomKillDisable: resources?.oomKillDisable ?? false,
     PidsLimit: resources?.pidsLimit || null,
-    Ulimits: listOrNull(
-      resources?.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
-    ),
+    Ulimits: listOrNull(resources?.ulimits.map(fromUlimit)),
     CpuCount: 0,
     CpuPercent: 0,
     IOMaximumIOps: 0,

@@ -1,11 +1,11 @@
 import { basename } from "node:path";
 import type * as Api from "@creel/shared/api/containers";
+import { humanDuration } from "@creel/shared/duration";
 import type { Container, ContainerState, Endpoint, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { fromNanos, nanosToSeconds } from "../http/time.ts";
 import { isAddress, macOrEmpty } from "./addresses.ts";
 import type { AtLeast } from "./at-least.ts";
 import { exposedPortsOf, networkModeOf, originalBody, toConfig, toHostConfig } from "./container-config.ts";
-import { humanDuration } from "./duration.ts";
 import { toGraphDriver } from "./graph-driver.ts";
 import { toPortList, toPortMap } from "./ports.ts";
 
@@ -75,8 +75,7 @@ export function namesOf({ name, linkNames }: Container): string[] {
 
 /** `STATUS` of `docker ps`. */
 function statusLine(state: ContainerState, nowMillis: number): string {
-  const ago = (nanos: string) =>
-    humanDuration((nowMillis - Number(BigInt(nanos || "0") / 1_000_000n)) / 1000);
+  const ago = (nanos: string) => humanDuration(nowMillis - Number(BigInt(nanos || "0") / 1_000_000n));
   const health =
     state.health === "starting"
       ? " (health: starting)"

@@ -2,6 +2,7 @@ import { CreelError } from "@creel/shared";
 import type { ReservedResource } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
 import type { GenericResource, NodeResources, Reservations } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { nonEmpty } from "./empty.ts";
 
 /** A node's generic resources in Docker's format; undefined if there are none. */
 export function toNodeGeneric(
@@ -57,10 +58,6 @@ export function fromReservedGeneric(resources: ReservedResource[]): Pick<Reserva
     generic: Object.fromEntries(all.map(({ kind, count }) => [kind, count])),
     named: all.filter(({ names }) => names.length > 0).map((each) => ({ ...each, count: each.names.length })),
   };
-}
-
-function nonEmpty(list: Api.GenericResource[]): Api.GenericResource[] | undefined {
-  return list.length > 0 ? list : undefined;
 }
 
 function toDiscrete(kind: string, count: number): Api.GenericResource {

@@ -1,15 +1,6 @@
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-
-/** Creel's own fields of a container spec: in the API, and as they are stored. */
-const CONTAINER_FIELDS = {
-  Privileged: "privileged",
-  Devices: "devices",
-  ShmSize: "shmSize",
-  PidMode: "pidMode",
-  IpcMode: "ipcMode",
-  UnmaskPaths: "unmaskPaths",
-} as const;
+import { keepOwnContainerFields } from "./service-container.ts";
 
 /**
  * Keeps the fields that Docker's API does not have if an update omits them, as clients that do not know them do. `null`
@@ -18,9 +9,7 @@ const CONTAINER_FIELDS = {
 export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: existing }: Service): void {
   const [container, before] = [spec.task?.container, existing?.task?.container];
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
-  if (container && before)
-    for (const [name, field] of Object.entries(CONTAINER_FIELDS))
-      if (!(name in sent)) Object.assign(container, { [field]: before[field] });
+  if (container && before) keepOwnContainerFields(container, sent, before);
   for (const [i, port] of (spec.endpoint?.ports ?? []).entries()) {
     if ("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {})) continue;
     const same = existing?.endpoint?.ports.find((other) => isSamePort(other, port));

@@ -1,7 +1,7 @@
+import { sizeText } from "@creel/shared/amounts";
 import type * as Api from "@creel/shared/api/images";
 import type { Progress, ProgressLine, PushedImage } from "@creel/shared/gen/engine/v1/engine.ts";
 
-const UNITS = ["B", "kB", "MB", "GB", "TB", "PB"];
 const BAR_WIDTH = 50;
 
 /** Converts the engine's progress to the JSON messages that Docker's clients read. */
@@ -46,20 +46,9 @@ function toAux({ tag, digest, size }: PushedImage) {
 
 /** The progress bar that dockerd sends as text: `[=====>     ]  1.2MB/3.4MB`. */
 export function progressBar(current: number, total: number): string {
-  const done = humanSize(current).padStart(8);
+  const done = sizeText(current, 1000, 4).padStart(8);
   if (total <= 0) return done;
   const filled = Math.min(BAR_WIDTH, Math.trunc((current / total) * 100) >> 1);
   const bar = `[${"=".repeat(filled)}>${" ".repeat(BAR_WIDTH - filled)}] `;
-  return current > total ? `${bar}${done}` : `${bar}${done}/${humanSize(total)}`;
-}
-
-/** A size in decimal units with four digits (HumanSize of go-units). */
-function humanSize(bytes: number): string {
-  let value = bytes;
-  let unit = 0;
-  while (value >= 1000 && unit < UNITS.length - 1) {
-    value /= 1000;
-    unit++;
-  }
-  return `${Number(value.toPrecision(4))}${UNITS[unit]}`;
+  return current > total ? `${bar}${done}` : `${bar}${done}/${sizeText(total, 1000, 4)}`;
 }

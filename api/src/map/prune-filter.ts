@@ -1,17 +1,14 @@
+import { durationInMillis } from "@creel/shared/duration";
 import { type Filters, hasLabel, labelsMatch } from "@creel/shared/filters";
 import { parseTimestamp } from "../http/time.ts";
 
 /** The filters of the routes that remove unused objects. */
 export const PRUNE_FILTERS = ["until", "label", "label!"] as const;
 
-const UNITS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
-/** Parses a time, or a Go duration before now ("24h", "1h30m"), to nanoseconds. */
+/** Parses a time, or a duration before now ("24h", "1h30m"), to nanoseconds. */
 function parseUntil(value: string, now: number): bigint {
-  if (!/^(\d+(?:\.\d+)?(?:ms|s|m|h))+$/.test(value)) return BigInt(parseTimestamp("until", value));
-  let millis = 0;
-  for (const [, count, unit] of value.matchAll(/(?<!\d)(\d+(?:\.\d+)?)(ms|s|m|h)/g))
-    millis += Number(count) * UNITS[unit!]!;
+  const millis = value === "0" ? undefined : durationInMillis(value);
+  if (millis === undefined) return BigInt(parseTimestamp("until", value));
   return BigInt(Math.round(now - millis)) * 1_000_000n;
 }
 

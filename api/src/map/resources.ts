@@ -89,6 +89,11 @@ export function toUlimit(limit: Static<typeof UlimitSchema>): Ulimit {
   return { name: limit.Name, soft: limit.Soft ?? 0, hard: limit.Hard ?? limit.Soft ?? 0 };
 }
 
+/** A ulimit in Docker's format. */
+export function fromUlimit({ name, soft, hard }: Ulimit) {
+  return { Name: name, Soft: soft, Hard: hard };
+}
+
 /** Converts Docker's health check. */
 export function toHealthcheck(
   from: Static<typeof HealthcheckSchema> | null | undefined,

@@ -1,19 +1,16 @@
 import { CreelError } from "@creel/shared";
-import type { ServiceBody, ServiceContainer, TaskTemplate, UpdateBody } from "@creel/shared/api/service-spec";
+import type { ServiceBody, TaskTemplate, UpdateBody } from "@creel/shared/api/service-spec";
 import type {
-  ContainerSpec,
   EndpointSpec,
   ServiceSpec,
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { checkCapabilities } from "./capabilities.ts";
+import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
-import { fromMount } from "./mounts.ts";
 import { restOfMillis, toMillis } from "./nanoseconds.ts";
-import { toDevice, toHealthcheck, toResources, toUlimit } from "./resources.ts";
-import { fromConfigReference, fromSecretReference } from "./secrets-and-configs.ts";
+import { toResources } from "./resources.ts";
+import { fromServiceContainer } from "./service-container.ts";
 
 type Port = NonNullable<NonNullable<ServiceBody["EndpointSpec"]>["Ports"]>[number];
 /** The name of each node's own network. */
@@ -133,7 +130,7 @@ function fromTemplate(template: TaskTemplate, legacy: ServiceBody["Networks"]): 
   const restart = template.RestartPolicy;
   const placement = template.Placement;
   return {
-    container: fromContainer(template.ContainerSpec),
+    container: fromServiceContainer(template.ContainerSpec),
     limits: unlessEmpty({
       ...toResources({}),
       nanoCpus: limits?.NanoCPUs ?? 0,
@@ -179,82 +176,4 @@ function fromTemplate(template: TaskTemplate, legacy: ServiceBody["Networks"]): 
     forceUpdate: template.ForceUpdate ?? 0,
     runtime: template.Runtime === "container" ? "" : (template.Runtime ?? ""),
   };
-}
-
-/**
- * Treats an empty section like an absent one. Clients update a service by sending back what inspect returned, with empty
- * sections; without this, scaling would look like a change to the tasks.
- */
-function unlessEmpty<T extends object>(section: T): T | undefined {
-  const isEmpty = (value: unknown) =>
-    !value || (typeof value === "object" && Object.keys(value as object).length === 0);
-  return Object.values(section).every(isEmpty) ? undefined : section;
-}
-
-function fromServiceMount(mount: NonNullable<ServiceContainer["Mounts"]>[number]): Mount {
-  if (mount.Type === "image") throw unsupported("services cannot mount images: only single containers can");
-  return fromMount(mount);
-}
-
-function fromContainer(container: ServiceContainer): ContainerSpec {
-  const dns = container.DNSConfig;
-  return {
-    image: container.Image ?? "",
-    labels: container.Labels ?? {},
-    command: container.Command ?? [],
-    args: container.Args ?? [],
-    hostname: container.Hostname ?? "",
-    env: container.Env ?? [],
-    dir: container.Dir ?? "",
-    user: container.User ?? "",
-    groups: container.Groups ?? [],
-    tty: container.TTY ?? false,
-    openStdin: container.OpenStdin ?? false,
-    readOnly: container.ReadOnly ?? false,
-    mounts: (container.Mounts ?? []).map(fromServiceMount),
-    stopSignal: container.StopSignal ?? "",
-    stopGracePeriod: toMillis(container.StopGracePeriod),
-    stopGracePeriodNanos: container.StopGracePeriod === 0 ? 0 : restOfMillis(container.StopGracePeriod),
-    healthcheck: toHealthcheck(container.Healthcheck),
-    hosts: container.Hosts ?? [],
-    dns: unlessEmpty({
-      servers: dns?.Nameservers ?? [],
-      search: dns?.Search ?? [],
-      options: dns?.Options ?? [],
-    }),
-    init: container.Init ?? undefined,
-    sysctls: container.Sysctls ?? {},
-    capAdd: checkCapabilities(container.CapabilityAdd ?? []),
-    capDrop: checkCapabilities(container.CapabilityDrop ?? []),
-    ulimits: (container.Ulimits ?? []).map(toUlimit),
-    isolation: container.Isolation && container.Isolation !== "default" ? container.Isolation : "",
-    noNewPrivileges: container.Privileges?.NoNewPrivileges ?? false,
-    seccomp: seccompOf(container),
-    apparmorDisabled: container.Privileges?.AppArmor?.Mode === "disabled",
-    oomScoreAdj: container.OomScoreAdj ?? 0,
-    secrets: (container.Secrets ?? []).map(fromSecretReference),
-    configs: (container.Configs ?? []).map(fromConfigReference),
-    registryAuth: undefined,
-    privileged: container.Privileged ?? false,
-    devices: (container.Devices ?? []).map(toDevice),
-    shmSize: container.ShmSize ?? 0,
-    pidMode: container.PidMode ?? "",
-    ipcMode: container.IpcMode ?? "",
-    unmaskPaths: container.UnmaskPaths ?? false,
-  };
-}
-
-function seccompOf(container: ServiceContainer): string {
-  const seccomp = container.Privileges?.Seccomp;
-  switch (seccomp?.Mode ?? "") {
-    case "":
-    case "default":
-      return "";
-    case "unconfined":
-      return "unconfined";
-    case "custom":
-      return Buffer.from(seccomp?.Profile ?? "", "base64").toString();
-    default:
-      throw invalid(`unknown seccomp mode: ${seccomp?.Mode}`);
-  }
 }

@@ -1,6 +1,5 @@
 import type * as Api from "@creel/shared/api/services";
 import type {
-  ContainerSpec,
   EndpointSpec,
   Network,
   PortConfig,
@@ -13,15 +12,10 @@ import type {
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import { fromMillis } from "../http/time.ts";
-import { isAddress } from "./addresses.ts";
+import { nonEmpty, nonEmptyMap } from "./empty.ts";
 import { toReservedGeneric } from "./generic-resources.ts";
-import { toDockerMount } from "./mounts.ts";
 import { toNanos } from "./nanoseconds.ts";
-import { fromDevice, fromHealthcheck } from "./resources.ts";
-import { toConfigReference, toSecretReference } from "./secrets-and-configs.ts";
-
-const nonEmpty = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefined);
-const nonEmptyMap = (map: Record<string, string>) => (Object.keys(map).length > 0 ? map : undefined);
+import { toServiceContainer } from "./service-container.ts";
 
 const HOST_NETWORK = { target: "host", aliases: [], driverOptions: {} };
 
@@ -196,7 +190,7 @@ export function toTemplate(
   const section = <T>(name: string, value: T, hasDefault = false) =>
     absent.includes(name) && !hasDefault ? undefined : value;
   return {
-    ContainerSpec: toContainer(task.container!, defaults, empty),
+    ContainerSpec: toServiceContainer(task.container!, defaults, empty),
     Resources: section(
       "Resources",
       {
@@ -257,78 +251,6 @@ export function toTemplate(
     ForceUpdate: task.forceUpdate,
     Runtime: task.runtime || "container",
   };
-}
-
-function toContainer(container: ContainerSpec, defaults: boolean, empty: string[]): Api.ContainerSpec {
-  const { dns } = container;
-  const privileged =
-    container.noNewPrivileges ||
-    container.seccomp !== "" ||
-    container.apparmorDisabled ||
-    empty.includes("Privileges");
-  return {
-    Image: container.image,
-    Labels: nonEmptyMap(container.labels),
-    Command: nonEmpty(container.command),
-    Args: nonEmpty(container.args),
-    Hostname: container.hostname || undefined,
-    Env: nonEmpty(container.env),
-    Dir: container.dir || undefined,
-    User: container.user || undefined,
-    Groups: nonEmpty(container.groups),
-    Privileges: privileged
-      ? {
-          NoNewPrivileges: container.noNewPrivileges,
-          AppArmor: container.apparmorDisabled ? { Mode: "disabled" } : undefined,
-          Seccomp: empty.includes("Seccomp") ? { Mode: "default" } : toSeccomp(container.seccomp),
-          SELinuxContext: empty.includes("SELinuxDisable") ? { Disable: true } : undefined,
-        }
-      : undefined,
-    TTY: container.tty || undefined,
-    OpenStdin: container.openStdin || undefined,
-    ReadOnly: container.readOnly || undefined,
-    Mounts: nonEmpty(container.mounts.map(toDockerMount)),
-    StopSignal: container.stopSignal || undefined,
-    StopGracePeriod:
-      container.stopGracePeriod || container.stopGracePeriodNanos === 0
-        ? toNanos(container.stopGracePeriod, container.stopGracePeriodNanos)
-        : defaults
-          ? toNanos(10_000)
-          : undefined,
-    Healthcheck: fromHealthcheck(container.healthcheck),
-    Hosts: nonEmpty(container.hosts),
-    Secrets: nonEmpty(container.secrets.map(toSecretReference)),
-    Configs: nonEmpty(container.configs.map(toConfigReference)),
-    DNSConfig:
-      dns || defaults || empty.includes("DNSConfig")
-        ? {
-            Nameservers: nonEmpty((dns?.servers ?? []).filter(isAddress)),
-            Search: nonEmpty(dns?.search ?? []),
-            Options: nonEmpty(dns?.options ?? []),
-          }
-        : undefined,
-    Init: container.init,
-    Isolation: container.isolation || "default",
-    Sysctls: nonEmptyMap(container.sysctls),
-    OomScoreAdj: container.oomScoreAdj || undefined,
-    CapabilityAdd: nonEmpty(container.capAdd),
-    CapabilityDrop: nonEmpty(container.capDrop),
-    Privileged: container.privileged || undefined,
-    Devices: nonEmpty(container.devices.map(fromDevice)),
-    ShmSize: container.shmSize || undefined,
-    PidMode: container.pidMode || undefined,
-    IpcMode: container.ipcMode || undefined,
-    UnmaskPaths: container.unmaskPaths || undefined,
-    Ulimits: nonEmpty(
-      container.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
-    ),
-  };
-}
-
-function toSeccomp(seccomp: string): { Mode: string; Profile?: string } | undefined {
-  if (seccomp === "") return undefined;
-  if (seccomp === "unconfined") return { Mode: "unconfined" };
-  return { Mode: "custom", Profile: Buffer.from(seccomp).toString("base64") };
 }
 
 /**

@@ -1,4 +1,5 @@
 import { CreelError } from "@creel/shared";
+import { splitReference } from "@creel/shared/image-reference";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
@@ -60,7 +61,6 @@ export async function saveImages(context: ApiContext, refs: string[], reply: Fas
 }
 
 function splitRepo(repo: string, tag: string): { repo: string; tag: string } {
-  const at = repo.lastIndexOf(":");
-  if (tag !== "" || at <= repo.lastIndexOf("/")) return { repo, tag };
-  return { repo: repo.slice(0, at), tag: repo.slice(at + 1) };
+  const parts = splitReference(repo);
+  return tag !== "" || parts.digest ? { repo, tag } : { repo: parts.repository, tag: parts.tag ?? "" };
 }

@@ -1,5 +1,6 @@
 import { RebalanceSchema, type TaskMove } from "@creel/shared/api/tasks";
 import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { RouteTable } from "../http/route-table.ts";
@@ -29,7 +30,7 @@ export function rebalanceRoutes(routes: RouteTable, { cluster }: ApiContext): vo
 }
 
 function toMoves(view: ClusterView, moves: Move[]): TaskMove[] {
-  const node = (id: string) => ({ ID: id, Hostname: view.node(id)?.description?.hostname || id });
+  const node = (id: string) => ({ ID: id, Hostname: hostnameOf(view.node(id) ?? { id }) });
   return moves.map(({ taskId, fromNodeId, toNodeId }) => {
     const task = view.task(taskId);
     return {

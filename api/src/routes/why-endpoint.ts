@@ -1,6 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import type { Cause, Explanation } from "@creel/shared/api/why";
 import { type Network, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf } from "@creel/shared/overlay-addresses";
 import type { ClusterBackend, ClusterView } from "../backend.ts";
 import { taskName } from "../map/find.ts";
@@ -91,7 +92,7 @@ async function describe(
   network: Network,
   task: Task,
 ): Promise<Cause> {
-  const node = view.node(task.nodeId)?.description?.hostname || task.nodeId;
+  const node = hostnameOf(view.node(task.nodeId) ?? { id: task.nodeId });
   const addresses = addressesOn(network, task.attachments);
   const serves =
     task.status?.state === TaskState.TASK_STATE_RUNNING &&

@@ -2,6 +2,7 @@ import { isCreelError, messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { ApiContext } from "../context.ts";
 import { after, type LogLine, LogLineReader } from "./lines.ts";
 import type { LogSource } from "./merge.ts";
@@ -70,7 +71,7 @@ export class TaskLogs {
 
   async #notice({ nodeId }: Task, error: unknown): Promise<string> {
     const view = await this.#context.cluster.view();
-    const name = view.node(nodeId)?.description?.hostname ?? nodeId;
+    const name = hostnameOf(view.node(nodeId) ?? { id: nodeId });
     return `[creel: log lines of tasks on node ${name} are missing here: ${messageOf(error)}]\n`;
   }
 }

@@ -1,9 +1,9 @@
+import { familiarName, formatReference, parseReference } from "@creel/shared/image-reference";
 import { parseOnbuild } from "../parse/onbuild.ts";
 import { didYouMean } from "../parse/text/suggest.ts";
 import type { Instruction, LineRange, Stage } from "../parse/types.ts";
 import { parseBoolean } from "../values/boolean.ts";
 import { formatPlatform, type Platform, parsePlatform } from "../values/platform.ts";
-import { familiarName, formatReference, parseReference } from "../values/reference.ts";
 import type { Scope } from "./scope.ts";
 import { namedSources, StageIndex } from "./stage-index.ts";
 import type { Base, ExternalSource, KnownImages, SelectedStage } from "./types.ts";

@@ -3,14 +3,14 @@ import type { Dockerfile } from "../parse/types.ts";
 import { encodeImage } from "../plan/image-document.ts";
 import type { Build, BuildEvent, BuildRequest, BuildResult, FilesExport } from "../types.ts";
 import { CanceledError, throwIfCanceled } from "./canceled.ts";
-import type { BuilderPorts } from "./ports.ts";
+import type { BuilderDependencies } from "./dependencies.ts";
 import { inspectDockerfile, type SharedSteps, type SolveCall, solve } from "./solve.ts";
 
 type Listener = (event: BuildEvent) => void;
 
 /** Begins a build in the engine, which lasts until {@link Build.end} or until `signal` aborts. */
 export async function beginBuild(
-  ports: BuilderPorts,
+  ports: BuilderDependencies,
   shared: SharedSteps,
   listener: Listener,
   signal: AbortSignal,
@@ -31,7 +31,7 @@ export async function beginBuild(
 }
 
 class EngineBuild implements Build {
-  readonly #ports: BuilderPorts;
+  readonly #ports: BuilderDependencies;
   readonly #shared: SharedSteps;
   readonly #listener: Listener;
   readonly #id: string;
@@ -43,7 +43,7 @@ class EngineBuild implements Build {
   #lost: CreelError | undefined;
 
   constructor(
-    ports: BuilderPorts,
+    ports: BuilderDependencies,
     shared: SharedSteps,
     listener: Listener,
     id: string,

@@ -1,8 +1,8 @@
 import { CreelError, isCreelError, messageOf } from "@creel/shared";
 import type { Image as EngineImage } from "@creel/shared/gen/engine/v1/engine.ts";
+import { formatReference, parseReference, type Reference } from "@creel/shared/image-reference";
 import { type Image, readImage } from "../plan/image.ts";
 import { fitsPlatform, formatPlatform, type Platform } from "../values/platform.ts";
-import { formatReference, parseReference, type Reference } from "../values/reference.ts";
 import { throwIfCanceled } from "./canceled.ts";
 import { cacheKey } from "./keys.ts";
 import type { StepReport } from "./progress.ts";

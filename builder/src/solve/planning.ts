@@ -7,7 +7,7 @@ import { type Selection, selectStages } from "../plan/select.ts";
 import type { ExternalSource, Step } from "../plan/types.ts";
 import type { BuildRequest } from "../types.ts";
 import { normalize, type Platform } from "../values/platform.ts";
-import type { Origins } from "./origins.ts";
+import type { SourceLoader } from "./source-loader.ts";
 
 /** Creates the scope in which a request's Dockerfile is planned. */
 export function createScope(
@@ -64,14 +64,14 @@ export function nodePlatform(): Platform {
 export async function warningsOf(
   scope: Scope,
   { stages }: Plan,
-  origins: Pick<Origins, "ignorePatterns">,
+  sourceLoader: Pick<SourceLoader, "ignorePatterns">,
 ): Promise<DockerfileWarning[]> {
   const { dockerfile, checks } = scope;
   const reads = stages.some(({ instructions }) =>
     instructions.some(({ step }) => step && copiesFromContext(step)),
   );
   if (reads) {
-    const patterns = await origins.ignorePatterns();
+    const patterns = await sourceLoader.ignorePatterns();
     limitIn(scope, () => checks.ignoredFiles(dockerfile, stages, patterns));
   }
   const built = new Set(stages.map(({ selected }) => selected.index));

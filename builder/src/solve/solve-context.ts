@@ -1,9 +1,9 @@
 import type { BuildRequest } from "../types.ts";
-import type { BuilderPorts } from "./ports.ts";
+import type { BuilderDependencies } from "./dependencies.ts";
 import type { Progress } from "./progress.ts";
 
 /** What the parts of one build share. */
-export interface SolveContext extends BuilderPorts {
+export interface SolveContext extends BuilderDependencies {
   /** The engine's id of the build. */
   build: string;
   request: BuildRequest;

@@ -10,26 +10,26 @@ import type { BuildEvent, BuildRequest, BuildResult } from "../types.ts";
 import { parsePlatform } from "../values/platform.ts";
 import { ContextFiles } from "./context-files.ts";
 import { type Definition, loadDefinition } from "./definition.ts";
-import type { StepFlights } from "./flights.ts";
+import type { BuilderDependencies } from "./dependencies.ts";
 import { ImageLoader } from "./images.ts";
 import { importCaches } from "./inline-cache.ts";
-import { Origins } from "./origins.ts";
 import { createScope, nodePlatform, plan, readsContext, warningsOf } from "./planning.ts";
-import type { BuilderPorts } from "./ports.ts";
 import { Progress } from "./progress.ts";
+import type { RunningSteps } from "./running-steps.ts";
 import type { SolveContext } from "./solve-context.ts";
+import { SourceLoader } from "./source-loader.ts";
 import { StageRunner } from "./stages.ts";
 import { StepRunner } from "./steps.ts";
 
 /** What all builds share. */
 export interface SharedSteps {
-  flights: StepFlights;
+  runningSteps: RunningSteps;
   stepLimit: Semaphore;
 }
 
 /** A request that is served within a build of the engine. */
 export interface SolveCall {
-  ports: BuilderPorts;
+  ports: BuilderDependencies;
   listener: (event: BuildEvent) => void;
   /** The engine's id of the build. */
   build: string;
@@ -45,11 +45,11 @@ export async function solve(
 ): Promise<{ result: BuildResult; epoch: number }> {
   const failed = new AbortController();
   const context = contextOf({ ...call, signal: AbortSignal.any([call.signal, failed.signal]) });
-  const { scope, images, origins, step } = await prepare(context);
+  const { scope, images, sourceLoader, step } = await prepare(context);
   const { dockerfile } = scope;
-  if (readsContext(dockerfile)) origins.preloadIgnoreFile();
-  const steps = await plan(scope, (source) => origins.configuration(source, dockerfile));
-  const warnings = await warningsOf(scope, steps, origins);
+  if (readsContext(dockerfile)) sourceLoader.preloadIgnoreFile();
+  const steps = await plan(scope, (source) => sourceLoader.configuration(source, dockerfile));
+  const warnings = await warningsOf(scope, steps, sourceLoader);
   for (const warning of warnings) context.progress.warn(step, warning, dockerfile);
   const refused = warningsError(dockerfile, warnings);
   if (refused) throw refused;
@@ -59,7 +59,7 @@ export async function solve(
   const runner = new StageRunner(
     context,
     steps,
-    origins,
+    sourceLoader,
     (filesOf) => new StepRunner(context, shared, filesOf, { useCache, epoch, imported }),
     dockerfile,
     epoch,
@@ -70,11 +70,11 @@ export async function solve(
 /** Plans the build without running anything; images that are not on the node are not pulled. */
 export async function inspectDockerfile(call: SolveCall): Promise<Dockerfile> {
   const allStages = call.request.target === "";
-  const { scope, images, origins } = await prepare(contextOf(call), allStages);
+  const { scope, images, sourceLoader } = await prepare(contextOf(call), allStages);
   const steps = await plan(scope, async ({ kind, name, platform }) =>
     kind === "image" ? (await images.find(name, platform))?.image : undefined,
   );
-  return { ...scope.dockerfile, warnings: await warningsOf(scope, steps, origins) };
+  return { ...scope.dockerfile, warnings: await warningsOf(scope, steps, sourceLoader) };
 }
 
 function contextOf({ ports, listener, build, request, signal }: SolveCall): SolveContext {
@@ -84,7 +84,7 @@ function contextOf({ ports, listener, build, request, signal }: SolveCall): Solv
 interface Prepared {
   scope: Scope;
   images: ImageLoader;
-  origins: Origins;
+  sourceLoader: SourceLoader;
   /** The step that loaded the Dockerfile. */
   step: string;
 }
@@ -99,8 +99,8 @@ async function prepare(context: SolveContext, allStages = false): Promise<Prepar
   const files = new ContextFiles(context, images);
   const definition = await loadDefinition(context, files);
   const scope = createScope(readDockerfile(definition, context), { ...request, allStages }, node);
-  const origins = new Origins(context, files, images, definition.ignore);
-  return { scope, images, origins, step: definition.step };
+  const sourceLoader = new SourceLoader(context, files, images, definition.ignore);
+  return { scope, images, sourceLoader, step: definition.step };
 }
 
 /** Parses the Dockerfile. If it has an error, the warnings for the lines before it are reported too. */

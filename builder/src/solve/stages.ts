@@ -13,9 +13,9 @@ import { type EngineFiles, imageSource, NO_FILES } from "./engine-files.ts";
 import { addLines } from "./failures.ts";
 import type { LoadedImage } from "./images.ts";
 import { type CachedLayer, INLINE_CACHE, wantsInlineCache } from "./inline-cache.ts";
-import type { Origins } from "./origins.ts";
 import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
+import type { SourceLoader } from "./source-loader.ts";
 import type { StepRunner } from "./steps.ts";
 
 const SLICE_MS = 20;
@@ -37,7 +37,7 @@ interface Layers {
 export class StageRunner {
   readonly #context: SolveContext;
   readonly #plan: Plan;
-  readonly #origins: Origins;
+  readonly #sourceLoader: SourceLoader;
   readonly #dockerfile: Dockerfile;
   readonly #steps: StepRunner;
   readonly #numbers: InstructionNumbers;
@@ -51,14 +51,14 @@ export class StageRunner {
   constructor(
     context: SolveContext,
     plan: Plan,
-    origins: Origins,
+    sourceLoader: SourceLoader,
     createSteps: (filesOf: (origin: FileOrigin) => Promise<EngineFiles>) => StepRunner,
     dockerfile: Dockerfile,
     epoch: number,
   ) {
     this.#context = context;
     this.#plan = plan;
-    this.#origins = origins;
+    this.#sourceLoader = sourceLoader;
     this.#steps = createSteps((origin) => this.#filesOf(origin));
     this.#numbers = new InstructionNumbers(plan, dockerfile);
     this.#dockerfile = dockerfile;
@@ -111,7 +111,7 @@ export class StageRunner {
     const { base, index } = selected;
     const instruction = this.#numbers.from(index);
     const details = { instruction, ...(baseName === "" && { metadata: true }) };
-    const loaded = base.kind === "external" ? await this.#origins.image(base.source) : undefined;
+    const loaded = base.kind === "external" ? await this.#sourceLoader.image(base.source) : undefined;
     const digest = loaded?.pulledDigest ?? "";
     const suffix = digest === "" || baseName === "" || baseName.includes("@") ? "" : `@${digest}`;
     const name = baseName + suffix || selected.stage.from.original;
@@ -195,7 +195,7 @@ export class StageRunner {
   }
 
   async #filesOf(origin: FileOrigin): Promise<EngineFiles> {
-    if (origin.kind !== "stage") return this.#origins.files(origin, this.#plan);
+    if (origin.kind !== "stage") return this.#sourceLoader.files(origin, this.#plan);
     const { image } = await this.#stage(origin.index);
     return { ...NO_FILES, source: imageSource(image) };
   }

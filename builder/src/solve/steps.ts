@@ -6,11 +6,11 @@ import { throwIfCanceled } from "./canceled.ts";
 import type { EngineFiles } from "./engine-files.ts";
 import { CommandFailedError } from "./failures.ts";
 import { resolveAction } from "./file-actions.ts";
-import type { StepFlights } from "./flights.ts";
 import type { CachedLayer, ImportedSteps } from "./inline-cache.ts";
 import { cacheKey } from "./keys.ts";
 import type { StepReport } from "./progress.ts";
 import { runKey, runMounts, runSpec } from "./run-request.ts";
+import type { RunningSteps } from "./running-steps.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /** The state of the file system that a step begins with. */
@@ -38,7 +38,7 @@ type Replies = AsyncIterable<BuildReply>;
 /** Runs single steps: finds them in the cache, shares them with other builds that run the same, or has them executed. */
 export class StepRunner {
   readonly #context: SolveContext;
-  readonly #flights: StepFlights;
+  readonly #runningSteps: RunningSteps;
   readonly #stepLimit: Semaphore;
   readonly #filesOf: (origin: FileOrigin) => Promise<EngineFiles>;
   /** Whether steps may be taken from the cache at all. */
@@ -49,12 +49,12 @@ export class StepRunner {
 
   constructor(
     context: SolveContext,
-    shared: { flights: StepFlights; stepLimit: Semaphore },
+    shared: { runningSteps: RunningSteps; stepLimit: Semaphore },
     filesOf: (origin: FileOrigin) => Promise<EngineFiles>,
     options: { useCache: boolean; epoch: number; imported: ImportedSteps },
   ) {
     this.#context = context;
-    this.#flights = shared.flights;
+    this.#runningSteps = shared.runningSteps;
     this.#stepLimit = shared.stepLimit;
     this.#filesOf = filesOf;
     this.#useCache = options.useCache;
@@ -160,7 +160,7 @@ export class StepRunner {
     const mayReuse = this.#useCache && !step.noCache;
     let shared = false;
     while (mayReuse) {
-      const running = this.#flights.get(key);
+      const running = this.#runningSteps.get(key);
       if (running) {
         report.start();
         const error = await running.follow((reply) => pass(reply, report), signal);
@@ -170,9 +170,9 @@ export class StepRunner {
       }
       const result = await this.#find(key, step, below);
       if (result) return outcomeOf(key, result, !shared);
-      if (!this.#flights.get(key)) break;
+      if (!this.#runningSteps.get(key)) break;
     }
-    const result = await this.#flights.lead(key, (share) =>
+    const result = await this.#runningSteps.lead(key, (share) =>
       this.#inTurn(async () => {
         report.start();
         const listen = (reply: BuildReply) => {

@@ -1,8 +1,8 @@
 import { deepEqual, equal, throws } from "node:assert/strict";
+import { familiarName, formatReference, parseReference } from "@creel/shared/image-reference";
 import { parseGitSource } from "../../src/plan/git-source.ts";
 import { duration, quote } from "../../src/values/go-format.ts";
 import { formatPlatform, parsePlatform } from "../../src/values/platform.ts";
-import { familiarName, formatReference, parseReference } from "../../src/values/reference.ts";
 
 describe("values as Go prints them", () => {
   for (const [nanos, text] of [

@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { registryHostOf } from "@creel/shared/image-reference";
 import { invalid } from "../invalid.ts";
 import { type ConfigFile, configDir, readConfig, writeConfig } from "./files.ts";
 
@@ -28,9 +29,7 @@ interface StoredAuth {
 
 /** The key of the credentials for an image's registry. Names without a registry belong to Docker Hub. */
 export function registryOf(image: string): string {
-  const [host = "", ...rest] = image.split("/");
-  const isHost = rest.length > 0 && (/[.:]/.test(host) || host === "localhost");
-  return isHost ? serverName(host) : HUB;
+  return serverName(registryHostOf(image) ?? "");
 }
 
 /** The key of the credentials for a registry that the user names: HOST[:PORT], or {@link HUB}. */

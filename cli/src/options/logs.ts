@@ -1,3 +1,4 @@
+import { durationInNanos } from "@creel/shared/duration";
 import type { Command } from "commander";
 
 /** Options for reading logs. */
@@ -36,10 +37,6 @@ export function logQuery(o: LogOptions) {
 
 /** Converts a duration to the time that long ago; other values stay as they are. */
 export function absoluteTime(text: string | undefined, now = Date.now()): string | undefined {
-  if (text === undefined || !/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) return text;
-  const seconds = { ms: 0.001, s: 1, m: 60, h: 3600 };
-  let back = 0;
-  for (const [, value, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g))
-    back += Number(value) * seconds[unit as keyof typeof seconds];
-  return (now / 1000 - back).toFixed(9);
+  const back = text === undefined || text === "0" ? undefined : durationInNanos(text);
+  return back === undefined ? text : (now / 1000 - back / 1e9).toFixed(9);
 }

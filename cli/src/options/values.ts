@@ -1,3 +1,4 @@
+import { durationInNanos } from "@creel/shared/duration";
 import { sizeInBytes } from "@creel/shared/text";
 import { type Command, InvalidArgumentError, Option } from "commander";
 
@@ -40,18 +41,11 @@ export function parseCpus(text: string): number {
   return Math.round(value * 1e9);
 }
 
-/** A duration as Go writes it (1m30s, 500ms) in nanoseconds. */
+/** A duration (500ms, 1m30s, 7d) in nanoseconds. */
 export function parseDuration(text: string): number {
-  const units: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
-  let total = 0;
-  let rest = text;
-  while (rest !== "") {
-    const match = /^(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)/.exec(rest);
-    if (match === null) throw new InvalidArgumentError("a duration is needed (500ms, 1m30s)");
-    total += Number(match[1]) * units[match[2]!]!;
-    rest = rest.slice(match[0].length);
-  }
-  return Math.round(total);
+  const nanos = text === "" ? 0 : durationInNanos(text);
+  if (nanos === undefined) throw new InvalidArgumentError("a duration is needed (500ms, 1m30s)");
+  return nanos;
 }
 
 export function parseInteger(text: string): number {

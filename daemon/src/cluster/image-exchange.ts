@@ -4,6 +4,7 @@ import { type Manager, nodeAddress } from "@creel/manager";
 import { append, CreelError, isCreelError } from "@creel/shared";
 import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
 import {
   ClusterPeers,
@@ -116,7 +117,7 @@ export function startImageExchange(
       ]);
       const silent: string[] = [];
       for (const [i, { id, description, spec }] of others.entries()) {
-        const node = description?.hostname || id;
+        const node = hostnameOf({ id, description });
         const onWorker = spec?.role !== NodeRole.NODE_ROLE_MANAGER;
         if (answers[i]) append(found, onNode(answers[i], node, onWorker));
         else if (!onWorker) silent.push(node);
@@ -131,7 +132,7 @@ export function startImageExchange(
         .filter(({ spec }) => labels.every(([key, value]) => spec?.labels[key] === value))
         .map((node) => ({
           id: node.id,
-          hostname: node.description?.hostname || node.id,
+          hostname: hostnameOf(node),
           unable: node.status?.state === NodeState.NODE_STATE_READY ? "" : "the node is down",
           fetch: (...args: Parameters<ReturnType<ClusterPeers["calls"]>["fetch"]>) =>
             peers.calls(node.id, nodeAddress(node)).fetch(...args),

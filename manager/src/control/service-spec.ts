@@ -8,6 +8,7 @@ import type {
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Healthcheck, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { parseReference } from "@creel/shared/image-reference";
 import { parseConstraint } from "../scheduler/mod.ts";
 import { parseIp } from "../store/mod.ts";
 import { checkReferences } from "./references.ts";
@@ -20,9 +21,6 @@ const MIN_NANO_CPUS = 1_000_000;
 /** In nanoseconds. */
 const MIN_HEALTH_INTERVAL = 1_000_000;
 const MAX_REPLICAS = 1_000_000;
-/** registry/path:tag@digest; only the syntax is checked. */
-const REFERENCE =
-  /^(?:[a-zA-Z0-9.-]+(?::\d+)?\/)?[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*(?::[\w][\w.-]{0,127})?(?:@[a-z0-9+._-]+:[0-9a-fA-F]{32,})?$/;
 const ID = /^[0-9a-f]{64}$|^sha256:[0-9a-f]{64}$/;
 
 /** Refuses a service spec that could never run, and names the invalid field. Checks nothing but the spec itself. */
@@ -100,7 +98,7 @@ function checkConstraint(text: string): void {
 function checkContainer(container: ContainerSpec | undefined): void {
   if (!container) throw invalid("TaskSpec: missing runtime");
   if (container.image === "") throw invalid("ContainerSpec: image reference must be provided");
-  if (!REFERENCE.test(container.image) && !ID.test(container.image)) {
+  if (!parseReference(container.image) && !ID.test(container.image)) {
     throw invalid(`ContainerSpec: "${container.image}" is not a valid repository/tag`);
   }
   const seen = new Set<string>();

@@ -2,6 +2,7 @@ import { CreelError } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
 import {
   canRecordVolumes,
@@ -118,5 +119,5 @@ function replicasOf({ mode }: ServiceSpec): number {
 }
 
 function hostnames(nodes: Node[]): string {
-  return nodes.map(({ id, description }) => description?.hostname || id).join(", ");
+  return nodes.map(hostnameOf).join(", ");
 }

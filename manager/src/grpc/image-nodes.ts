@@ -1,5 +1,6 @@
 import type { ImageNodesServer } from "@creel/shared/gen/cluster/v1/images.ts";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { isFinished, type StoreView } from "../store/mod.ts";
 import { nodeAddress } from "./addresses.ts";
 import { unaryMethod } from "./unary-method.ts";
@@ -22,7 +23,7 @@ export function nodesWithImage(image: string, view: StoreView) {
     .filter((node) => node.status?.state === NodeState.NODE_STATE_READY && nodeAddress(node) !== "")
     .map((node) => ({
       id: node.id,
-      hostname: node.description?.hostname || node.id,
+      hostname: hostnameOf(node),
       addr: nodeAddress(node),
       likely: node.manager !== undefined || running.has(node.id),
     }));

@@ -13,6 +13,7 @@ import {
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
 import type { StoreView } from "../store/mod.ts";
@@ -63,7 +64,7 @@ export async function tryPaths(
 
   const check = async (node: Node): Promise<NodeCheck> => ({
     ID: node.id,
-    Hostname: node.description?.hostname || node.id,
+    Hostname: hostnameOf(node),
     Version: node.description?.engineVersion ?? "",
     Addr: nodeAddress(node),
     DataPath: `${node.dataPathAddr}:${port}`,

@@ -6,6 +6,7 @@ import {
   STORED_KINDS,
 } from "@creel/shared/features";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { StoreView } from "../store/mod.ts";
 
 /** Throws if the node, which is to become a manager, would lose something of the stored state at its feature level. */
@@ -17,6 +18,6 @@ export function requireLevelOfManager(node: Node, level: number, view: StoreView
     ...view.networks().flatMap(({ spec }) => featuresOfNetwork(spec)),
     ...view.services().flatMap(({ spec }) => featuresOfService(spec)),
   ].find((feature) => feature.level > level);
-  const nodes = node.description?.hostname || node.id;
+  const nodes = hostnameOf(node);
   if (lost) throw new CreelError("managers_outdated", { what: lost.what, nodes });
 }

@@ -1,5 +1,6 @@
 import { append, type Clock, CreelError, isCreelError, type Plan, type Random } from "@creel/shared";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
 import { proposalFor } from "../control/control.ts";
 import type { Store, StoreView } from "../store/mod.ts";
@@ -82,5 +83,5 @@ export class ChangePlan {
 }
 
 function namesOf(view: StoreView): Record<string, string> {
-  return Object.fromEntries(view.nodes().map((node) => [node.id, node.description?.hostname || node.id]));
+  return Object.fromEntries(view.nodes().map((node) => [node.id, hostnameOf(node)]));
 }

@@ -1,4 +1,5 @@
 import type { Millis } from "@creel/shared";
+import { hostnameOf } from "@creel/shared/node-name";
 import { type Filter, filters, findRejectingFilter } from "./filters.ts";
 import type { NodeInfo } from "./node-info.ts";
 import type { Requirements, ResourceAmount } from "./requirements.ts";
@@ -111,5 +112,5 @@ export function amountText({ resource, count }: Pick<ResourceAmount, "resource" 
 }
 
 function nameOf({ node }: NodeInfo): NodeName {
-  return { id: node.id, hostname: node.description?.hostname || node.id };
+  return { id: node.id, hostname: hostnameOf(node) };
 }

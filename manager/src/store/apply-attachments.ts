@@ -1,5 +1,6 @@
 import type { AllocateAttachments, SetAttachments } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { CowTable } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import { deny, type Outcome, type Transaction } from "./transaction.ts";
@@ -36,6 +37,6 @@ export function findAttachment(nodes: Pick<CowTable<Node>, "find">, networkId: s
   return {
     id: networkId,
     container: attachmentOf(node)!.container || "that is being created",
-    node: node.description?.hostname ?? node.id,
+    node: hostnameOf(node),
   };
 }

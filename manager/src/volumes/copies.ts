@@ -1,4 +1,5 @@
 import type { Node, NodeDescription, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { StoreView } from "../store/mod.ts";
 import { dataMounts, isTemplate } from "./names.ts";
@@ -65,7 +66,7 @@ export function onNode<T extends object>(
   copy: T,
   { id, description }: Node,
 ): T & Pick<VolumeCopy, "nodeId" | "hostname"> {
-  return { ...copy, nodeId: id, hostname: description?.hostname || id };
+  return { ...copy, nodeId: id, hostname: hostnameOf({ id, description }) };
 }
 
 /** A copy that a task is about to use or create on the node. */

@@ -1,5 +1,7 @@
 import type { WhyCause } from "@creel/shared";
-import { type Cause, CauseKind, type Node, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { plural } from "@creel/shared/amounts";
+import { type Cause, CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { StoreView, TaskRecord } from "../store/mod.ts";
 
 /** A cause with defaults for the fields that are not in `more`. */
@@ -14,21 +16,12 @@ export function newCause(
 
 /** A node's host name, or its id if the node was removed. */
 export function nodeName(view: StoreView, id: string): string {
-  return hostname(view.node(id)) || id;
-}
-
-export function hostname(node: Node | undefined): string {
-  return node?.description?.hostname || (node?.id ?? "");
+  return hostnameOf(view.node(id) ?? { id });
 }
 
 /** The name of a task in `service ps`: SERVICE.SLOT, or SERVICE.NODE for a global service. */
 export function taskName(view: StoreView, task: TaskRecord): string {
   return `${task.group.serviceName}.${task.slot || nodeName(view, task.nodeId)}`;
-}
-
-/** A number with its noun: "1 task", "3 tasks". */
-export function plural(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 const EXIT = /^task: non-zero exit \((-?\d+)\)(?:: ([\s\S]*))?$/;

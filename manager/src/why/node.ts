@@ -1,8 +1,10 @@
 import type { Millis, Why, WhyCause } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { failureText, hostname, newCause, plural, stopText, taskName } from "./format.ts";
+import { failureText, newCause, stopText, taskName } from "./format.ts";
 import { unavailableText } from "./placement.ts";
 
 const TASKS_NAMED = 3;
@@ -21,8 +23,8 @@ export function whyNode(view: StoreView, node: Node, now: Millis): Why {
   causes.sort((a, b) => b.at - a.at);
   const state = unavailableText(node);
   const assigned = `${plural(live.length, "task")} ${live.length === 1 ? "is" : "are"} assigned to it`;
-  const summary = `${hostname(node)} ${state === "" ? "is ready" : `${state}: it takes no tasks`}; ${assigned}`;
-  return { kind: "node", id: node.id, name: hostname(node), now, summary, stuck: "", causes };
+  const summary = `${hostnameOf(node)} ${state === "" ? "is ready" : `${state}: it takes no tasks`}; ${assigned}`;
+  return { kind: "node", id: node.id, name: hostnameOf(node), now, summary, stuck: "", causes };
 }
 
 function stateCauses({ status, meta }: Node): WhyCause[] {

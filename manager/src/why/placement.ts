@@ -1,7 +1,8 @@
+import { plural } from "@creel/shared/amounts";
 import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { type Explanation, explainTask, type Rejection } from "../scheduler/mod.ts";
 import type { StoreView, TaskRecord } from "../store/mod.ts";
-import { hostname, plural } from "./format.ts";
 
 const NAMES_SHOWN = 3;
 
@@ -21,7 +22,7 @@ function refusalText(view: StoreView, { nodes }: Explanation, refused: Rejection
   for (const { id } of refused.nodes) {
     const node = view.node(id);
     const state = unavailableText(node);
-    states.set(state, [...(states.get(state) ?? []), hostname(node)]);
+    states.set(state, [...(states.get(state) ?? []), node ? hostnameOf(node) : ""]);
   }
   return `${share}: ${[...states].map(([state, names]) => `${shortList(names)} ${names.length > 1 ? inPlural(state) : state}`).join(", ")}`;
 }

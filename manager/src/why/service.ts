@@ -1,4 +1,5 @@
 import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
@@ -12,7 +13,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
-import { failureText, newCause, nodeName, plural, taskName } from "./format.ts";
+import { failureText, newCause, nodeName, taskName } from "./format.ts";
 import { awaitedPortText, stuckText } from "./stuck.ts";
 import { movesTasks, pastCauses, presentCauses } from "./task.ts";
 

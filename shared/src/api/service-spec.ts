@@ -14,6 +14,17 @@ const Attachments = maybe(
 
 const NoLabels = Type.Unsupported("containers have no SELinux labels");
 
+/** The fields of a container that Docker's API does not have. An update that omits one keeps it. */
+export const OWN_CONTAINER_FIELDS = {
+  Privileged: Flag,
+  Devices: maybe(Type.Array(DeviceSchema)),
+  ShmSize: Count,
+  PidMode: Text,
+  IpcMode: Text,
+  UnmaskPaths: Flag,
+};
+
+/** Docker's fields, which an update replaces. New ones of Creel's belong above. */
 const ServiceContainerSchema = Type.Object({
   Image: Text,
   Labels: maybe(StringMap),
@@ -51,13 +62,7 @@ const ServiceContainerSchema = Type.Object({
   CapabilityDrop: Strings,
   Ulimits: maybe(Type.Array(UlimitSchema)),
   OomScoreAdj: maybe(Type.Integer({ minimum: -1000, maximum: 1000 })),
-  // Fields of Creel's own. An update that does not contain them keeps them.
-  Privileged: Flag,
-  Devices: maybe(Type.Array(DeviceSchema)),
-  ShmSize: Count,
-  PidMode: Text,
-  IpcMode: Text,
-  UnmaskPaths: Flag,
+  ...OWN_CONTAINER_FIELDS,
   Privileges: maybe(
     Type.Object({
       CredentialSpec: Type.Unsupported(

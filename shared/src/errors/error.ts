@@ -1,6 +1,6 @@
-import { type ErrorCode, type ErrorEntry, registry } from "./registry.ts";
+import { ERRORS, type ErrorCode, type ErrorEntry } from "./registry.ts";
 
-/** An error of the registry. `params` replace the placeholders in its text. */
+/** An error with a code. `params` replace the placeholders in its text. */
 export class CreelError extends Error {
   readonly code: ErrorCode;
   /** HTTP status of the REST API. */
@@ -11,7 +11,7 @@ export class CreelError extends Error {
   readonly hint: string;
 
   constructor(code: ErrorCode, params: Record<string, string | number> = {}, options?: { cause?: unknown }) {
-    const entry: ErrorEntry = registry[code];
+    const entry: ErrorEntry = ERRORS[code];
     const fill = (text: string) =>
       text.replace(/\{(\w+)\}/g, (whole, name: string) => `${params[name] ?? whole}`);
     super(fill(entry.text), options);
@@ -30,7 +30,7 @@ export class CreelError extends Error {
   }
 }
 
-/** Whether `error` is one of the registry and, if `code` is given, has that code. */
+/** Whether `error` is one of Creel's and, if `code` is given, has that code. */
 export function isCreelError(error: unknown, code?: ErrorCode): error is CreelError {
   return error instanceof CreelError && (code === undefined || error.code === code);
 }

@@ -1,6 +1,6 @@
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { CreelError } from "./error.ts";
-import { type ErrorCode, registry } from "./registry.ts";
+import { ERRORS, type ErrorCode } from "./registry.ts";
 
 const CODE = "creel-code";
 const PARAM = "creel-param-";
@@ -18,14 +18,14 @@ export function toGrpc(error: unknown, params: Record<string, string> = {}): Par
   return { code: grpc, details: text, message: text, metadata };
 }
 
-/** Converts a gRPC error to one of the registry; `target` names the server in errors of the transport. */
+/** Converts a gRPC error to one of Creel's; `target` names the server in errors of the transport. */
 export function fromGrpc(error: unknown, target: string): CreelError {
   if (error instanceof CreelError) return error;
   const grpc = error as Partial<ServiceError>;
   const code = grpc.metadata?.get(CODE)[0]?.toString();
   // tonic escapes these two characters, but grpc-js does not unescape them
   const text = (grpc.details || messageOf(error)).replaceAll("%3F", "?").replaceAll("%23", "#");
-  if (code !== undefined && code in registry) return CreelError.withText(code as ErrorCode, text, error);
+  if (code !== undefined && code in ERRORS) return CreelError.withText(code as ErrorCode, text, error);
   // numbers from clients are checked against the size of their field when they are encoded
   const [, number] = /Request message serialization failure: invalid u?int\d\d: (\S+)/.exec(text) ?? [];
   if (number !== undefined)

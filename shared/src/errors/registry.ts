@@ -22,7 +22,7 @@ const UNAUTHENTICATED = 16;
  * All errors that Creel returns. Codes never change. Texts that Docker's clients or scripts match are Docker's own.
  * Where the text is only `{message}`, the code that raises the error writes it, often creel-engine.
  */
-export const registry = {
+export const ERRORS = {
   // invalid requests
   invalid_parameter: { status: 400, grpc: INVALID, text: "{message}" },
   invalid_stack_file: { status: 400, grpc: INVALID, text: "{problems}" },
@@ -509,5 +509,5 @@ export const registry = {
   internal: { status: 500, grpc: INTERNAL, text: "{message}" },
 } as const satisfies Record<string, ErrorEntry>;
 
-/** A code of the registry. */
-export type ErrorCode = keyof typeof registry;
+/** The code of an error. */
+export type ErrorCode = keyof typeof ERRORS;

@@ -19,6 +19,7 @@ const TABLE: Record<string, string[]> = {
 };
 
 function folderOf(specifier: string, from: string): string | undefined {
+  if (specifier.endsWith("/package.json")) return undefined;
   if (specifier.startsWith("@creel/")) return specifier.split("/")[1];
   if (specifier === "node-raft-server" || specifier.startsWith("node-raft-server/"))
     return "node-raft-server";

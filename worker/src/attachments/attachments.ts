@@ -1,19 +1,19 @@
 import {
   type Clock,
   CreelError,
+  ERRORS,
   type ErrorCode,
   type Logger,
   messageOf,
   newId,
   type Random,
-  registry,
   type Timer,
 } from "@creel/shared";
 import type { AttachmentRefusal, AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeAttachment } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 
 const ATTACH_TIMEOUT_MS = 15_000;
 /** Container changes within this time are reported together. */
@@ -129,7 +129,7 @@ export class Attachments {
 
   /** The managers have refused a request. */
   onRefusal({ id, code, text }: AttachmentRefusal): void {
-    const known = code in registry ? (code as ErrorCode) : "internal";
+    const known = code in ERRORS ? (code as ErrorCode) : "internal";
     this.#pending.get(id)?.reject(CreelError.withText(known, text));
   }
 

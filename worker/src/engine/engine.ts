@@ -6,7 +6,7 @@ import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { nodeTlsInfo } from "@creel/shared/tls";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 
 /** The part of a node's description that does not come from the engine. */

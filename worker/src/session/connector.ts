@@ -6,7 +6,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { connect, type IdentitySource, isReachable, leaderOf } from "@creel/shared/tls";
-import type { DispatcherConnector } from "../ports.ts";
+import type { DispatcherConnector } from "../dependencies.ts";
 
 const CONNECT_TIMEOUT_MS = 700;
 

@@ -8,7 +8,7 @@ import type {
   Welcome,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { DispatcherStream } from "../ports.ts";
+import type { DispatcherStream } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
 
 const STATUSES_PER_REPORT = 500;

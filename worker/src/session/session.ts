@@ -9,7 +9,7 @@ import {
   type Timer,
 } from "@creel/shared";
 import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import type { DispatcherConnector } from "../ports.ts";
+import type { DispatcherConnector } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
 import { Backoff } from "./backoff.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";

@@ -11,7 +11,7 @@ import {
 import type { AssignedNetwork } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 import { ipv6Of } from "@creel/shared/overlay-addresses";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 
 const RETRY_MS = 300;
 const MAX_RETRY_MS = 10_000;

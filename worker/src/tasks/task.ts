@@ -8,7 +8,7 @@ import {
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import { readinessCheck } from "./readiness.ts";

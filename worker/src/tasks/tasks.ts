@@ -2,7 +2,7 @@ import { type Logger, messageOf, sleep } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
 import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { type RunnerEnvironment, type TaskEnvironment, TaskRunner } from "./task.ts";

@@ -2,7 +2,7 @@ import { CreelError } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { sharedVolume } from "@creel/shared/volume-mounts";
-import type { Engine } from "../ports.ts";
+import type { Engine } from "../dependencies.ts";
 
 /** What a task's container is to do: run, end, or stay as it is because it has ended. */
 export type Intent = "wanted" | "stopping" | "ended";

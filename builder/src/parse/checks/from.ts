@@ -1,6 +1,6 @@
+import { parseReference } from "@creel/shared/image-reference";
 import { nearest } from "@creel/shared/text";
 import { parsePlatform } from "../../values/platform.ts";
-import { parseReference } from "../../values/reference.ts";
 import type { ArgInstruction, Stage } from "../types.ts";
 import { expand, recordUse } from "../variables.ts";
 import type { Checker } from "./checker.ts";

@@ -1,5 +1,6 @@
 import { closeSync, openSync, rmSync, writeSync } from "node:fs";
 import type { Container } from "@creel/shared/api/containers";
+import { isImageId } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
@@ -91,8 +92,7 @@ async function createContainer(
 
 /** Whether a container could not be created because its image is missing and can be pulled, so not one given by id. */
 function isMissingImage(error: unknown, image: string): boolean {
-  const isId = /^(sha256:)?[0-9a-f]{64}$/.test(image);
-  return error instanceof DaemonError && error.status === 404 && !isId;
+  return error instanceof DaemonError && error.status === 404 && !isImageId(image);
 }
 
 /** Opens the file before the container is created, so that an error leaves no container whose id is lost. */

@@ -5,6 +5,7 @@ import { Exit } from "../../error.ts";
 import { plural } from "../../output/format.ts";
 import { paint } from "../../output/style.ts";
 import { resolveHost } from "../../rest/host.ts";
+import { VERSION } from "../../version.ts";
 import { checkCgroups } from "./cgroups.ts";
 import { checkClock } from "./clock.ts";
 import { checkCluster } from "./cluster.ts";
@@ -14,7 +15,6 @@ import type { Finding } from "./finding.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 
-const VERSION = "0.1.0";
 const DATA_ROOT = "/var/lib/creel";
 
 /** `creel doctor` */

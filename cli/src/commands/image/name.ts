@@ -1,6 +1,7 @@
-/** Splits `repo[:tag]`; a colon before a slash belongs to the registry's port. */
+import { splitReference } from "@creel/shared/image-reference";
+
+/** A name for an image as the API's parameters `repo` and `tag`. One with a digest stays whole, for the daemon to refuse. */
 export function splitTag(name: string): { repo: string; tag: string | undefined } {
-  const colon = name.lastIndexOf(":");
-  if (colon <= name.lastIndexOf("/")) return { repo: name, tag: undefined };
-  return { repo: name.slice(0, colon), tag: name.slice(colon + 1) };
+  const { repository, tag, digest } = splitReference(name);
+  return digest === undefined ? { repo: repository, tag } : { repo: name, tag: undefined };
 }

@@ -1,11 +1,11 @@
+import { fullName, splitReference, withoutTag, withTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { Credentials, HUB, registryOf } from "../../config/credentials.ts";
+import { Credentials, registryOf } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { booleanOptions, collect } from "../../options/values.ts";
 import { showTransfer } from "../../output/transfer.ts";
-import { splitTag } from "./name.ts";
 import { pushToNodes } from "./push-to-nodes.ts";
 
 interface TransferOptions {
@@ -26,11 +26,11 @@ export function pull(command: Command, bind: Bind): void {
     .option("--platform <platform>", "platform of the image: OS/ARCH[/VARIANT]")
     .action(
       bind(async (context: Context, name: string, o: TransferOptions) => {
-        const { repo, tag } = splitReference(name);
+        const { repo, tag } = repoAndTag(name);
         if (o.allTags && tag !== undefined) throw invalid("tag can't be used with --all-tags/-a");
         if (tag === undefined && !o.allTags && !o.quiet) context.print("Using default tag: latest");
         await pullImage(context, name, o, o.quiet ? undefined : process.stdout);
-        context.print(fullName(repo, o.allTags ? undefined : (tag ?? "latest")));
+        context.print(shownName(repo, o.allTags ? undefined : (tag ?? "latest")));
       }),
     );
   examples(
@@ -50,7 +50,7 @@ export function push(command: Command, bind: Bind): void {
     .option("--node-label <key=value>", "with --cluster: copy it only to nodes with this label", collect)
     .action(
       bind(async (context: Context, name: string, o: PushOptions) => {
-        const { repo, tag } = splitReference(name);
+        const { repo, tag } = repoAndTag(name);
         if (tag?.includes(":")) throw invalid("an image cannot be pushed by digest: name it with a tag");
         if (o.cluster) return pushToNodes(context, name, o);
         if (o.nodeLabel) throw invalid("--node-label can only be used with --cluster");
@@ -62,7 +62,7 @@ export function push(command: Command, bind: Bind): void {
           query,
         });
         await showTransfer(stream, o.quiet ? { write: () => true } : process.stdout);
-        if (o.quiet) context.print(fullName(repo, query.tag));
+        if (o.quiet) context.print(shownName(repo, query.tag));
       }),
     );
   examples(
@@ -80,7 +80,7 @@ export async function pullImage(
   o: Pick<TransferOptions, "allTags" | "platform">,
   output: NodeJS.WriteStream | undefined,
 ): Promise<void> {
-  const { repo, tag } = splitReference(name);
+  const { repo, tag } = repoAndTag(name);
   const query = {
     fromImage: repo,
     tag: o.allTags ? undefined : (tag ?? "latest"),
@@ -105,17 +105,14 @@ function transferOptions(command: Command): Command {
 }
 
 /** Splits an image's name from its tag or digest; if it has both, the digest counts. */
-function splitReference(name: string): { repo: string; tag: string | undefined } {
-  const [tagged = "", digest] = name.split("@");
-  const { repo, tag } = splitTag(tagged);
-  return { repo, tag: digest ?? tag };
+function repoAndTag(name: string): { repo: string; tag: string | undefined } {
+  const { repository, tag, digest } = splitReference(name);
+  return { repo: repository, tag: digest ?? tag };
 }
 
-/** An image's name with its registry: `docker.io/library/debian:12`. */
-function fullName(repo: string, tag: string | undefined): string {
-  const onHub = registryOf(repo) === HUB && !/^(index\.)?docker\.io\//.test(repo);
-  const fullRepo = onHub ? `docker.io/${repo.includes("/") ? "" : "library/"}${repo}` : repo;
-  return tag === undefined ? fullRepo : `${fullRepo}${tag.includes(":") ? "@" : ":"}${tag}`;
+/** An image's name with its registry, and without a tag if all are meant: `docker.io/library/debian:12`. */
+function shownName(repo: string, tag = ""): string {
+  return withTag(withoutTag(fullName(repo)), tag);
 }
 
 /** Converts OS/ARCH[/VARIANT] to the JSON that `push` expects. */

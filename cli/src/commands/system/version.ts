@@ -3,10 +3,11 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { formatObject } from "../../output/listing.ts";
+import { VERSION } from "../../version.ts";
 
 const CLIENT = {
   Platform: { Name: "Creel" },
-  Version: "0.1.0",
+  Version: VERSION,
   ApiVersion: API_VERSION,
   DefaultAPIVersion: API_VERSION,
   Os: process.platform,

@@ -1,3 +1,4 @@
+import { hostnameOf } from "@creel/shared/node-name";
 import { isFinished, parseIp, type StoreView } from "../../store/mod.ts";
 
 /** Who has an address of a network, in words; undefined if nobody. */
@@ -13,7 +14,7 @@ export function addressOwner(view: StoreView, networkId: string, address: string
   for (const { id, description, attachments } of view.nodes()) {
     const attachment = attachments.find(matches);
     if (attachment)
-      return `container ${attachment.container || "that is being created"} on node ${description?.hostname ?? id}`;
+      return `container ${attachment.container || "that is being created"} on node ${hostnameOf({ id, description })}`;
   }
   const ip = parseIp(address);
   for (const task of view.records()) {

@@ -7,32 +7,32 @@ type Listener = (reply: BuildReply) => void;
 const MAX_REPLAY = 256 * 1024;
 
 /** Steps that run, by their cache keys: builds that need the same step at the same time share it. */
-export class StepFlights {
-  readonly #flights = new Map<string, Flight>();
+export class RunningSteps {
+  readonly #runningSteps = new Map<string, RunningStep>();
 
-  get(key: string): Flight | undefined {
-    return this.#flights.get(key);
+  get(key: string): RunningStep | undefined {
+    return this.#runningSteps.get(key);
   }
 
   /** Runs a step for the first build that needs it. `run` reports what the step writes, for all who follow it. */
   async lead<T>(key: string, run: (report: Listener) => Promise<T>): Promise<T> {
-    const flight = new Flight();
-    this.#flights.set(key, flight);
+    const step = new RunningStep();
+    this.#runningSteps.set(key, step);
     try {
-      const outcome = await run((reply) => flight.report(reply));
-      flight.end();
+      const outcome = await run((reply) => step.report(reply));
+      step.end();
       return outcome;
     } catch (error) {
-      flight.end(error);
+      step.end(error);
       throw error;
     } finally {
-      if (this.#flights.get(key) === flight) this.#flights.delete(key);
+      if (this.#runningSteps.get(key) === step) this.#runningSteps.delete(key);
     }
   }
 }
 
 /** A step that runs. */
-export class Flight {
+export class RunningStep {
   readonly #listeners = new Set<Listener>();
   readonly #waiting = new Set<() => void>();
   #replies: BuildReply[] = [];

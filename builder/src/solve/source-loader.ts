@@ -12,7 +12,7 @@ import type { ImageLoader, LoadedImage } from "./images.ts";
 import type { SolveContext } from "./solve-context.ts";
 
 /** Finds what steps read files from, each at most once in a build. */
-export class Origins {
+export class SourceLoader {
   readonly #context: SolveContext;
   readonly #files: ContextFiles;
   readonly #images: ImageLoader;

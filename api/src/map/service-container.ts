@@ -1,0 +1,221 @@
+import { CreelError } from "@creel/shared";
+import type { ItemOf } from "@creel/shared/api/common";
+import { OWN_CONTAINER_FIELDS, type ServiceContainer } from "@creel/shared/api/service-spec";
+import type * as Api from "@creel/shared/api/services";
+import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { isAddress } from "./addresses.ts";
+import { checkCapabilities } from "./capabilities.ts";
+import { nonEmpty, nonEmptyMap, unlessEmpty } from "./empty.ts";
+import { fromMount, toDockerMount } from "./mounts.ts";
+import { restOfMillis, toMillis, toNanos } from "./nanoseconds.ts";
+import { fromDevice, fromHealthcheck, fromUlimit, toDevice, toHealthcheck, toUlimit } from "./resources.ts";
+import {
+  fromConfigReference,
+  fromSecretReference,
+  toConfigReference,
+  toSecretReference,
+} from "./secrets-and-configs.ts";
+
+type Name = keyof ServiceContainer;
+type NamesOf<T> = { [N in Name]-?: NonNullable<ServiceContainer[N]> extends T ? N : never }[Name];
+
+/** A container spec that is shown. `empty` names the sections that its client sent without content. */
+interface Showing {
+  container: ContainerSpec;
+  defaults: boolean;
+  empty: string[];
+}
+
+/** How a stored field is read from the API's field `name`, and shown as that. */
+interface Row<N extends Name | undefined, Stored> {
+  name: N;
+  read(container: ServiceContainer): Stored;
+  show(value: Stored, showing: Showing): unknown;
+}
+
+function field<N extends Name, Stored>(
+  name: N,
+  read: (sent: ServiceContainer[N]) => Stored,
+  show: (value: Stored, showing: Showing) => Api.ContainerSpec[N],
+): Row<N, Stored> {
+  return { name, read: (container) => read(container[name]), show };
+}
+
+/** A field that is the same in both forms, and is not shown while it is empty. */
+function plain<T>(empty: () => T, show: (value: T) => T | undefined = (value) => value || undefined) {
+  return <N extends NamesOf<T>>(name: N): Row<N, T> => ({
+    name,
+    read: (container) => (container[name] as T | undefined) ?? empty(),
+    show,
+  });
+}
+const text = plain(() => "");
+const flag = plain(() => false);
+const number = plain(() => 0);
+const texts = plain<string[]>(() => [], nonEmpty);
+const map = plain<Record<string, string>>(() => ({}), nonEmptyMap);
+
+function list<N extends NamesOf<unknown[]>, Stored>(
+  name: N,
+  read: (sent: ItemOf<ServiceContainer[N]>) => Stored,
+  show: (value: Stored) => ItemOf<Api.ContainerSpec[N]>,
+): Row<N, Stored[]> {
+  return {
+    name,
+    read: (container) => ((container[name] ?? []) as ItemOf<ServiceContainer[N]>[]).map(read),
+    show: (values) => nonEmpty(values.map(show)),
+  };
+}
+
+/** A field that is not in the API's spec. */
+const hidden: Row<undefined, never> = {
+  name: undefined,
+  read: () => undefined as never,
+  show: () => undefined,
+};
+
+/** A row for each stored field, in the order in which they are shown. Several may make one field of the API. */
+const FIELDS = {
+  image: field("Image", (image) => image ?? "", String),
+  labels: map("Labels"),
+  command: texts("Command"),
+  args: texts("Args"),
+  hostname: text("Hostname"),
+  env: texts("Env"),
+  dir: text("Dir"),
+  user: text("User"),
+  groups: texts("Groups"),
+  noNewPrivileges: field("Privileges", (sent) => sent?.NoNewPrivileges ?? false, showPrivileges),
+  seccomp: field("Privileges", readSeccomp, showPrivileges),
+  apparmorDisabled: field("Privileges", (sent) => sent?.AppArmor?.Mode === "disabled", showPrivileges),
+  tty: flag("TTY"),
+  openStdin: flag("OpenStdin"),
+  readOnly: flag("ReadOnly"),
+  mounts: list("Mounts", readMount, toDockerMount),
+  stopSignal: text("StopSignal"),
+  stopGracePeriod: field("StopGracePeriod", toMillis, showGracePeriod),
+  stopGracePeriodNanos: field(
+    "StopGracePeriod",
+    (sent) => (sent === 0 ? 0 : restOfMillis(sent)),
+    showGracePeriod,
+  ),
+  healthcheck: field("Healthcheck", toHealthcheck, fromHealthcheck),
+  hosts: texts("Hosts"),
+  secrets: list("Secrets", fromSecretReference, toSecretReference),
+  configs: list("Configs", fromConfigReference, toConfigReference),
+  dns: field("DNSConfig", readDns, showDns),
+  init: field(
+    "Init",
+    (sent) => sent ?? undefined,
+    (init) => init,
+  ),
+  isolation: field(
+    "Isolation",
+    (sent) => (sent && sent !== "default" ? sent : ""),
+    (isolation) => isolation || "default",
+  ),
+  sysctls: map("Sysctls"),
+  oomScoreAdj: number("OomScoreAdj"),
+  capAdd: field("CapabilityAdd", (sent) => checkCapabilities(sent ?? []), nonEmpty),
+  capDrop: field("CapabilityDrop", (sent) => checkCapabilities(sent ?? []), nonEmpty),
+  privileged: flag("Privileged"),
+  devices: list("Devices", toDevice, fromDevice),
+  shmSize: number("ShmSize"),
+  pidMode: text("PidMode"),
+  ipcMode: text("IpcMode"),
+  unmaskPaths: flag("UnmaskPaths"),
+  ulimits: list("Ulimits", toUlimit, fromUlimit),
+  registryAuth: hidden,
+} satisfies { [K in keyof Required<ContainerSpec>]: Row<Name | undefined, ContainerSpec[K]> };
+
+/** Does not compile while a field of the API has no row. */
+type Complete<Missing extends never> = [keyof ContainerSpec, Row<Name | undefined, unknown> | Missing][];
+const ROWS = Object.entries(FIELDS) as Complete<Exclude<Name, (typeof FIELDS)[keyof typeof FIELDS]["name"]>>;
+
+/** Converts the container of a service's spec to its stored form. */
+export function fromServiceContainer(sent: ServiceContainer): ContainerSpec {
+  return Object.fromEntries(ROWS.map(([key, row]) => [key, row.read(sent)])) as unknown as ContainerSpec;
+}
+
+/** The container of a service's spec in Docker's format; with `defaults`, including those of fields that are not set. */
+export function toServiceContainer(
+  container: ContainerSpec,
+  defaults: boolean,
+  empty: string[],
+): Api.ContainerSpec {
+  const showing = { container, defaults, empty };
+  const shown = { Image: container.image };
+  for (const [key, { name, show }] of ROWS) {
+    const value = show(container[key], showing);
+    if (name && value !== undefined) (shown as Record<string, unknown>)[name] = value;
+  }
+  return shown;
+}
+
+/** Keeps Creel's own fields that an update omits, as clients that do not know them do. `null` removes a field. */
+export function keepOwnContainerFields(
+  container: ContainerSpec,
+  sent: ServiceContainer,
+  before: ContainerSpec,
+): void {
+  for (const [key, { name }] of ROWS)
+    if (name && name in OWN_CONTAINER_FIELDS && !(name in sent))
+      Object.assign(container, { [key]: before[key] });
+}
+
+function readMount(mount: ItemOf<ServiceContainer["Mounts"]>): Mount {
+  if (mount.Type !== "image") return fromMount(mount);
+  throw new CreelError("unsupported", {
+    message: "services cannot mount images: only single containers can",
+  });
+}
+
+function readSeccomp(privileges: ServiceContainer["Privileges"]): string {
+  const { Mode, Profile } = privileges?.Seccomp ?? {};
+  if (!Mode || Mode === "default") return "";
+  if (Mode === "unconfined") return Mode;
+  if (Mode === "custom") return Buffer.from(Profile ?? "", "base64").toString();
+  throw new CreelError("invalid_parameter", { message: `unknown seccomp mode: ${Mode}` });
+}
+
+function showPrivileges(_: unknown, { container, empty }: Showing): Api.ContainerSpec["Privileges"] {
+  const { noNewPrivileges, seccomp, apparmorDisabled } = container;
+  if (!noNewPrivileges && seccomp === "" && !apparmorDisabled && !empty.includes("Privileges"))
+    return undefined;
+  return {
+    NoNewPrivileges: noNewPrivileges,
+    AppArmor: apparmorDisabled ? { Mode: "disabled" } : undefined,
+    Seccomp: empty.includes("Seccomp") ? { Mode: "default" } : showSeccomp(seccomp),
+    SELinuxContext: empty.includes("SELinuxDisable") ? { Disable: true } : undefined,
+  };
+}
+
+function showSeccomp(seccomp: string): { Mode: string; Profile?: string } | undefined {
+  if (seccomp === "") return undefined;
+  if (seccomp === "unconfined") return { Mode: seccomp };
+  return { Mode: "custom", Profile: Buffer.from(seccomp).toString("base64") };
+}
+
+function showGracePeriod(_: unknown, { container, defaults }: Showing): number | undefined {
+  const { stopGracePeriod: millis, stopGracePeriodNanos: rest } = container;
+  if (millis || rest === 0) return toNanos(millis, rest);
+  return defaults ? toNanos(10_000) : undefined;
+}
+
+function readDns(dns: ServiceContainer["DNSConfig"]): ContainerSpec["dns"] {
+  return unlessEmpty({
+    servers: dns?.Nameservers ?? [],
+    search: dns?.Search ?? [],
+    options: dns?.Options ?? [],
+  });
+}
+
+function showDns(dns: ContainerSpec["dns"], { defaults, empty }: Showing): Api.ContainerSpec["DNSConfig"] {
+  if (!dns && !defaults && !empty.includes("DNSConfig")) return undefined;
+  return {
+    Nameservers: nonEmpty((dns?.servers ?? []).filter(isAddress)),
+    Search: nonEmpty(dns?.search ?? []),
+    Options: nonEmpty(dns?.options ?? []),
+  };
+}
