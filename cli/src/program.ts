@@ -1,8 +1,8 @@
+import { VERSION } from "@creel/shared/version";
 import { Command } from "commander";
 import { type Bind, fullName, loadCommand, loadLater } from "./command.ts";
 import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
 import type { GlobalOptions } from "./global-options.ts";
-import { VERSION } from "./version.ts";
 
 /**
  * The whole command line, in Docker's grammar. A command's file is loaded when the command is used or its help is shown.

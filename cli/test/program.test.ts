@@ -3,12 +3,12 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { VERSION } from "@creel/shared/version";
 import type { Command } from "commander";
 import { fullName, loadCommand } from "../src/command.ts";
 import { candidatesFor } from "../src/commands/completion/candidates.ts";
 import type { Context } from "../src/context.ts";
 import { makeProgram } from "../src/program.ts";
-import { VERSION } from "../src/version.ts";
 
 const creel = new URL("../../bin/creel", import.meta.url).pathname;
 

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { version } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
 import { removeContainers, removeServices } from "../src/cleanup.ts";
 import { type Cli, creel, docker, program } from "../src/cli.ts";
@@ -273,7 +274,7 @@ describe("creel on one node", function () {
     const { ok, findings } = JSON.parse((await cli.run(["doctor", "--json"])).stdout);
     assert.equal(ok, true);
     const of = (name: string) => findings.find((each: { name: string }) => each.name === name);
-    assert.match(of("creeld").found, /^0\.1\.0$/);
+    assert.equal(of("creeld").found, version);
     assert.equal(of("veth").status, "ok");
     assert.match(
       of("file system").found,

@@ -1,3 +1,4 @@
+import { VERSION } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -5,7 +6,6 @@ import { Exit } from "../../error.ts";
 import { plural } from "../../output/format.ts";
 import { paint } from "../../output/style.ts";
 import { resolveHost } from "../../rest/host.ts";
-import { VERSION } from "../../version.ts";
 import { checkCgroups } from "./cgroups.ts";
 import { checkClock } from "./clock.ts";
 import { checkCluster } from "./cluster.ts";

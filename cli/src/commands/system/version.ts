@@ -1,9 +1,9 @@
 import { API_VERSION } from "@creel/shared/api/system";
+import { VERSION } from "@creel/shared/version";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { formatObject } from "../../output/listing.ts";
-import { VERSION } from "../../version.ts";
 
 const CLIENT = {
   Platform: { Name: "Creel" },
