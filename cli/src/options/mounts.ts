@@ -1,18 +1,11 @@
 import { resolve } from "node:path";
+import type { ItemOf, With } from "@creel/shared/api/common";
+import type { ContainerSpec } from "@creel/shared/api/services";
 import { sizeInBytes } from "@creel/shared/text";
 import { invalid } from "../invalid.ts";
 
 /** A mount in the API's format. */
-export interface Mount {
-  Type: string;
-  Source?: string;
-  Target: string;
-  ReadOnly?: boolean;
-  BindOptions?: { Propagation?: string };
-  VolumeOptions?: { NoCopy?: boolean; Subpath?: string };
-  ImageOptions?: { Subpath: string };
-  TmpfsOptions?: { SizeBytes?: number; Mode?: number };
-}
+export type Mount = With<ItemOf<ContainerSpec["Mounts"]>, "Type">;
 
 /** Parses `type=bind,source=/a,target=/b,readonly`. */
 export function parseMount(text: string): Mount {

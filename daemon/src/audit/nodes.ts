@@ -9,6 +9,7 @@ import {
   type NodeAuditServer,
   NodeAuditService,
 } from "@creel/shared/gen/cluster/v1/users.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, type NodeServer } from "@creel/shared/tls";
 import { type AuditLog, newest, parseEntry } from "./audit-log.ts";
 
@@ -37,7 +38,7 @@ export async function readAllNodes(
   const turns = new Semaphore(AT_ONCE);
   const audit: Audit = { Entries: await own.read(request), Warnings: [] };
   const add = async (node: Node) => {
-    const name = node.description?.hostname || node.id;
+    const name = hostnameOf(node);
     const found = await turns.run(() => readNode(node, identity, request));
     if (typeof found === "string") audit.Warnings.push(`the entries of ${name} are missing: ${found}`);
     // a node speaks only for itself

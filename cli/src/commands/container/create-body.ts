@@ -1,5 +1,7 @@
 import { resolve } from "node:path";
-import type { CreateContainer } from "@creel/shared/api/container-config";
+import type { ItemOf } from "@creel/shared/api/common";
+import type { CreateContainer, EndpointSchema, HostConfig } from "@creel/shared/api/container-config";
+import type { Static } from "@creel/shared/api/schema";
 import { invalid } from "../../invalid.ts";
 import { type AddressOptions, type RequestedAddresses, requestedAddresses } from "../../options/addresses.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
@@ -21,7 +23,7 @@ export function createBody(image: string, command: string[], o: RunOptions): Cre
     Image: image,
     ...(command.length > 0 && { Cmd: command }),
     ...(o.entrypoint !== undefined && { Entrypoint: o.entrypoint === "" ? [""] : [o.entrypoint] }),
-    ...definedOnly({
+    ...definedOnly<CreateContainer>({
       Hostname: o.hostname,
       Domainname: o.domainname,
       User: o.user,
@@ -45,7 +47,7 @@ export function createBody(image: string, command: string[], o: RunOptions): Cre
   };
 }
 
-function hostConfig(o: RunOptions, volumes: string[], network: string): object {
+function hostConfig(o: RunOptions, volumes: string[], network: string): HostConfig {
   return {
     PortBindings: bindings(o),
     PublishAllPorts: o.publishAll ?? false,
@@ -67,7 +69,7 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): object {
     DnsOptions: o.dnsOption ?? [],
     DnsSearch: o.dnsSearch ?? [],
     ExtraHosts: o.addHost ?? [],
-    ...definedOnly({
+    ...definedOnly<HostConfig>({
       Mounts: o.mount?.map(parseMount),
       Links: o.link,
       VolumesFrom: o.volumesFrom,
@@ -85,14 +87,15 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): object {
       CgroupnsMode: o.cgroupns,
       CgroupParent: o.cgroupParent,
       Runtime: o.runtime,
-      LogConfig: (o.logDriver || o.logOpt) && { Type: o.logDriver ?? "", Config: keyValues(o.logOpt) },
+      LogConfig:
+        o.logDriver || o.logOpt ? { Type: o.logDriver ?? "", Config: keyValues(o.logOpt) } : undefined,
     }),
     ...limits(o),
   };
 }
 
-function limits(o: RunOptions): object {
-  return definedOnly({
+function limits(o: RunOptions): HostConfig {
+  return definedOnly<HostConfig>({
     Memory: o.memory,
     MemoryReservation: o.memoryReservation,
     MemorySwap: o.memorySwap,
@@ -122,11 +125,11 @@ function limits(o: RunOptions): object {
 }
 
 /** Removes undefined fields, for which the daemon has defaults. */
-function definedOnly(fields: Record<string, unknown>): object {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+function definedOnly<T extends object>(fields: T): T {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 }
 
-function healthcheck(o: RunOptions): object | undefined {
+function healthcheck(o: RunOptions): CreateContainer["Healthcheck"] {
   const check = definedOnly(toHealthcheck(o));
   return Object.keys(check).length > 0 ? check : undefined;
 }
@@ -163,12 +166,12 @@ function networkOf(text: string): Network {
   return found;
 }
 
-function networkingConfig(o: RunOptions, networks: Network[]): object {
+function networkingConfig(o: RunOptions, networks: Network[]): CreateContainer {
   const [first = { name: "default", endpoint: {} }, ...more] = networks;
   const { endpoint } = first;
   const firstEndpoint = {
     ...endpoint,
-    ...definedOnly({
+    ...definedOnly<Static<typeof EndpointSchema>>({
       Aliases: o.networkAlias && [...(endpoint.Aliases ?? []), ...o.networkAlias],
       // on the default network, those of HostConfig have an effect
       Links: networks.length > 0 ? o.link : undefined,
@@ -209,14 +212,18 @@ function hostPort({ published, publishedEnd }: PublishedPort): string {
   return published ? String(published) : "";
 }
 
-function deviceLimit(text: string, field: "Weight" | "Rate", value: (text: string) => number): object {
+function deviceLimit<Field extends "Weight" | "Rate">(
+  text: string,
+  field: Field,
+  value: (text: string) => number,
+): { Path: string } & Record<Field, number> {
   const [, path, amount] = /^(\/dev\/[^:]+):(.+)$/.exec(text) ?? [];
   if (path === undefined) throw invalid(`invalid device limit "${text}": use /dev/NAME:NUMBER`);
-  return { Path: path, [field]: value(amount!) };
+  return { Path: path, [field]: value(amount!) } as { Path: string } & Record<Field, number>;
 }
 
 /** A number of GPUs, or all. */
-function gpus(text: string): object {
+function gpus(text: string): ItemOf<HostConfig["DeviceRequests"]> & Record<string, unknown> {
   const count = text === "all" ? -1 : Number(text);
   if (!Number.isInteger(count))
     throw invalid(`invalid argument "${text}" for "--gpus" flag: use a number or all`);
