@@ -43,7 +43,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // creeld compares a container's encoding with the one that it has decoded last.
         .btree_map(".creel.engine.v1.Container.merged_labels")
         // Secrets must not be saved with the container's record.
-        .field_attribute(".creel.engine.v1.File.data", "#[serde(skip)]");
+        .field_attribute(".creel.engine.v1.File.data", "#[serde(skip)]")
+        .field_attribute(".creel.engine.v1.Mount.volume_name", "#[serde(skip)]");
     for name in STORED {
         let path = format!(".creel.engine.v1.{name}");
         builder = builder

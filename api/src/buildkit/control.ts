@@ -46,12 +46,20 @@ export function controlService(shared: Shared): ControlServer {
     listWorkers: handlers.unary(async () => ({ records: [await describeWorker(context)] })),
     info: handlers.unary(() => ({ version: buildkitVersion(context) })),
     diskUsage: handlers.unary(async ({ filter }) => {
-      const replies = await Promise.all(parseFilters(filter).map((filters) => builds.diskUsage({ filters })));
+      const replies = await Promise.all(
+        parseFilters(filter, context.clock.now()).map((each) =>
+          builds.diskUsage({ filter: each, outdatedFilters: [] }),
+        ),
+      );
       const records = new Map(replies.flatMap((reply) => reply.records).map((record) => [record.id, record]));
       return { records: [...records.values()].map(toUsageRecord) };
     }),
     prune: handlers.stream(async function* (request) {
-      for (const each of toPruneRequests(request, await bytesToKeep(context.engine, request))) {
+      for (const each of toPruneRequests(
+        request,
+        await bytesToKeep(context.engine, request),
+        context.clock.now(),
+      )) {
         const { records } = await builds.prune(each);
         yield* records.map(toUsageRecord);
       }

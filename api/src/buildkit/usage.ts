@@ -1,7 +1,14 @@
 import { CreelError } from "@creel/shared";
-import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
-import type { Filter } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { Filters } from "@creel/shared/filters";
+import type {
+  BuildCacheFilter,
+  BuildCacheRecord,
+  PruneBuildsRequest,
+} from "@creel/shared/gen/engine/v1/build.ts";
+
 import type { PruneRequest, UsageRecord } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
+
+import { toCacheFilter } from "../map/engine-filters.ts";
 
 const NANOS_PER_SECOND = 1_000_000_000n;
 
@@ -23,11 +30,12 @@ export function toUsageRecord(record: BuildCacheRecord): UsageRecord {
 }
 
 /** Converts `docker buildx prune`: to several requests if it has several filters, one of which must match. */
-export function toPruneRequests(request: PruneRequest, keepBytes: number): PruneBuildsRequest[] {
+export function toPruneRequests(request: PruneRequest, keepBytes: number, now: number): PruneBuildsRequest[] {
   const seconds = BigInt(request.keepDuration || "0") / NANOS_PER_SECOND;
-  const age = seconds > 0n ? [{ key: "unused-for", values: [`${seconds}s`] }] : [];
-  return parseFilters(request.filter).map((filters) => ({
-    filters: [...filters, ...age],
+  const age = seconds > 0n && { unusedSinceSeconds: Math.floor(now / 1000) - Number(seconds) };
+  return parseFilters(request.filter, now).map((filter) => ({
+    filter: { ...filter, ...age },
+    outdatedFilters: [],
     all: request.all,
     keepBytes,
   }));
@@ -37,18 +45,23 @@ export function toPruneRequests(request: PruneRequest, keepBytes: number): Prune
  * Parses filters in containerd's syntax, as far as docker's clients use it: `type==regular,id~=3f2`. Records must match
  * all conditions of at least one filter.
  */
-export function parseFilters(filters: string[]): Filter[][] {
-  const given = filters.filter((filter) => filter !== "");
-  return given.length === 0 ? [[]] : given.map((filter) => filter.split(",").map(parseCondition));
+export function parseFilters(filters: string[], now: number): BuildCacheFilter[] {
+  const given = filters.filter((filter) => filter !== "").map((filter) => filter.split(","));
+  return (given.length === 0 ? [[]] : given).map((conditions) => {
+    const values: Filters = new Map();
+    for (const [key, value] of conditions.map(parseCondition))
+      values.set(key, [...(values.get(key) ?? []), value]);
+    return toCacheFilter(values, now);
+  });
 }
 
-function parseCondition(condition: string): Filter {
+function parseCondition(condition: string): [key: string, value: string] {
   const [, key = "", operator, value = ""] = /^([\w-]+)(?:(==|~=)(.*))?$/s.exec(condition.trim()) ?? [];
   // only ids are matched by their beginning
   if (key === "" || (operator === "~=" && key !== "id")) {
     throw new CreelError("invalid_filter", { filter: condition });
   }
-  return { key, values: [operator === undefined ? "true" : value.replace(/^"(.*)"$/s, "$1")] };
+  return [key, operator === undefined ? "true" : value.replace(/^"(.*)"$/s, "$1")];
 }
 
 function toDate(nanos: string): Date | undefined {

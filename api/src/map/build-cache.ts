@@ -5,8 +5,7 @@ import type { CacheLimits } from "../build-cache-limit.ts";
 import { parseFilters } from "../http/filters.ts";
 import { firstText, flag, integer, type Query } from "../http/query.ts";
 import { fromNanos } from "../http/time.ts";
-
-const FILTERS = ["description", "id", "inuse", "parent", "private", "shared", "type", "until", "unused-for"];
+import { CACHE_FILTERS, toCacheFilter } from "./engine-filters.ts";
 
 /** An entry of `BuildCache` in `GET /system/df`. */
 export function toBuildCacheEntry(record: BuildCacheRecord): BuildCacheEntry {
@@ -28,8 +27,8 @@ export function toBuildCacheEntry(record: BuildCacheRecord): BuildCacheEntry {
  * The query of `POST /build/prune`. Undefined if it selects nothing: the build cache has no labels, so that
  * `docker system prune --filter label=…` keeps it.
  */
-export function toPruneRequest(query: Query): Omit<PruneBuildsRequest, "keepBytes"> | undefined {
-  const parsed = parseFilters(firstText(query, "filters"), [...FILTERS, "label", "label!"]);
+export function toPruneRequest(query: Query, now: number): Omit<PruneBuildsRequest, "keepBytes"> | undefined {
+  const parsed = parseFilters(firstText(query, "filters"), [...CACHE_FILTERS, "label", "label!"]);
   if (parsed.has("label")) return undefined;
   if (parsed.has("until") && parsed.has("unused-for"))
     throw new CreelError("invalid_parameter", { message: 'conflicting filters: "until" and "unused-for"' });
@@ -38,7 +37,8 @@ export function toPruneRequest(query: Query): Omit<PruneBuildsRequest, "keepByte
     if (values.length > 1)
       throw new CreelError("invalid_parameter", { message: `the filter "${key}" expects only one value` });
   return {
-    filters: [...parsed].map(([key, values]) => ({ key, values })),
+    filter: toCacheFilter(parsed, now),
+    outdatedFilters: [],
     all: flag(query, "all"),
   };
 }

@@ -151,19 +151,14 @@ function toMountPoint(mount: Mount, requested: string): Api.MountPoint {
   const volume = mount.type === "volume";
   return {
     Type: mount.type,
-    Name: volume ? nameOfVolume(mount) : mount.type === "image" ? requested : undefined,
+    Name: volume ? mount.volumeName : mount.type === "image" ? requested : undefined,
     Source: mount.type === "tmpfs" ? "" : mount.source,
     Destination: mount.target,
-    Driver: volume ? "local" : undefined,
+    Driver: volume ? mount.volumeDriver : undefined,
     Mode: mount.readOnly ? "ro" : volume && requested !== "" ? "z" : "",
     RW: !mount.readOnly,
     Propagation: mount.type === "bind" ? mount.propagation || "rprivate" : "",
   };
-}
-
-/** The name of the mounted volume, from its path .../volumes/NAME/_data. */
-export function nameOfVolume(mount: Mount): string {
-  return /\/volumes\/([^/]+)\/_data(?:\/|$)/.exec(mount.source)?.[1] ?? mount.source;
 }
 
 /** `NetworkSettings.Networks`: connected networks, and those to connect at the next start, which have no addresses. */

@@ -1,3 +1,4 @@
+import { CreelError } from "@creel/shared";
 import { durationInMillis } from "@creel/shared/duration";
 import { type Filters, hasLabel, labelsMatch } from "@creel/shared/filters";
 import { parseTimestamp } from "../http/time.ts";
@@ -10,6 +11,18 @@ function parseUntil(value: string, now: number): bigint {
   const millis = value === "0" ? undefined : durationInMillis(value);
   if (millis === undefined) return BigInt(parseTimestamp("until", value));
   return BigInt(Math.round(now - millis)) * 1_000_000n;
+}
+
+/** The earliest of the times of a filter, in seconds since the epoch; undefined if it has none. */
+export function untilSeconds(filters: Filters, key: string, now: number): number | undefined {
+  const seconds = filters.get(key)?.map((value) => {
+    try {
+      return Number(parseUntil(value, now) / 1_000_000_000n);
+    } catch (cause) {
+      throw new CreelError("invalid_filter", { filter: `${key}=${value}` }, { cause });
+    }
+  });
+  return seconds?.reduce((a, b) => Math.min(a, b));
 }
 
 /** Returns a test of which objects may be removed; throws for an invalid time. */

@@ -58,7 +58,7 @@ export function buildRoutes(routes: RouteTable, context: ApiContext, sessions: S
   });
 
   routes.add("POST /build/prune", "admin:build", async ({ query }) => {
-    const request = toPruneRequest(query);
+    const request = toPruneRequest(query, context.clock.now());
     if (!request) return { CachesDeleted: [], SpaceReclaimed: 0 };
     const keepBytes = await bytesToKeep(context.engine, toCacheLimits(query));
     const { records, size } = await context.engine.builds.prune({ ...request, keepBytes });

@@ -1,22 +1,17 @@
 import { CreelError } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
-import { Type } from "@creel/shared/api/schema";
+
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
 import { checkPath, flag, text, texts } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
-import { toDockerfileInstructions } from "../map/dockerfile-instructions.ts";
+import { committedConfig } from "../map/new-image-config.ts";
 import { toPathStat } from "../map/path-stat.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const readConfig = bodyOf(
-  Type.Object({
-    ...CreateContainerSchema.fields,
-    Shell: Type.Unsupported("the new image has the shell of the container's image"),
-  }),
-);
+const readConfig = bodyOf(CreateContainerSchema);
 const COMMIT_TIMEOUT_MS = 30 * 60_000;
 
 /** A container's files: changes, export, `docker cp` and commit. */
@@ -80,14 +75,16 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
   );
 
   routes.add("POST /commit", "admin:image", async ({ body, query }, reply) => {
-    const instructions = body ? toDockerfileInstructions(readConfig(body)) : [];
+    const given = body ? readConfig(body) : {};
+    const container = await containers.inspect({ id: text(query, "container") });
+    const { configJson } = await context.engine.images.inspect({ ref: container.imageId });
     const request = {
-      id: text(query, "container"),
+      id: container.id,
       repo: text(query, "repo"),
       tag: text(query, "tag"),
       author: text(query, "author"),
       message: text(query, "comment"),
-      changes: [...instructions, ...texts(query, "changes")],
+      config: committedConfig(configJson, container, given, texts(query, "changes")),
       pause: text(query, "pause") === "" || flag(query, "pause"),
     };
     const { ref } = await containers.commit(request, { timeoutMs: COMMIT_TIMEOUT_MS });

@@ -13,7 +13,7 @@ import { isLater } from "../http/time.ts";
 import { isBefore, versionOf } from "../http/version.ts";
 import { checkImagePlatform } from "../image-platform.ts";
 import { CONTAINER_FILTERS, containerTest, wantsAll } from "../map/container-filter.ts";
-import { nameOfVolume, toInspect, toListEntry } from "../map/container-json.ts";
+import { toInspect, toListEntry } from "../map/container-json.ts";
 import { toContainerSpec } from "../map/container-spec.ts";
 import { createWarnings } from "../map/container-warnings.ts";
 import { logsRequest } from "../map/logs.ts";
@@ -150,7 +150,7 @@ async function inheritedMounts(context: ApiContext, from: string[]): Promise<Mou
     });
     for (const mount of other.mounts) {
       if (mount.type === "tmpfs") continue;
-      const source = mount.type === "volume" ? nameOfVolume(mount) : mount.source;
+      const source = mount.type === "volume" ? mount.volumeName : mount.source;
       mounts.set(mount.target, { ...mount, source, readOnly: mount.readOnly || mode === "ro" });
     }
   }

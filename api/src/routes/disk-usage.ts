@@ -24,7 +24,9 @@ export function diskUsageRoutes(routes: RouteTable, context: ApiContext): void {
     const wants = (type: string) => types.length === 0 || types.includes(type);
     const needsContainers = wants("container") || wants("volume");
     const [images, containers, volumes, builds] = await Promise.all([
-      wants("image") ? engine.images.list({ all: false, filters: [], sizes: true }) : undefined,
+      wants("image")
+        ? engine.images.list({ all: false, filter: undefined, outdatedFilters: [], sizes: true })
+        : undefined,
       needsContainers ? engine.containers.list({ all: true, labels: {} }) : { containers: [] },
       wants("volume") ? engine.volumes.list({ sizes: true }) : undefined,
       wants("build-cache") ? buildCache(context) : undefined,
@@ -71,7 +73,7 @@ async function sizeOf({ engine }: ApiContext, id: string) {
 
 async function buildCache({ engine }: ApiContext) {
   try {
-    return await engine.builds.diskUsage({ filters: [] });
+    return await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
   } catch (error) {
     // an engine that has not been restarted since an upgrade may not have a build cache
     if (isCreelError(error, "peer_outdated")) return { records: [] };

@@ -9,6 +9,7 @@ import { flag, text, texts } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { disconnectSignal } from "../http/stream.ts";
 import { checkImagePlatform, checkNodePlatform } from "../image-platform.ts";
+import { importedConfig } from "../map/new-image-config.ts";
 import { toImportMessages, toProgressMessages } from "../map/progress.ts";
 import { pullImage } from "./pull-push.ts";
 
@@ -33,6 +34,7 @@ export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): voi
     if (source === "")
       throw new CreelError("invalid_parameter", { message: "either fromImage or fromSrc must be given" });
     const signal = disconnectSignal(reply.raw);
+    const config = importedConfig(texts(query, "changes"));
     const body = source === "-" ? request.raw : await download(context, source, signal);
     const { repo, tag } = splitRepo(text(query, "repo"), text(query, "tag"));
     const progress = images.import(
@@ -40,7 +42,8 @@ export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): voi
         repo,
         tag,
         message: text(query, "message"),
-        changes: texts(query, "changes"),
+        config,
+        outdatedChanges: [],
         platform: text(query, "platform"),
       },
       { signal },

@@ -5,6 +5,7 @@ import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { flag, type Query, text, texts } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { checkImagePlatform } from "../image-platform.ts";
+import { toImageFilter } from "../map/engine-filters.ts";
 import { toHistory, toImageInspect, toImageListEntry } from "../map/image.ts";
 import { bodyOf } from "../schema/body.ts";
 import { saveImages } from "./image-archives.ts";
@@ -19,12 +20,11 @@ export function imageRoutes(routes: RouteTable, context: ApiContext): void {
   routes.add("GET /images/json", "read:image", async (request) => {
     const { query } = request;
     const parsed = parseFilters(text(query, "filters"), LIST_FILTERS);
-    booleanFilter(parsed, "dangling");
     const legacy = text(query, "filter");
     if (legacy !== "") parsed.set("reference", [...(parsed.get("reference") ?? []), legacy]);
-    const filters = [...parsed].map(([key, values]) => ({ key, values }));
+    const filter = toImageFilter(parsed, context.clock.now());
     const sizes = flag(query, "shared-size");
-    const found = (await images.list({ all: flag(query, "all"), filters, sizes })).images;
+    const found = (await images.list({ all: flag(query, "all"), filter, outdatedFilters: [], sizes })).images;
     return found
       .sort((a, b) => (BigInt(b.createdNanos) > BigInt(a.createdNanos) ? 1 : -1))
       .map((image) => ({ ...toImageListEntry(image), ...(sizes && { SharedSize: image.sharedSize }) }));
@@ -34,7 +34,11 @@ export function imageRoutes(routes: RouteTable, context: ApiContext): void {
     const parsed = parseFilters(text(request.query, "filters"), ["dangling", "until", "label", "label!"]);
     const all = booleanFilter(parsed, "dangling") === false;
     parsed.delete("dangling");
-    const reply = await images.prune({ all, filters: [...parsed].map(([key, values]) => ({ key, values })) });
+    const reply = await images.prune({
+      all,
+      filter: toImageFilter(parsed, context.clock.now()),
+      outdatedFilters: [],
+    });
     return { ImagesDeleted: removed(reply), SpaceReclaimed: reply.freedBytes };
   });
 

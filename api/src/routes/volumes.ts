@@ -8,7 +8,6 @@ import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
 import { flag, text } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { fromNanos } from "../http/time.ts";
-import { nameOfVolume } from "../map/container-json.ts";
 import { findNode } from "../map/find.ts";
 import { pruneTest } from "../map/prune-filter.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -100,7 +99,7 @@ export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
 
 /** How many containers mount the volume. */
 export function refCountOf(volume: Volume, containers: readonly { mounts: readonly Mount[] }[]): number {
-  const isThis = (mount: Mount) => mount.type === "volume" && nameOfVolume(mount) === volume.name;
+  const isThis = (mount: Mount) => mount.type === "volume" && mount.volumeName === volume.name;
   return containers.filter(({ mounts }) => mounts.some(isThis)).length;
 }
 

@@ -134,27 +134,23 @@ describe("the header X-Registry-Config", () => {
 describe("the query of POST /build/prune", () => {
   it("selects what to remove", () => {
     const filters = '{"until":["24h"],"type":{"regular":true}}';
-    assert.deepEqual(toPruneRequest({ all: "1", filters }), {
-      all: true,
-      filters: [
-        { key: "until", values: ["24h"] },
-        { key: "type", values: ["regular"] },
-      ],
-    });
-    assert.deepEqual(toPruneRequest({}), { all: false, filters: [] });
+    const { all, filter } = toPruneRequest({ all: "1", filters }, 86_405_000)!;
+    assert.deepEqual([all, filter?.unusedSinceSeconds, filter?.kinds], [true, 5, ["regular"]]);
+    assert.equal(toPruneRequest({}, 0)?.all, false);
     assert.equal(toCacheLimits({ "keep-storage": "5" }).reservedSpace, 5);
   });
 
   it("selects nothing by label, because the build cache has none", () => {
-    assert.equal(toPruneRequest({ filters: '{"label":["a"]}' }), undefined);
-    assert.deepEqual(toPruneRequest({ filters: '{"label!":["a"]}' })?.filters, []);
+    assert.equal(toPruneRequest({ filters: '{"label":["a"]}' }, 0), undefined);
+    assert.deepEqual(toPruneRequest({ filters: '{"label!":["a"]}' }, 0), toPruneRequest({}, 0));
   });
 
   it("is refused where it contradicts itself", () => {
     const refused = (query: Record<string, string>, message: RegExp) =>
-      assert.throws(() => toPruneRequest(query), { message });
+      assert.throws(() => toPruneRequest(query, 0), { message });
     refused({ filters: '{"until":["1h"],"unused-for":["1h"]}' }, /conflicting filters/);
     refused({ filters: '{"id":["a","b"]}' }, /"id" expects only one value/);
+    refused({ filters: '{"until":["soon"]}' }, /invalid filter 'until=soon'/);
     refused({ filters: '{"size":["1"]}' }, /invalid filter 'size'/);
   });
 });

@@ -145,19 +145,24 @@ describe("requests about the build cache", () => {
         keepDuration: "9000000000000000000",
       },
       5,
+      0,
     );
     assert.deepEqual(pruned, {
-      filters: [
-        { key: "type", values: ["regular"] },
-        { key: "inuse", values: ["true"] },
-        { key: "id", values: ["3f"] },
-        { key: "unused-for", values: ["9000000000s"] },
-      ],
+      filter: {
+        kinds: ["regular"],
+        inUse: true,
+        ids: ["3f"],
+        unusedSinceSeconds: -9e9,
+        descriptions: [],
+        parents: [],
+        shared: undefined,
+      },
+      outdatedFilters: [],
       all: false,
       keepBytes: 5,
     });
     assert.equal(other, undefined);
-    assert.throws(() => toPruneRequests({ ...request, filter: ["type!=regular"] }, 0), /invalid filter/);
+    assert.throws(() => toPruneRequests({ ...request, filter: ["type!=regular"] }, 0, 0), /invalid filter/);
   });
 });
 

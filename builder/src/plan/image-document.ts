@@ -98,7 +98,8 @@ function writeEntry({ created, createdBy, author, comment, emptyLayer }: History
   };
 }
 
-function writeConfig(config: ImageConfig): Json {
+/** The object `config` of the document, without its empty fields. */
+export function writeConfig(config: ImageConfig): Json {
   const written: Json = {};
   for (const [name, value] of Object.entries(config)) {
     if (name === "ExposedPorts" || name === "Volumes") {

@@ -111,9 +111,12 @@ function configure(state: StageState, instruction: MetadataInstruction): string 
 
 /** A command as the image's configuration has it; the shell form with the stage's shell. */
 export function withShell(state: StageState, command: Pick<Command, "arguments" | "shell">): string[] {
-  if (!command.shell) return command.arguments;
-  const { Shell } = state.image.config;
-  return [...(Shell.length > 0 ? Shell : ["/bin/sh", "-c"]), command.arguments.join(" ")];
+  return command.shell ? shellForm(state.image.config.Shell, command.arguments) : command.arguments;
+}
+
+/** The command that has an image's shell run these words. */
+export function shellForm(shell: string[], words: string[]): string[] {
+  return [...(shell.length > 0 ? shell : ["/bin/sh", "-c"]), words.join(" ")];
 }
 
 /** Declares one argument of `ARG`. Returns its text for the history. */

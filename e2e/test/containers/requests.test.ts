@@ -320,6 +320,16 @@ describe("requests for containers", function () {
     await cli.ok("start", "checked");
     await until("it is checked", async () => (await inspect("checked")).State.Health.Log.length > 0);
     assert.equal((await inspect("checked")).State.Health.Log[0].Output, "by-shell hello\n");
+    // clients send the configuration that they have inspected
+    const { Config } = await inspect("checked");
+    assert.equal(
+      (await post("/commit?container=checked&repo=shelled&changes=CMD+x", { ...Config, Shell: body.Shell }))
+        .status,
+      201,
+    );
+    const [image] = JSON.parse(await cli.ok("image", "inspect", "shelled"));
+    assert.deepEqual([image.Config.Shell, image.Config.Cmd], [body.Shell, [...body.Shell, "x"]]);
+    await cli.ok("rmi", "shelled");
     await cli.ok("rm", "-f", "checked");
   });
 

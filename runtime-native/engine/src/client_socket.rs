@@ -1,4 +1,5 @@
-//! The connections of creeld's clients, for what Node cannot do: see whether a client has read, and pass a socket on.
+//! The connections of creeld's clients, for what Node cannot do: see who a client is and whether it has read, and pass a
+//! socket on.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,7 +9,7 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
-use crate::proto::{ClientSocket, WaitUntilReadRequest};
+use crate::proto::{ClientSocket, SocketPeer, WaitUntilReadRequest};
 
 const LONGEST_PAUSE: Duration = Duration::from_millis(8);
 
@@ -29,6 +30,33 @@ pub fn take(socket: &ClientSocket) -> io::Result<UnixStream> {
     stream.local_addr()?;
     stream.set_nonblocking(true)?;
     UnixStream::from_std(stream)
+}
+
+/// The user and the process that have made the connection.
+pub fn peer_of(socket: &ClientSocket) -> io::Result<SocketPeer> {
+    let socket = duplicate(socket)?;
+    let mut peer = libc::ucred {
+        pid: 0,
+        uid: u32::MAX,
+        gid: u32::MAX,
+    };
+    let mut size = size_of::<libc::ucred>() as libc::socklen_t;
+    // SAFETY: the call writes at most `size` bytes, to a variable that outlives it.
+    match unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_PEERCRED,
+            (&raw mut peer).cast(),
+            &raw mut size,
+        )
+    } {
+        0 => Ok(SocketPeer {
+            uid: peer.uid,
+            pid: peer.pid,
+        }),
+        _ => Err(io::Error::last_os_error()),
+    }
 }
 
 /// Returns when the client has read everything or is gone, or at the time limit.

@@ -6,123 +6,70 @@ use tonic::{Code, Status};
 /// Longest message that is sent, in bytes.
 const MAX_TEXT: usize = 2_500;
 
-/// A code of shared/src/errors. It is sent beside the message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ErrorCode {
-    InvalidParameter,
-    InvalidName,
-    InvalidReference,
-    InvalidArchive,
-    InvalidFilter,
-    NoSuchContainer,
-    NoSuchImage,
-    NoSuchExec,
-    NoSuchPath,
-    NoSuchNetwork,
-    NoSuchVolume,
-    AmbiguousId,
-    NameInUse,
-    Conflict,
-    NotModified,
-    ImageInUse,
-    NetworkInUse,
-    PredefinedNetwork,
-    NetworkNameTaken,
-    VolumeInUse,
-    PortTaken,
-    AddressPoolExhausted,
-    CommandNotFound,
-    ContainerFailed,
-    RegistryNotFound,
-    RegistryUnauthorized,
-    RegistryLoginRequired,
-    RegistryForbidden,
-    RegistryRateLimited,
-    RegistryUnavailable,
-    RegistryBadContent,
-    UnsupportedImage,
-    Unsupported,
-    DiskFull,
-    Stopped,
-    Internal,
+macro_rules! error_codes {
+    ($($variant:ident = $name:literal, $grpc:ident;)*) => {
+        /// A code of shared/src/errors. It is sent beside the message.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum ErrorCode {
+            $($variant,)*
+        }
+
+        impl ErrorCode {
+            /// The name of the code.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+
+            /// The gRPC status of the code.
+            pub fn grpc(self) -> Code {
+                match self {
+                    $(Self::$variant => Code::$grpc,)*
+                }
+            }
+        }
+    };
 }
 
-impl ErrorCode {
-    /// The name of the code in the registry.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::InvalidParameter => "invalid_parameter",
-            Self::InvalidName => "invalid_name",
-            Self::InvalidReference => "invalid_reference",
-            Self::InvalidArchive => "invalid_archive",
-            Self::InvalidFilter => "invalid_filter",
-            Self::NoSuchContainer => "no_such_container",
-            Self::NoSuchImage => "no_such_image",
-            Self::NoSuchExec => "no_such_exec",
-            Self::NoSuchPath => "no_such_path",
-            Self::NoSuchNetwork => "no_such_network",
-            Self::NoSuchVolume => "no_such_volume",
-            Self::AmbiguousId => "ambiguous_id",
-            Self::NameInUse => "name_in_use",
-            Self::Conflict => "conflict",
-            Self::NotModified => "not_modified",
-            Self::ImageInUse => "image_in_use",
-            Self::NetworkInUse => "network_in_use",
-            Self::PredefinedNetwork => "predefined_network",
-            Self::NetworkNameTaken => "network_name_taken",
-            Self::VolumeInUse => "volume_in_use",
-            Self::PortTaken => "port_taken",
-            Self::AddressPoolExhausted => "address_pool_exhausted",
-            Self::CommandNotFound => "command_not_found",
-            Self::ContainerFailed => "container_failed",
-            Self::RegistryNotFound => "registry_not_found",
-            Self::RegistryUnauthorized => "registry_unauthorized",
-            Self::RegistryLoginRequired => "registry_login_required",
-            Self::RegistryForbidden => "registry_forbidden",
-            Self::RegistryRateLimited => "registry_rate_limited",
-            Self::RegistryUnavailable => "registry_unavailable",
-            Self::RegistryBadContent => "registry_bad_content",
-            Self::UnsupportedImage => "unsupported_image",
-            Self::Unsupported => "unsupported",
-            Self::DiskFull => "disk_full",
-            Self::Stopped => "stopped",
-            Self::Internal => "internal",
-        }
-    }
-
-    /// The gRPC status of the code in the registry.
-    pub fn grpc(self) -> Code {
-        match self {
-            Self::InvalidParameter
-            | Self::InvalidName
-            | Self::InvalidReference
-            | Self::InvalidArchive
-            | Self::InvalidFilter
-            | Self::AmbiguousId
-            | Self::CommandNotFound
-            | Self::UnsupportedImage => Code::InvalidArgument,
-            Self::NoSuchContainer
-            | Self::NoSuchImage
-            | Self::NoSuchExec
-            | Self::NoSuchPath
-            | Self::NoSuchNetwork
-            | Self::NoSuchVolume
-            | Self::RegistryNotFound => Code::NotFound,
-            Self::NameInUse | Self::PortTaken | Self::NetworkNameTaken => Code::AlreadyExists,
-            Self::PredefinedNetwork | Self::RegistryForbidden => Code::PermissionDenied,
-            Self::RegistryUnauthorized | Self::RegistryLoginRequired => Code::Unauthenticated,
-            Self::AddressPoolExhausted | Self::DiskFull | Self::RegistryRateLimited => {
-                Code::ResourceExhausted
-            }
-            Self::Conflict | Self::ImageInUse | Self::NetworkInUse | Self::VolumeInUse => {
-                Code::FailedPrecondition
-            }
-            Self::NotModified => Code::Aborted,
-            Self::Unsupported => Code::Unimplemented,
-            Self::Stopped | Self::RegistryUnavailable => Code::Unavailable,
-            Self::ContainerFailed | Self::RegistryBadContent | Self::Internal => Code::Internal,
-        }
-    }
+// shared/test/engine-errors.test.ts compares these lines with shared/src/errors.
+error_codes! {
+    InvalidParameter = "invalid_parameter", InvalidArgument;
+    InvalidName = "invalid_name", InvalidArgument;
+    InvalidReference = "invalid_reference", InvalidArgument;
+    InvalidArchive = "invalid_archive", InvalidArgument;
+    InvalidFilter = "invalid_filter", InvalidArgument;
+    NoSuchContainer = "no_such_container", NotFound;
+    NoSuchImage = "no_such_image", NotFound;
+    NoSuchExec = "no_such_exec", NotFound;
+    NoSuchPath = "no_such_path", NotFound;
+    NoSuchNetwork = "no_such_network", NotFound;
+    NoSuchVolume = "no_such_volume", NotFound;
+    AmbiguousId = "ambiguous_id", InvalidArgument;
+    NameInUse = "name_in_use", AlreadyExists;
+    Conflict = "conflict", FailedPrecondition;
+    NotModified = "not_modified", Aborted;
+    ImageInUse = "image_in_use", FailedPrecondition;
+    NetworkInUse = "network_in_use", FailedPrecondition;
+    PredefinedNetwork = "predefined_network", PermissionDenied;
+    NetworkNameTaken = "network_name_taken", AlreadyExists;
+    VolumeInUse = "volume_in_use", FailedPrecondition;
+    PortTaken = "port_taken", AlreadyExists;
+    AddressPoolExhausted = "address_pool_exhausted", ResourceExhausted;
+    CommandNotFound = "command_not_found", InvalidArgument;
+    ContainerFailed = "container_failed", Internal;
+    RegistryNotFound = "registry_not_found", NotFound;
+    RegistryUnauthorized = "registry_unauthorized", Unauthenticated;
+    RegistryLoginRequired = "registry_login_required", Unauthenticated;
+    RegistryForbidden = "registry_forbidden", PermissionDenied;
+    RegistryRateLimited = "registry_rate_limited", ResourceExhausted;
+    RegistryUnavailable = "registry_unavailable", Unavailable;
+    RegistryBadContent = "registry_bad_content", Internal;
+    UnsupportedImage = "unsupported_image", InvalidArgument;
+    Unsupported = "unsupported", Unimplemented;
+    DiskFull = "disk_full", ResourceExhausted;
+    Stopped = "stopped", Unavailable;
+    Internal = "internal", Internal;
 }
 
 /// An error of an operation of the engine.
@@ -160,6 +107,12 @@ impl EngineError {
         Self::new(ErrorCode::Internal, text)
     }
 
+    /// Rejects a request in the form of an earlier release, whose meaning would be lost.
+    pub fn outdated_request() -> Self {
+        let text = "creeld and creel-engine are of different releases: restart creeld or, after a downgrade, creel-engine";
+        Self::new(ErrorCode::Unsupported, text)
+    }
+
     /// A failed system call; `what` says what was being done.
     pub fn io(what: impl std::fmt::Display, error: impl Into<std::io::Error>) -> Self {
         let error: std::io::Error = error.into();
@@ -183,6 +136,20 @@ impl EngineError {
             text: format!("{what}: {}", self.text),
         }
     }
+}
+
+/// Converts an error of the crate creel-storage.
+pub fn storage_error(error: creel_storage::StorageError) -> EngineError {
+    use creel_storage::ErrorKind as K;
+    let code = match error.kind() {
+        K::InvalidArgument => ErrorCode::InvalidParameter,
+        K::InvalidArchive => ErrorCode::InvalidArchive,
+        K::Unsupported => ErrorCode::Unsupported,
+        K::NoSpace => ErrorCode::DiskFull,
+        K::InUse => ErrorCode::Conflict,
+        K::NotFound | K::AlreadyExists | K::Io => ErrorCode::Internal,
+    };
+    EngineError::new(code, error.to_string())
 }
 
 /// Messages are sent in a header of limited size.

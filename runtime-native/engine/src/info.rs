@@ -15,18 +15,17 @@ pub fn info(engine: &Engine) -> InfoReply {
     let text = |c: &std::ffi::CStr| c.to_string_lossy().into_owned();
     let unified = Path::new("/sys/fs/cgroup/cgroup.controllers").exists();
     let mut security_options = vec!["name=seccomp,profile=builtin".to_owned()];
-    if engine.apparmor.has_default() {
+    if engine.containers.has_apparmor() {
         security_options.insert(0, "name=apparmor".to_owned());
     }
     if unified {
         security_options.push("name=cgroupns".to_owned());
     }
-    if engine.remap.is_some() {
+    if engine.config.userns_remap.is_some() {
         security_options.push("name=userns".to_owned());
     }
     let mut warnings = warnings(&KernelFeatures::detect());
-    warnings.extend(engine.apparmor.warning());
-    warnings.extend(engine.disk_limits.warnings(&engine.config));
+    warnings.extend(engine.containers.warnings());
     warnings.extend(engine.networks.blocked_containers().iter().map(|id| {
         format!("WARNING: container {id} fills the conntrack table, so its new connections are dropped: stop it, or raise \
              net.netfilter.nf_conntrack_max")
@@ -59,7 +58,7 @@ pub fn info(engine: &Engine) -> InfoReply {
         ipv6: creel_net::has_ipv6(),
         routed_subnets: routes.iter().map(ToString::to_string).collect(),
         instance_id: engine.instance_id.clone(),
-        tunnel_key: engine.networks.tunnel_key.clone(),
+        tunnel_key: engine.networks.tunnel_key().to_vec(),
     }
 }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::blocking::blocking;
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 use crate::proto::{Progress, ProgressDone, ProgressLine, progress::Kind};
+use crate::stream_socket::StreamSockets;
 
 /// Where a caller reads the progress from.
 pub type ProgressStream = mpsc::Receiver<std::result::Result<Progress, tonic::Status>>;
@@ -28,18 +28,20 @@ fn text(stream: String) -> Kind {
     })
 }
 
-impl Engine {
-    /// Creates a socket, waits for the caller to connect, and runs `work` with the connection on a blocking thread.
-    pub(crate) fn over_socket(
-        self: &Arc<Self>,
-        work: impl FnOnce(&Arc<Self>, UnixStream, &ProgressSender) -> Result<(Vec<String>, ProgressDone)>
+impl StreamSockets {
+    /// Creates a socket, waits for the caller to connect, and runs `work` with `owner` and the connection on a blocking
+    /// thread.
+    pub(crate) fn transfer<T: Send + Sync + 'static>(
+        &self,
+        owner: &Arc<T>,
+        work: impl FnOnce(&Arc<T>, UnixStream, &ProgressSender) -> Result<(Vec<String>, ProgressDone)>
         + Send
         + 'static,
     ) -> Result<ProgressStream> {
         let (sender, receiver) = mpsc::channel(QUEUE);
-        let socket = self.stream_sockets.create()?;
+        let socket = self.create()?;
         let first = message(Kind::Socket(socket.path()));
-        let engine = self.clone();
+        let owner = owner.clone();
         tokio::spawn(async move {
             if sender.send(first).await.is_err() {
                 return;
@@ -61,7 +63,7 @@ impl Engine {
                 stream
                     .set_nonblocking(false)
                     .map_err(|e| EngineError::io("use the socket", e))?;
-                work(&engine, stream, &worker)
+                work(&owner, stream, &worker)
             })
             .await;
             match done {

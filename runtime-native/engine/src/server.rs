@@ -48,21 +48,21 @@ pub async fn run(config: Config) -> Result<()> {
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
-        () = engine.stopped() => {}
+        () = engine.shutdown.requested() => {}
     }
-    engine.request_stop();
+    engine.shutdown.request();
     // The reply to the shutdown request is sent first.
     let _ = quit.send(());
     // Calls that take longer are aborted.
     let _ = tokio::time::timeout(GRACE, serve).await;
     let _ = tokio::time::timeout(GRACE, engine.builds.steps_ended()).await;
-    let store = engine.images.store.clone();
+    let store = engine.images.store().clone();
     if let Ok(Ok(Err(error))) =
         tokio::time::timeout(GRACE, tokio::task::spawn_blocking(move || store.compact())).await
     {
         tracing::warn!(%error, "the journal of the images stays: an earlier release would miss its changes");
     }
-    let alone = engine.has_stopped_containers();
+    let alone = engine.shutdown.includes_containers();
     let _ = match alone {
         true => tokio::time::timeout(GRACE_ALONE, engine.networks.leave_host()).await,
         false => tokio::time::timeout(GRACE, engine.networks.release_firewall()).await,

@@ -53,10 +53,10 @@ impl Remap {
             Ok(storage.mount_shown(id, &|path| user_namespace::idmapped_mount(path, &self.shown)))
         });
         let failed = |e| EngineError::io(format_args!("mount the root of {id}"), e);
-        if let Some(path) = mounted.map_err(failed)?.map_err(crate::volume::storage_error)? {
+        if let Some(path) = mounted.map_err(failed)?.map_err(crate::error::storage_error)? {
             return Ok(path);
         }
-        let plain = storage.mount(id).map_err(crate::volume::storage_error)?;
+        let plain = storage.mount(id).map_err(crate::error::storage_error)?;
         fs::create_dir_all(place).map_err(failed)?;
         let copy = user_namespace::idmapped_mount(&plain, &self.shown).map_err(failed)?;
         rustix::mount::move_mount(&copy, "", CWD, place, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)

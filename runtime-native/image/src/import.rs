@@ -4,9 +4,8 @@ use std::io::{Read, Write};
 
 use creel_storage::{Digest, DigestReader, chain_id};
 
-use crate::changes;
 use crate::compress::{self, Compression, Detected};
-use crate::config::{History, ImageConfig};
+use crate::config::{ContainerConfig, History, ImageConfig};
 use crate::error::{ErrorKind, ImageError, Result};
 use crate::lease::Lease;
 use crate::load::host_architecture;
@@ -21,8 +20,8 @@ use crate::time;
 pub struct ImportOptions {
     /// The name of the new image, if any.
     pub reference: Option<String>,
-    /// Instructions of `--change`, such as `CMD ["sh"]`.
-    pub changes: Vec<String>,
+    /// The defaults for containers of the image.
+    pub config: ContainerConfig,
     /// The comment in the history; `Imported from -` if empty.
     pub message: String,
     /// `os/architecture[/variant]`; this machine's if empty.
@@ -41,9 +40,12 @@ impl ImageStore {
         if reference.as_ref().is_some_and(|r| r.digest().is_some()) {
             return Err(ImageError::invalid("cannot import digest reference"));
         }
-        let mut config = ImageConfig::default();
+        let mut config = ImageConfig {
+            config: options.config.clone(),
+            ..ImageConfig::default()
+        };
         (config.os, config.architecture, config.variant) = platform(&options.platform)?;
-        changes::apply(&mut config.config, &options.changes)?;
+
         let comment = match options.message.is_empty() {
             true => "Imported from -".to_owned(),
             false => options.message.clone(),

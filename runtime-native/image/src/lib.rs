@@ -4,7 +4,6 @@
 
 mod add;
 mod catalog;
-mod changes;
 mod compress;
 mod config;
 mod config_keys;
@@ -32,7 +31,6 @@ mod usage;
 mod verify;
 
 pub use add::{Loaded, NewImage};
-pub use changes::apply as apply_changes;
 pub use compress::plain;
 pub use config::{ContainerConfig, Empty, Healthcheck, History, ImageConfig, RootFs};
 pub use content::{BlobWriter, ContentStore, FinishedBlob};

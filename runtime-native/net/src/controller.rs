@@ -93,6 +93,7 @@ impl Controller {
             Spec::Bridge(b) => Ok(Devices::Bridge {
                 index: ensure_bridge(&self.netns, &mut self.links, b)?,
             }),
+            Spec::External(_) => Ok(Devices::External),
             Spec::Macvlan(m) => Ok(Devices::Macvlan {
                 parent: self.ensure_parent(m)?,
             }),
@@ -262,7 +263,7 @@ impl Controller {
         match &network.record.spec {
             Spec::Bridge(b) => self.links.delete(&b.name)?,
             Spec::Macvlan(m) if m.parent.is_empty() => self.links.delete(&isolated_parent(m))?,
-            Spec::Macvlan(_) => {}
+            Spec::Macvlan(_) | Spec::External(_) => {}
             Spec::Overlay(o) => Overlay::remove(&self.records.overlay_path(id), o, &mut self.links)?,
         }
         if network.is_encrypted() {
@@ -325,6 +326,7 @@ impl Controller {
         }
         for endpoint in &endpoints {
             self.close_ports(endpoint)?;
+            self.return_link(endpoint);
         }
         let mut on_host = Vec::new();
         for (network, links) in links_by_network {

@@ -58,7 +58,7 @@ impl Controller {
             let gateway6 = self
                 .networks
                 .get(&e.network_id)
-                .and_then(|n| n.gateway(Family::V6));
+                .and_then(|n| n.gateway(e, Family::V6));
             e.default_route || e.address6.and(gateway6).is_some()
         });
         let upstream = (has_way_out || !servers.is_empty()).then(|| Upstream {

@@ -20,6 +20,9 @@ impl Controller {
         let spec = self.networks.get(&endpoint.network_id).map(|n| &n.record.spec);
         endpoint.no_ipv4 = spec.is_some_and(|spec| !spec.has(Family::V4));
         self.check(&endpoint)?;
+        if let Some(link) = endpoint.external.as_ref().filter(|_| endpoint.mac.is_none()) {
+            endpoint.mac = self.links.get(&link.name)?.and_then(|found| found.mac);
+        }
         self.ports.reserve(&self.netns, &mut endpoint)?;
         let done = self.attach(&endpoint);
         if done.is_err() {
@@ -97,8 +100,8 @@ impl Controller {
         self.save_sandbox(&endpoint.sandbox)
     }
 
-    fn attach(&mut self, endpoint: &Endpoint) -> Result<()> {
-        self.add_endpoint(endpoint)?;
+    /// Creates the interface of an endpoint, with its addresses.
+    fn create_link(&mut self, endpoint: &Endpoint) -> Result<()> {
         let network = self.networks.get_mut(&endpoint.network_id).expect("checked");
         let sandbox = self.sandboxes.get_mut(&endpoint.sandbox).expect("checked");
         let uplink = || self.links.uplink_mtu().min(ETHERNET_MTU);
@@ -162,6 +165,15 @@ impl Controller {
         if chosen || remembered || network.is_overlay() {
             sandbox.links.announce(inner, endpoint.mac())?;
         }
+        Ok(())
+    }
+
+    fn attach(&mut self, endpoint: &Endpoint) -> Result<()> {
+        self.add_endpoint(endpoint)?;
+        match &endpoint.external {
+            Some(link) => self.take_link(endpoint, link)?,
+            None => self.create_link(endpoint)?,
+        }
         self.guard_network(&endpoint.network_id)?;
         if self.node_addresses.contains(&endpoint.address) {
             self.route_ingress();
@@ -188,6 +200,7 @@ impl Controller {
     /// Undoes as much of [`Controller::attach`] as was done.
     fn detach(&mut self, endpoint: &Endpoint) -> Result<()> {
         self.close_ports(endpoint)?;
+        self.return_link(endpoint);
         let links = match self.networks.get_mut(&endpoint.network_id) {
             Some(network) => network.devices.bridge(&mut self.links).1,
             None => &mut self.links,

@@ -28,7 +28,7 @@ impl Controller {
             .filter_map(|e| {
                 let network = self.networks.get(&e.network_id)?;
                 e.address_of(family)
-                    .and(Some((e, network, network.gateway(family)?)))
+                    .and(Some((e, network, network.gateway(e, family)?)))
             });
         let first = candidates.min_by_key(|(e, network, _)| gateway_order(e.gateway_priority, &network.name));
         first.map(|(endpoint, _, gateway)| (endpoint, gateway))
@@ -46,7 +46,9 @@ impl Controller {
         let Some(chosen) = self.preferred_gateway(id, None) else {
             return Ok(());
         };
-        let gateway = self.networks[&chosen].gateway(Family::V4);
+        let gateway = self
+            .default_route(id, Family::V4, None)
+            .map(|(_, gateway)| gateway);
         let sandbox = self.sandboxes.get_mut(id).expect("it has endpoints");
         let endpoints = &mut sandbox.record.endpoints;
         if endpoints

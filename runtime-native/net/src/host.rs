@@ -5,6 +5,7 @@ use crate::conntrack_limit;
 use crate::controller::Controller;
 use crate::dns::Dns;
 use crate::error::Result;
+use crate::external::ExternalSpec;
 use crate::firewall::watch;
 use crate::host_listeners::{HostListener, host_listeners};
 use crate::host_routes::Route;
@@ -139,6 +140,11 @@ impl Host {
     /// Creates a macvlan network; an identical existing one is no error.
     pub fn create_macvlan(&self, spec: MacvlanSpec) -> Result<()> {
         self.controller().create_network(Spec::Macvlan(spec))
+    }
+
+    /// Adds a network whose devices another program creates; an identical existing one is no error.
+    pub fn create_external(&self, spec: ExternalSpec) -> Result<()> {
+        self.controller().create_network(Spec::External(spec))
     }
 
     /// Creates this node's part of an overlay network; an identical existing one is no error.

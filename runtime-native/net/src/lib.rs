@@ -12,6 +12,7 @@ mod dns_records;
 mod encryption;
 mod endpoint;
 mod error;
+mod external;
 mod firewall;
 mod gateway;
 mod host;
@@ -55,6 +56,7 @@ mod vxlan_filter;
 
 pub use address::{Mac, Subnet};
 pub use error::{Error, Kind, Result};
+pub use external::{ExternalLink, ExternalSpec};
 pub use gateway::gateway_order;
 pub use host::Host;
 pub use host_listeners::{HostListener, host_listeners};

@@ -1,6 +1,7 @@
 //! The data types of this crate's API: networks, endpoints, peers and balancers.
 
 use crate::address::{Family, Mac, Subnet};
+use crate::external::ExternalLink;
 use crate::peer_keys::{PresharedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -231,6 +232,9 @@ pub struct Endpoint {
     /// Further DNS names of other endpoints on the network, which this sandbox alone sees: names by aliases.
     #[serde(default)]
     pub dns_links: BTreeMap<String, String>,
+    /// The interface, on a network of another program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external: Option<ExternalLink>,
 }
 
 impl Endpoint {

@@ -2,12 +2,13 @@
 
 use crate::address::{Family, Prefix, Subnet};
 use crate::error::{Error, Kind, Result};
+use crate::external::ExternalSpec;
 use crate::host_rules::HostInterface;
 use crate::host_table::IngressBackend;
 use crate::ingress_routes::HostIngress;
 use crate::link::Links;
 use crate::model::{
-    Balancer, BridgeSpec, IngressPort, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer,
+    Balancer, BridgeSpec, Endpoint, IngressPort, Ipv6Gateway, MacvlanMode, MacvlanSpec, OverlaySpec, Peer,
 };
 use crate::netns::Netns;
 use crate::overlay::{IPV6_MIN_MTU, Overlay};
@@ -34,6 +35,7 @@ pub(crate) enum Spec {
     Bridge(BridgeSpec),
     Overlay(OverlaySpec),
     Macvlan(MacvlanSpec),
+    External(ExternalSpec),
 }
 
 impl Spec {
@@ -42,6 +44,7 @@ impl Spec {
             Self::Bridge(b) => &b.network_id,
             Self::Overlay(o) => &o.network_id,
             Self::Macvlan(m) => &m.network_id,
+            Self::External(e) => &e.network_id,
         }
     }
 
@@ -50,6 +53,7 @@ impl Spec {
             Self::Bridge(b) => b.subnet,
             Self::Overlay(o) => o.subnet,
             Self::Macvlan(m) => m.subnet,
+            Self::External(e) => e.subnet,
         }
     }
 
@@ -58,6 +62,7 @@ impl Spec {
             Self::Bridge(b) => b.ipv6,
             Self::Overlay(o) => o.ipv6,
             Self::Macvlan(m) => m.ipv6,
+            Self::External(e) => e.ipv6,
         }
     }
 
@@ -68,6 +73,7 @@ impl Spec {
             (Family::V4, Self::Bridge(b)) => !b.no_ipv4,
             (Family::V4, Self::Overlay(o)) => !o.no_ipv4,
             (Family::V4, Self::Macvlan(m)) => !m.no_ipv4,
+            (Family::V4, Self::External(e)) => !e.no_ipv4,
         }
     }
 
@@ -131,6 +137,7 @@ pub(crate) enum Devices {
     Bridge { index: u32 },
     Overlay(Box<Overlay>),
     Macvlan { parent: u32 },
+    External,
 }
 
 impl Devices {
@@ -140,6 +147,7 @@ impl Devices {
         match self {
             Self::Bridge { index } | Self::Macvlan { parent: index } => (*index, host),
             Self::Overlay(overlay) => (overlay.bridge, &mut overlay.links),
+            Self::External => (0, host),
         }
     }
 }
@@ -191,7 +199,7 @@ impl Network {
                 icc: false,
                 masquerade: None,
             }),
-            Spec::Macvlan(_) => None,
+            Spec::Macvlan(_) | Spec::External(_) => None,
         }
     }
 
@@ -218,8 +226,14 @@ impl Network {
         }
     }
 
-    /// The gateway for default routes, if this network has one.
-    pub(crate) fn gateway(&self, family: Family) -> Option<IpAddr> {
+    /// The gateway for an endpoint's default route, if it has one on this network.
+    pub(crate) fn gateway(&self, endpoint: &Endpoint, family: Family) -> Option<IpAddr> {
+        if let Some(link) = &endpoint.external {
+            return match family {
+                Family::V4 => link.gateway.map(IpAddr::V4),
+                Family::V6 => link.gateway6.map(IpAddr::V6),
+            };
+        }
         let spec = &self.record.spec;
         let gateway = match spec {
             Spec::Bridge(b) if !b.internal => b.gateway,

@@ -153,29 +153,10 @@ pub fn size(text: &str, option: &str) -> Outcome<i64> {
 
 /// Parses a duration as Go writes it: `500ms`, `1.5s`, `1m30s`. A number without a unit means seconds.
 pub fn duration(text: &str) -> Option<Duration> {
-    const UNITS: [(&str, f64); 7] = [
-        ("ns", 1e-9),
-        ("us", 1e-6),
-        ("µs", 1e-6),
-        ("ms", 1e-3),
-        ("h", 3600.0),
-        ("m", 60.0),
-        ("s", 1.0),
-    ];
-    if let Ok(seconds) = text.parse::<u32>() {
-        return Some(Duration::from_secs(seconds.into()));
+    match text.parse::<u32>() {
+        Ok(seconds) => Some(Duration::from_secs(seconds.into())),
+        Err(_) => creel_runtime::clock::parse_duration(text),
     }
-    let (mut rest, mut seconds) = (text, 0.0);
-    while !rest.is_empty() {
-        let after = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-        let number = rest[..rest.len() - after.len()].parse::<f64>().ok()?;
-        let (unit, factor) = UNITS.iter().find(|(unit, _)| after.starts_with(unit))?;
-        seconds += number * factor;
-        rest = &after[unit.len()..];
-    }
-    Duration::try_from_secs_f64(seconds)
-        .ok()
-        .filter(|_| !text.is_empty())
 }
 
 /// Parses a switch: `--name`, `--name=true` or `--name=false`.

@@ -22,7 +22,7 @@ mod proc_mounts;
 pub mod rootfs;
 mod runtimes;
 pub mod seccomp;
-mod short_path;
+pub mod short_path;
 pub mod spec;
 pub mod stats;
 mod sys;

@@ -1,3 +1,5 @@
+//! Paths of sockets in deep directories.
+
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::path::Path;
@@ -6,13 +8,13 @@ use crate::RuntimeError;
 
 /// A path to a socket that fits into a socket address (107 bytes), however long the directory's path is. Valid while this
 /// value exists, also in other processes.
-pub(crate) struct ShortPath {
+pub struct ShortPath {
     _directory: File,
     path: String,
 }
 
 impl ShortPath {
-    pub(crate) fn of(socket: &Path) -> Result<Self, RuntimeError> {
+    pub fn of(socket: &Path) -> Result<Self, RuntimeError> {
         let parent = socket.parent().unwrap_or(Path::new("/"));
         let name = socket.file_name().and_then(|name| name.to_str());
         let name =
@@ -24,7 +26,7 @@ impl ShortPath {
         })
     }
 
-    pub(crate) fn as_str(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         &self.path
     }
 }

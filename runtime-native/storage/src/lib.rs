@@ -6,6 +6,7 @@
 mod archive;
 mod btrfs;
 mod changes;
+mod choice;
 mod copy;
 mod devicemapper;
 mod diff;
@@ -18,7 +19,6 @@ mod holes;
 mod layout;
 mod overlay;
 mod owners;
-mod registry;
 mod store;
 mod subvolume;
 mod tarstream;
@@ -39,6 +39,7 @@ pub mod files {
 
 pub use archive::{of_the_kernel, write_archive, write_root};
 pub use changes::{Change, ChangeKind};
+pub use choice::{DRIVER_NAMES, open};
 pub use copy::{copy_tree, xattrs};
 pub use digest::{Digest, DigestReader, Hasher, chain_id, chain_ids};
 pub use disk_reserve::DiskReserve;
@@ -46,10 +47,9 @@ pub use driver::{ContainerInfo, Discarded, GraphDriverData, LayerInfo, PrepareOp
 pub use error::{ErrorKind, Result, StorageError};
 pub use layout::MAX_DEPTH as MAX_LAYERS;
 pub use owners::Owners;
-pub use registry::{DRIVER_NAMES, open};
 pub use tarstream::{EntryType, TarEntry, TarReader};
 pub use tree::{
     READ_DIR, Usage, entries, entry_path, fsync_dir, remove_tree, remove_tree_at, spread_directories,
     start_writeback, usage, write_atomic,
 };
-pub use unpack::{Placement, place};
+pub use unpack::{Placement, apply_layer, place};

@@ -264,33 +264,37 @@ impl VolumeStore {
     /// Fills an empty volume with a copy of the content of `source`, completely or not at all.
     pub fn fill(&self, name: &str, source: &Path) -> Result<()> {
         let data = self.inspect(name)?.mountpoint;
-        let failed = |e| StorageError::path("copy", source, e);
-        if fs::read_dir(&data).map_err(failed)?.next().is_some() {
-            return Ok(());
+        match tree::is_mount_point(&data) {
+            true => fill(&data, &data, source),
+            false => fill(&data, &self.root, source),
         }
-        // It is renamed to its final path, so it must be on the same file system.
-        let beside = match tree::is_mount_point(&data) {
-            true => &data,
-            false => &self.root,
-        };
-        let staged = beside.join(tree::unique(".stage"));
-        let filled = make_private_dir(&staged).and_then(|()| {
-            copy::copy_tree(source, &staged).map_err(failed)?;
-            for entry in fs::read_dir(&staged).map_err(failed)? {
-                let name = entry.map_err(failed)?.file_name();
-                fs::rename(staged.join(&name), data.join(&name)).map_err(failed)?;
-            }
-            Ok(())
-        });
-        let _ = tree::remove_tree(&staged);
-        // Last, since changes in a directory modify its time.
-        filled.and_then(|()| copy::copy_own_metadata(source, &data).map_err(failed))
     }
 
     /// Disk usage of the volume's content.
     pub fn usage(&self, name: &str) -> Result<Usage> {
         tree::usage(&self.inspect(name)?.mountpoint)
     }
+}
+
+/// Fills the directory `data`, if it is empty, with a copy of the content of `source`. The copy is made in `staging`, which
+/// must be on the same file system.
+pub fn fill(data: &Path, staging: &Path, source: &Path) -> Result<()> {
+    let failed = |e| StorageError::path("copy", source, e);
+    if fs::read_dir(data).map_err(failed)?.next().is_some() {
+        return Ok(());
+    }
+    let staged = staging.join(tree::unique(".stage"));
+    let filled = make_private_dir(&staged).and_then(|()| {
+        copy::copy_tree(source, &staged).map_err(failed)?;
+        for entry in fs::read_dir(&staged).map_err(failed)? {
+            let name = entry.map_err(failed)?.file_name();
+            fs::rename(staged.join(&name), data.join(&name)).map_err(failed)?;
+        }
+        Ok(())
+    });
+    let _ = tree::remove_tree(&staged);
+    // Last, since changes in a directory modify its time.
+    filled.and_then(|()| copy::copy_own_metadata(source, data).map_err(failed))
 }
 
 fn check_name(name: &str) -> Result<()> {

@@ -14,6 +14,8 @@ pub(super) const ACCEPTED: [&str; 4] = [
     "application/vnd.oci.image.manifest.v1+json",
     "application/vnd.oci.image.index.v1+json",
 ];
+/// The media type of the configuration of a plugin.
+pub const PLUGIN_CONFIG: &str = "application/vnd.docker.plugin.v1+json";
 /// The maximum size of a manifest, as in other clients and registries.
 pub(super) const MAX_MANIFEST: usize = 4 << 20;
 const MAX_LAYERS: usize = 500;
@@ -88,6 +90,15 @@ struct RawDescriptor {
 impl Manifest {
     /// Parses the document. Foreign layers, schema 1 and artifacts that are not container images are rejected.
     pub fn read(&self) -> Result<Document> {
+        self.parse(false)
+    }
+
+    /// The same for the manifest of a plugin.
+    pub fn read_plugin(&self) -> Result<Document> {
+        self.parse(true)
+    }
+
+    fn parse(&self, is_plugin: bool) -> Result<Document> {
         let media_type = self.descriptor.media_type.as_str();
         let raw: Raw = serde_json::from_slice(&self.document).map_err(|error| {
             RegistryError::damaged(format!("manifest {} is invalid: {error}", self.descriptor.digest))
@@ -103,7 +114,7 @@ impl Manifest {
             return Err(RegistryError::damaged(text));
         }
         match (raw.config, raw.layers, raw.manifests) {
-            (Some(config), Some(layers), None) => Ok(Document::Image(image(config, layers)?)),
+            (Some(config), Some(layers), None) => Ok(Document::Image(image(config, layers, is_plugin)?)),
             (None, None, Some(manifests)) => Ok(Document::Index(index(manifests)?)),
             _ => Err(RegistryError::damaged(format!(
                 "manifest {} is neither an image nor an index",
@@ -119,12 +130,19 @@ pub(super) fn schema_1() -> RegistryError {
     RegistryError::new(ErrorKind::Unsupported, text)
 }
 
-fn image(config: RawDescriptor, layers: Vec<RawDescriptor>) -> Result<ImageManifest> {
+fn image(config: RawDescriptor, layers: Vec<RawDescriptor>, is_plugin: bool) -> Result<ImageManifest> {
     let known = [
         "application/vnd.docker.container.image.v1+json",
         "application/vnd.oci.image.config.v1+json",
     ];
-    if !known.contains(&config.media_type.as_str()) {
+    if is_plugin && config.media_type != PLUGIN_CONFIG {
+        let text = format!(
+            "this is not a plugin: its configuration has the media type {}",
+            config.media_type
+        );
+        return Err(RegistryError::new(ErrorKind::Unsupported, text));
+    }
+    if !is_plugin && !known.contains(&config.media_type.as_str()) {
         return Err(unsupported(&config.media_type));
     }
     limit("layers", layers.len(), MAX_LAYERS)?;

@@ -47,7 +47,7 @@ use endpoint::{Address, Endpoint};
 pub use blob::BlobReader;
 pub use error::{ErrorKind, RegistryError, Result};
 pub use login::Login;
-pub use manifest::{Document, ImageManifest, IndexEntry, Manifest, Platform};
+pub use manifest::{Document, ImageManifest, IndexEntry, Manifest, PLUGIN_CONFIG, Platform};
 pub use options::{RegistryAuth, RegistryOptions};
 pub use repository::Repository;
 pub use retry::Wait;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use creel_image::Step;
 use creel_runtime::rootfs::open_in_root;
 
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::images::image_error;
@@ -44,15 +44,15 @@ pub(super) fn step_of(record: StepRecord) -> Result<Step> {
     })
 }
 
-impl Engine {
+impl Builds {
     /// The cached result of a step. Blocks.
-    pub fn build_find_step(&self, request: &FindStepRequest) -> Result<StepResult> {
-        let build = self.builds.find(&request.build)?;
+    pub fn find_step(&self, request: &FindStepRequest) -> Result<StepResult> {
+        let build = self.find(&request.build)?;
         check_key(&request.key)?;
         if request.key.is_empty() {
             return Ok(StepResult::default());
         }
-        let store = &self.images.store;
+        let store = self.images.store();
         let mut lease = store.shared_lease();
         let Some(image) = store.find_step(&request.key, &mut lease) else {
             return Ok(StepResult::default());
@@ -70,10 +70,10 @@ impl Engine {
     }
 
     /// Puts the top layer of a result on top of another image. Blocks.
-    pub fn build_rebase(&self, request: RebaseRequest) -> Result<StepResult> {
-        let build = self.builds.find(&request.build)?;
+    pub fn rebase(&self, request: RebaseRequest) -> Result<StepResult> {
+        let build = self.find(&request.build)?;
         let layers = build.image(&request.layer)?.map_or(0, |from| from.layers.len());
-        self.build_import_step(ImportStepRequest {
+        self.import_step(ImportStepRequest {
             build: request.build,
             record: request.record,
             image: request.image,
@@ -84,8 +84,8 @@ impl Engine {
     }
 
     /// Puts a layer of an image on top of another image, as the result of a step. Blocks.
-    pub fn build_import_step(&self, request: ImportStepRequest) -> Result<StepResult> {
-        let build = self.builds.find(&request.build)?;
+    pub fn import_step(&self, request: ImportStepRequest) -> Result<StepResult> {
+        let build = self.find(&request.build)?;
         let below = build.image(&request.image)?;
         let from = build.image(&request.source)?;
         let from =
@@ -94,7 +94,7 @@ impl Engine {
             created_nanos: request.created_nanos,
             ..step_of(request.record.unwrap_or_default())?
         };
-        let store = &self.images.store;
+        let store = self.images.store();
         let mut lease = store.shared_lease();
         let layer = request.layer as usize;
         let image = store
@@ -104,23 +104,23 @@ impl Engine {
     }
 
     /// Makes an image of a result. Returns its id. Blocks.
-    pub fn build_create_image(self: &Arc<Self>, request: &CreateImageRequest) -> Result<String> {
-        let build = self.builds.find(&request.build)?;
+    pub fn create_image(self: &Arc<Self>, request: &CreateImageRequest) -> Result<String> {
+        let build = self.find(&request.build)?;
         let layers = build.image(&request.layers)?;
-        let store = &self.images.store;
+        let store = self.images.store();
         let id = store
             .create_from(layers.as_ref(), &request.config, &request.names)
             .map_err(image_error)?
             .to_string();
         for name in &request.names {
-            self.emit_image("tag", &id, name);
+            self.images.emit("tag", &id, name);
         }
         Ok(id)
     }
 
     /// Reads a small file of a source. Blocks.
-    pub fn build_read_file(&self, request: &ReadFileRequest) -> Result<ReadFileReply> {
-        let build = self.builds.find(&request.build)?;
+    pub fn read_file(&self, request: &ReadFileRequest) -> Result<ReadFileReply> {
+        let build = self.find(&request.build)?;
         let root = build.source(request.source.as_ref())?;
         let path = &request.path;
         let failed = |e| EngineError::io(format_args!("read {path}"), e);

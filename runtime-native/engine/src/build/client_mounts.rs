@@ -4,7 +4,7 @@ use creel_session::{Session, SocketOwner};
 
 use super::mounts::{StepMounts, bind};
 use super::session::session_error;
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::proto::{File, StepMount};
 
@@ -17,13 +17,13 @@ fn mode_or(mode: u32, default: u32) -> u32 {
     if mode == 0 { default } else { mode & 0o7777 }
 }
 
-impl Engine {
+impl Builds {
     /// The client's session; none if the build has none.
     async fn client_of(&self, session: &str) -> Result<Option<Session>> {
         if session.is_empty() {
             return Ok(None);
         }
-        Ok(Some(self.builds.sessions.get(session).await?.session))
+        Ok(Some(self.sessions.get(session).await?.session))
     }
 
     /// Adds a secret as a file in memory, as an environment variable, or both.

@@ -13,7 +13,7 @@ use super::pipe::pipe;
 use super::reply::{BuildReplies, Replies};
 use super::session::session_error;
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::proto::{BuildTransfer, ExportFilesRequest, FileSource, build_reply::Kind, file_source};
 
@@ -43,9 +43,9 @@ impl<W: Write> Write for Counted<W> {
     }
 }
 
-impl Engine {
+impl Builds {
     /// Sends the files of an image: one by one to the client's session, or as an archive to the session or to a socket.
-    pub fn build_export_files(self: &Arc<Self>, request: ExportFilesRequest) -> Result<BuildReplies> {
+    pub fn export_files(self: &Arc<Self>, request: ExportFilesRequest) -> Result<BuildReplies> {
         if !matches!(request.format.as_str(), "local" | "tar") {
             let text = format!(
                 "invalid format {:?} of a build's output: use local or tar",
@@ -54,12 +54,12 @@ impl Engine {
             return Err(EngineError::invalid(text));
         }
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, replies| async move {
-            engine.export_files(build, request, replies).await
+        self.operation(&build, |builds, build, replies| async move {
+            builds.send_to_client(build, request, replies).await
         })
     }
 
-    async fn export_files(
+    async fn send_to_client(
         self: Arc<Self>,
         build: Arc<Build>,
         request: ExportFilesRequest,
@@ -79,7 +79,7 @@ impl Engine {
                 ));
             }
             ("local", session) => {
-                let client = self.builds.sessions.get(session).await?;
+                let client = self.sessions.get(session).await?;
                 let options = SendOptions { max_time: max_mtime };
                 let progress = |bytes, files| replies.progress(bytes, 0, files);
                 let session = client.session;
@@ -92,7 +92,7 @@ impl Engine {
                 blocking(writing).await?
             }
             (_, session) => {
-                let client = self.builds.sessions.get(session).await?;
+                let client = self.sessions.get(session).await?;
                 let (writer, reader) = pipe();
                 let writing = blocking(move || {
                     let (_, writer) = write_tar(root, max_mtime, writer, replies)?;

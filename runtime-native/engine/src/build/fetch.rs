@@ -12,25 +12,25 @@ use super::reply::{BuildReplies, Replies};
 use super::session::session_error;
 use super::write::files_error;
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::images::registry_options;
 use crate::proto::{FetchGitRequest, FetchUrlRequest, FilesRef, build_reply::Kind};
-use crate::volume::storage_error;
 
 /// Secrets that docker build gives to git. A secret for one host has its name at the end: `GIT_AUTH_TOKEN.github.com`.
 const TOKEN: &str = "GIT_AUTH_TOKEN";
 const HEADER: &str = "GIT_AUTH_HEADER";
 
-impl Engine {
+impl Builds {
     /// Downloads a file.
-    pub fn build_fetch_url(self: &Arc<Self>, request: FetchUrlRequest) -> Result<BuildReplies> {
+    pub fn fetch_url(self: &Arc<Self>, request: FetchUrlRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
         let checksum = match request.checksum.as_str() {
             "" => None,
             text => Some(text.parse().map_err(storage_error)?),
         };
-        self.build_operation(&build, move |_, build, replies| async move {
+        self.operation(&build, move |_, build, replies| async move {
             let target = new_directory(&build)?;
             let wanted = UrlRequest {
                 url: request.url,
@@ -48,10 +48,10 @@ impl Engine {
     }
 
     /// Checks out a git repository.
-    pub fn build_fetch_git(self: &Arc<Self>, request: FetchGitRequest) -> Result<BuildReplies> {
+    pub fn fetch_git(self: &Arc<Self>, request: FetchGitRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, replies| async move {
-            engine.checkout(build, request, replies).await.map(Kind::Files)
+        self.operation(&build, |builds, build, replies| async move {
+            builds.checkout(build, request, replies).await.map(Kind::Files)
         })
     }
 
@@ -65,7 +65,7 @@ impl Engine {
         let (auth, _agent) = match request.session.as_str() {
             "" => (GitAuth::default(), None),
             id => {
-                let client = self.builds.sessions.get(id).await?;
+                let client = self.sessions.get(id).await?;
                 self.git_auth(&client.session, &request.url).await?
             }
         };

@@ -9,12 +9,12 @@ use creel_image::{Image, ImageStore, Lease};
 use creel_storage::{Digest, PrepareOptions, StorageDriver};
 use tokio::sync::watch;
 
-use super::kept::KeptDirectory;
+use super::directories::CacheDirectory;
+use crate::error::storage_error;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids::random_hex;
 use crate::images::image_error;
 use crate::proto::{FileSource, FilesRef, StepResult, file_source};
-use crate::volume::storage_error;
 
 /// One build. Its files are deleted, and its images may be removed, when the last operation has dropped it.
 pub(crate) struct Build {
@@ -34,7 +34,7 @@ pub(crate) struct Build {
 /// A directory with received files.
 struct ReceivedFiles {
     path: PathBuf,
-    _kept: Option<KeptDirectory>,
+    _kept: Option<CacheDirectory>,
 }
 
 /// An image's files in a directory, without the files that the engine adds for containers. It is removed on drop.
@@ -187,7 +187,7 @@ impl Build {
         path: &Path,
         size: u64,
         digest: String,
-        kept: Option<KeptDirectory>,
+        kept: Option<CacheDirectory>,
     ) -> FilesRef {
         let id = random_hex(16);
         let files = ReceivedFiles {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::proto::PruneBuildsRequest;
 
 /// The time for a build that has ended to release what it used.
@@ -13,17 +13,17 @@ const RELEASE: Duration = Duration::from_secs(2);
 const REST: u32 = 20;
 const MAX_REST: Duration = Duration::from_secs(60);
 
-impl Engine {
+impl Builds {
     /// Removes the least recently used entries beyond the limit, now and after builds, until the engine stops.
-    pub(crate) fn limit_build_cache(self: &Arc<Self>) {
-        let Some(limit) = self.disk_limits.build_cache else {
+    pub(crate) fn limit_cache(self: &Arc<Self>) {
+        let Some(limit) = self.limit else {
             return;
         };
-        let engine = self.clone();
+        let builds = self.clone();
         tokio::spawn(async move {
             tokio::select! {
-                () = engine.prune_after_builds(i64::try_from(limit).unwrap_or(i64::MAX)) => {}
-                () = engine.stopped() => {}
+                () = builds.prune_after_builds(i64::try_from(limit).unwrap_or(i64::MAX)) => {}
+                () = builds.shutdown.requested() => {}
             }
         });
     }
@@ -31,12 +31,12 @@ impl Engine {
     async fn prune_after_builds(self: &Arc<Self>, keep_bytes: i64) {
         loop {
             tokio::time::sleep(RELEASE).await;
-            let (engine, begun) = (self.clone(), Instant::now());
+            let (builds, begun) = (self.clone(), Instant::now());
             let request = PruneBuildsRequest {
                 keep_bytes,
                 ..PruneBuildsRequest::default()
             };
-            match blocking(move || engine.build_prune(&request)).await {
+            match blocking(move || builds.prune(&request)).await {
                 Ok(gone) if gone.records.is_empty() => {}
                 Ok(gone) => {
                     tracing::info!(bytes = gone.size, "removed the oldest entries of the build cache")
@@ -44,7 +44,7 @@ impl Engine {
                 Err(error) => tracing::warn!(%error, "cannot keep the build cache within its limit"),
             }
             tokio::time::sleep((begun.elapsed() * REST).min(MAX_REST)).await;
-            self.builds.ended.notified().await;
+            self.ended.notified().await;
         }
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use creel_runtime::rootfs::open_in_root;
 
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::proto::{FileStat, ListFilesReply, ListFilesRequest};
 
@@ -51,10 +51,10 @@ fn entries_of(directory: &File) -> io::Result<Vec<FileStat>> {
     Ok(entries)
 }
 
-impl Engine {
+impl Builds {
     /// A file, and the content of a directory. Links stay within the source. Blocks.
-    pub fn build_list_files(&self, request: &ListFilesRequest) -> Result<ListFilesReply> {
-        let build = self.builds.find(&request.build)?;
+    pub fn list_files(&self, request: &ListFilesRequest) -> Result<ListFilesReply> {
+        let build = self.find(&request.build)?;
         let root = build.source(request.source.as_ref())?;
         let path = Path::new(&request.path);
         let failed = |e| EngineError::io(format_args!("read {}", path.display()), e);

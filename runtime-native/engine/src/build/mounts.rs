@@ -11,10 +11,10 @@ use std::sync::Arc;
 use creel_runtime::rootfs::open_in_root;
 use rustix::mount::{MountFlags, UnmountFlags};
 
+use super::directories::Sharing;
 use super::handle::Build;
-use super::kept::Sharing;
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, Result};
 use crate::proto::{self, FileSource, StepMount, file_source};
 
@@ -102,7 +102,7 @@ pub(super) fn unmount_copy(place: &Path) {
     while rustix::mount::unmount(place.join(MERGED), UnmountFlags::DETACH).is_ok() {}
 }
 
-impl Engine {
+impl Builds {
     /// Prepares the mounts of a step. Waits for cache mounts that another step has locked.
     pub(super) async fn step_mounts(
         self: &Arc<Self>,
@@ -193,7 +193,6 @@ impl Engine {
         let description = format!("cached mount {} with id {:?}", mount.target, mount.id);
         let sharing = Sharing::parse(&mount.sharing)?;
         let directory = self
-            .builds
             .caches
             .acquire(&key, sharing, CACHE_KIND, &description)
             .await?;

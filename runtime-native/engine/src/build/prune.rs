@@ -5,11 +5,11 @@ use std::collections::{HashMap, HashSet};
 use creel_storage::Digest;
 use regex::Regex;
 
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::images::{image_error, moment};
+use crate::images::image_error;
 use crate::proto::{
-    BuildCacheRecord, BuildDiskUsageReply, BuildDiskUsageRequest, Filter, PruneBuildsRequest,
+    BuildCacheFilter, BuildCacheRecord, BuildDiskUsageReply, BuildDiskUsageRequest, PruneBuildsRequest,
 };
 
 /// As long as BuildKit's ids.
@@ -22,66 +22,39 @@ enum Entry {
     Context,
 }
 
-/// Which records are wanted. All conditions must hold; of several values for one, any.
-#[derive(Default)]
+/// Which records are wanted.
 struct CacheFilter {
     ids: Vec<Regex>,
-    kinds: Vec<String>,
-    descriptions: Vec<String>,
-    parents: Vec<String>,
-    in_use: Option<bool>,
-    shared: Option<bool>,
-    /// Nanoseconds since 1970: only what was last used before.
-    unused_since: Option<i64>,
+    wanted: BuildCacheFilter,
 }
 
 impl CacheFilter {
-    fn parse(filters: &[Filter]) -> Result<Self> {
-        let invalid =
-            |text: &str| EngineError::new(ErrorCode::InvalidFilter, format!("invalid filter '{text}'"));
-        let mut parsed = Self::default();
-        for Filter { key, values } in filters {
-            let flag = || match values.first().map_or("true", String::as_str) {
-                "" | "true" | "1" => Ok(true),
-                "false" | "0" => Ok(false),
-                other => Err(invalid(&format!("{key}={other}"))),
-            };
-            match key.as_str() {
-                "id" => {
-                    for value in values {
-                        let pattern = Regex::new(value).map_err(|_| invalid(&format!("id={value}")))?;
-                        parsed.ids.push(pattern);
-                    }
-                }
-                "type" => parsed.kinds.extend(values.iter().cloned()),
-                "description" => parsed.descriptions.extend(values.iter().cloned()),
-                "parent" | "parents" => parsed.parents.extend(values.iter().cloned()),
-                "inuse" => parsed.in_use = Some(flag()?),
-                "shared" => parsed.shared = Some(flag()?),
-                "private" => parsed.shared = Some(!flag()?),
-                "until" | "unused-for" => {
-                    for value in values {
-                        let seconds = moment(value).ok_or_else(|| invalid(&format!("{key}={value}")))?;
-                        parsed.unused_since = Some(seconds.saturating_mul(1_000_000_000));
-                    }
-                }
-                other => return Err(invalid(other)),
-            }
+    fn new(filter: Option<BuildCacheFilter>, outdated: &[Vec<u8>]) -> Result<Self> {
+        if !outdated.is_empty() {
+            return Err(EngineError::outdated_request());
         }
-        Ok(parsed)
+        let wanted = filter.unwrap_or_default();
+        let compile = |id: &String| {
+            Regex::new(id)
+                .map_err(|_| EngineError::new(ErrorCode::InvalidFilter, format!("invalid filter 'id={id}'")))
+        };
+        let ids = wanted.ids.iter().map(compile).collect::<Result<_>>()?;
+        Ok(Self { ids, wanted })
     }
 
     fn matches(&self, record: &BuildCacheRecord) -> bool {
         let any = |wanted: &[String], own: &str| wanted.is_empty() || wanted.iter().any(|w| w == own);
         (self.ids.is_empty() || self.ids.iter().any(|id| id.is_match(&record.id)))
-            && any(&self.kinds, &record.kind)
-            && any(&self.descriptions, &record.description)
-            && (self.parents.is_empty() || record.parents.iter().any(|p| self.parents.contains(p)))
-            && self.in_use.is_none_or(|wanted| wanted == record.in_use)
-            && self.shared.is_none_or(|wanted| wanted == record.shared)
+            && any(&self.wanted.kinds, &record.kind)
+            && any(&self.wanted.descriptions, &record.description)
+            && (self.wanted.parents.is_empty()
+                || record.parents.iter().any(|p| self.wanted.parents.contains(p)))
+            && self.wanted.in_use.is_none_or(|wanted| wanted == record.in_use)
+            && self.wanted.shared.is_none_or(|wanted| wanted == record.shared)
             && self
-                .unused_since
-                .is_none_or(|before| record.last_used_nanos < before)
+                .wanted
+                .unused_since_seconds
+                .is_none_or(|since| record.last_used_nanos / 1_000_000_000 < since)
     }
 }
 
@@ -125,17 +98,17 @@ fn choose(records: &[BuildCacheRecord], filter: &CacheFilter, all: bool, keep_by
     chosen
 }
 
-impl Engine {
+impl Builds {
     /// What the build cache contains. Blocks.
-    pub fn build_disk_usage(&self, request: &BuildDiskUsageRequest) -> Result<BuildDiskUsageReply> {
-        let filter = CacheFilter::parse(&request.filters)?;
+    pub fn disk_usage(&self, request: &BuildDiskUsageRequest) -> Result<BuildDiskUsageReply> {
+        let filter = CacheFilter::new(request.filter.clone(), &request.outdated_filters)?;
         let records = self.cache_records().into_iter().map(|(record, _)| record);
         Ok(reply(records.filter(|record| filter.matches(record)).collect()))
     }
 
     /// Removes entries of the build cache. Returns them. Blocks.
-    pub fn build_prune(&self, request: &PruneBuildsRequest) -> Result<BuildDiskUsageReply> {
-        let filter = CacheFilter::parse(&request.filters)?;
+    pub fn prune(&self, request: &PruneBuildsRequest) -> Result<BuildDiskUsageReply> {
+        let filter = CacheFilter::new(request.filter.clone(), &request.outdated_filters)?;
         let (records, entries): (Vec<_>, Vec<_>) = self.cache_records().into_iter().unzip();
         let chosen = choose(&records, &filter, request.all, request.keep_bytes);
         let steps: Vec<Digest> = chosen
@@ -148,7 +121,7 @@ impl Engine {
         let removed: HashSet<Digest> = match steps.is_empty() {
             true => HashSet::new(),
             false => {
-                let removed = self.images.store.remove_steps(&steps).map_err(image_error)?;
+                let removed = self.images.store().remove_steps(&steps).map_err(image_error)?;
                 removed.into_iter().collect()
             }
         };
@@ -158,8 +131,8 @@ impl Engine {
             // A build may have started to use it meanwhile.
             let is_gone = match &entries[index] {
                 Entry::Step(id) => removed.contains(id),
-                Entry::CacheMount => self.builds.caches.remove(&record.id)?,
-                Entry::Context => self.builds.contexts.remove(&record.id)?,
+                Entry::CacheMount => self.caches.remove(&record.id)?,
+                Entry::Context => self.contexts.remove(&record.id)?,
             };
             if is_gone {
                 gone.push(record.clone());
@@ -171,7 +144,7 @@ impl Engine {
     /// All entries of the build cache, newest last.
     fn cache_records(&self) -> Vec<(BuildCacheRecord, Entry)> {
         let short = |id: &Digest| id.hex()[..ID_LENGTH].to_owned();
-        let steps = self.images.store.steps();
+        let steps = self.images.store().steps();
         let known: HashSet<Digest> = steps.iter().map(|step| step.id.clone()).collect();
         let mut records: Vec<_> = steps
             .into_iter()
@@ -195,17 +168,17 @@ impl Engine {
                 (record, Entry::Step(cached.id))
             })
             .collect();
-        for (directories, is_cache) in [(&self.builds.caches, true), (&self.builds.contexts, false)] {
-            for (id, kept, size, in_use) in directories.list() {
+        for (directories, is_cache) in [(&self.caches, true), (&self.contexts, false)] {
+            for (id, directory, size, in_use) in directories.list() {
                 let record = BuildCacheRecord {
                     id,
-                    kind: kept.kind,
-                    description: kept.description,
+                    kind: directory.kind,
+                    description: directory.description,
                     in_use,
                     size: size as i64,
-                    created_nanos: kept.created_nanos,
-                    last_used_nanos: kept.last_used_nanos,
-                    uses: kept.uses,
+                    created_nanos: directory.created_nanos,
+                    last_used_nanos: directory.last_used_nanos,
+                    uses: directory.uses,
                     ..BuildCacheRecord::default()
                 };
                 let entry = if is_cache {
@@ -231,7 +204,6 @@ fn reply(records: Vec<BuildCacheRecord>) -> BuildDiskUsageReply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::now_nanos;
 
     /// Records `a` to `e`: `b` is based on `a`, an image shares `c`, a build uses `d`.
     fn records() -> Vec<BuildCacheRecord> {
@@ -249,14 +221,10 @@ mod tests {
         records.into()
     }
 
-    fn chosen(filters: &[(&str, &str)], all: bool, keep_bytes: i64) -> String {
-        let filters: Vec<_> = (filters.iter())
-            .map(|(key, value)| Filter {
-                key: (*key).into(),
-                values: vec![(*value).into()],
-            })
-            .collect();
-        let (records, filter) = (records(), CacheFilter::parse(&filters).unwrap());
+    fn chosen(narrow: fn(&mut BuildCacheFilter), all: bool, keep_bytes: i64) -> String {
+        let mut filter = BuildCacheFilter::default();
+        narrow(&mut filter);
+        let (records, filter) = (records(), CacheFilter::new(Some(filter), &[]).unwrap());
         let chosen = choose(&records, &filter, all, keep_bytes);
         chosen
             .into_iter()
@@ -266,29 +234,19 @@ mod tests {
 
     #[test]
     fn the_least_recently_used_goes_first_unless_another_needs_it() {
-        assert_eq!(chosen(&[], false, 0), "eba");
-        assert_eq!(chosen(&[], true, 0), "ceba");
-        assert_eq!(chosen(&[], false, 25), "eb");
-        assert_eq!(chosen(&[], false, 100), "");
-        assert_eq!(chosen(&[("id", "^b")], false, 0), "b");
-        assert_eq!(chosen(&[("type", "exec.cachemount")], true, 0), "");
-        assert_eq!(chosen(&[("shared", "true")], true, 0), "c");
-        assert_eq!(chosen(&[("unused-for", "1h")], false, 0), "eba");
-        let unknown = Filter {
-            key: "colour".into(),
-            values: Vec::new(),
-        };
-        assert!(CacheFilter::parse(&[unknown]).is_err());
+        assert_eq!(chosen(|_| {}, false, 0), "eba");
+        assert_eq!(chosen(|_| {}, true, 0), "ceba");
+        assert_eq!(chosen(|_| {}, false, 25), "eb");
+        assert_eq!(chosen(|_| {}, false, 100), "");
+        assert_eq!(chosen(|f| f.ids.push("^b".into()), false, 0), "b");
+        assert_eq!(chosen(|f| f.kinds.push("exec.cachemount".into()), true, 0), "");
+        assert_eq!(chosen(|f| f.shared = Some(true), true, 0), "c");
+        assert_eq!(chosen(|f| f.unused_since_seconds = Some(1), false, 0), "eba");
+        assert_eq!(chosen(|f| f.unused_since_seconds = Some(0), false, 0), "");
     }
 
     #[test]
-    fn recently_used_records_are_not_unused_for_long() {
-        let mut record = records().remove(0);
-        record.last_used_nanos = now_nanos();
-        let filter = Filter {
-            key: "until".into(),
-            values: vec!["1h".into()],
-        };
-        assert!(!CacheFilter::parse(&[filter]).unwrap().matches(&record));
+    fn filters_of_an_earlier_release_are_not_ignored() {
+        assert!(CacheFilter::new(None, &[b"until".to_vec()]).is_err());
     }
 }

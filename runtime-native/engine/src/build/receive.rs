@@ -11,17 +11,17 @@ use std::time::Duration;
 use creel_files::unpack_context;
 use creel_session::ReceiveOptions;
 
+use super::directories::{CacheDirectory, Sharing};
 use super::handle::Build;
-use super::kept::{KeptDirectory, Sharing};
 use super::pipe::pipe;
 use super::reply::{BuildReplies, Replies, Reported};
 use super::session::session_error;
 use super::write::files_error;
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::proto::{FilesRef, ReceiveArchiveRequest, ReceiveFilesRequest, build_reply::Kind};
-use crate::volume::storage_error;
 
 /// The type of contexts in `docker buildx du`.
 const CONTEXT_KIND: &str = "source.local";
@@ -29,7 +29,7 @@ const CONTEXT_KIND: &str = "source.local";
 const SETTLE: Duration = Duration::from_secs(1);
 
 /// A kept directory that is being written to. If the transfer is interrupted, it is released later.
-struct Receiving(Option<KeptDirectory>);
+struct Receiving(Option<CacheDirectory>);
 
 impl Drop for Receiving {
     fn drop(&mut self) {
@@ -51,19 +51,19 @@ impl Drop for Interrupt {
     }
 }
 
-impl Engine {
+impl Builds {
     /// Receives an archive, compressed or not, or a Dockerfile alone.
-    pub fn build_receive_archive(self: &Arc<Self>, request: ReceiveArchiveRequest) -> Result<BuildReplies> {
+    pub fn receive_archive(self: &Arc<Self>, request: ReceiveArchiveRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, replies| async move {
+        self.operation(&build, |builds, build, replies| async move {
             if !request.session.is_empty() {
-                return engine
+                return builds
                     .receive_upload(build, request, replies)
                     .await
                     .map(Kind::Files);
             }
             let target = build.new_path();
-            let stream = engine.accept_archive(&replies).await?;
+            let stream = builds.accept_archive(&replies).await?;
             let failed = |e| EngineError::io("use the socket", e);
             let _interrupt = Interrupt(stream.try_clone().map_err(failed)?);
             let reported = Reported::new(stream, replies);
@@ -79,7 +79,7 @@ impl Engine {
         request: ReceiveArchiveRequest,
         replies: Replies,
     ) -> Result<FilesRef> {
-        let client = self.builds.sessions.get(&request.session).await?;
+        let client = self.sessions.get(&request.session).await?;
         let upload = client
             .session
             .upload(&request.upload)
@@ -98,27 +98,27 @@ impl Engine {
     }
 
     /// Receives a directory of the client.
-    pub fn build_receive_files(self: &Arc<Self>, request: ReceiveFilesRequest) -> Result<BuildReplies> {
+    pub fn receive_files(self: &Arc<Self>, request: ReceiveFilesRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, replies| async move {
-            let files = engine.receive_files(build, request, replies).await;
+        self.operation(&build, |builds, build, replies| async move {
+            let files = builds.receive_from_client(build, request, replies).await;
             files.map(Kind::Files)
         })
     }
 
-    async fn receive_files(
+    async fn receive_from_client(
         &self,
         build: Arc<Build>,
         request: ReceiveFilesRequest,
         replies: Replies,
     ) -> Result<FilesRef> {
-        let client = self.builds.sessions.get(&request.session).await?;
+        let client = self.sessions.get(&request.session).await?;
         let keep = !request.keep_as.is_empty() && !client.shared_key.is_empty();
         let mut kept = Receiving(None);
         let target = if keep {
             let key = serde_json::json!([client.shared_key, request.keep_as]).to_string();
             let description = format!("local source for {}", request.keep_as);
-            let contexts = &self.builds.contexts;
+            let contexts = &self.contexts;
             // A second build at the same time gets a directory of its own.
             let directory = contexts.acquire(&key, Sharing::Private, CONTEXT_KIND, &description);
             kept.0.insert(directory.await?).path()

@@ -6,7 +6,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::handle::Build;
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{BuildOutput, BuildReply, BuildTransfer, build_reply::Kind};
 
@@ -78,10 +78,10 @@ impl<R: std::io::Read> std::io::Read for Reported<R> {
     }
 }
 
-impl Engine {
+impl Builds {
     /// Runs `work` for a build and sends its result as the last message. `work` is dropped if the build ends or the
     /// caller disconnects.
-    pub(super) fn build_operation<F>(
+    pub(super) fn operation<F>(
         self: &Arc<Self>,
         build: &str,
         work: impl FnOnce(Arc<Self>, Arc<Build>, Replies) -> F + Send + 'static,
@@ -89,11 +89,11 @@ impl Engine {
     where
         F: Future<Output = Result<Kind>> + Send + 'static,
     {
-        let build = self.builds.find(build)?;
+        let build = self.find(build)?;
         let (sender, receiver) = mpsc::channel(QUEUE);
-        let engine = self.clone();
+        let builds = self.clone();
         tokio::spawn(async move {
-            let working = work(engine, build.clone(), Replies(sender.clone()));
+            let working = work(builds, build.clone(), Replies(sender.clone()));
             let result = tokio::select! {
                 result = working => result,
                 () = build.ended() => Err(canceled()),

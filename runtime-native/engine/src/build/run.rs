@@ -14,22 +14,22 @@ use super::handle::Build;
 use super::mount_points::MissingPaths;
 use super::reply::{BuildReplies, Replies};
 use crate::blocking::blocking;
+use crate::build::Builds;
 use crate::container::rootfs::base_layer;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::images::image_error;
 use crate::proto::{BuildOutput, RunStepRequest, StepRecord, StepResult, build_reply::Kind};
-use crate::volume::storage_error;
 
 /// The size of the header before each piece of output.
 const FRAME_HEADER: usize = 8;
 
-impl Engine {
+impl Builds {
     /// Executes a command on an image, and makes a layer of the files that it has written.
-    pub fn build_run(self: &Arc<Self>, request: RunStepRequest) -> Result<BuildReplies> {
+    pub fn run(self: &Arc<Self>, request: RunStepRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, replies| async move {
-            engine.run_step(build, request, replies).await
+        self.operation(&build, |builds, build, replies| async move {
+            builds.run_step(build, request, replies).await
         })
     }
 
@@ -47,11 +47,11 @@ impl Engine {
         spec.mounts.extend(prepared.mounts);
         spec.files.extend(prepared.files);
         spec.env.extend(prepared.env);
-        let (engine, of, id) = (self.clone(), build.clone(), request.image);
+        let (builds, of, id) = (self.clone(), build.clone(), request.image);
         let (image, step, missing) = blocking(move || {
             let image = of.image(&id)?;
-            let step = engine.create_step_container(image.as_ref(), prepared.held, spec)?;
-            let missing = engine.missing_mount_points(&step)?;
+            let step = builds.create_step_container(image.as_ref(), prepared.held, spec)?;
+            let missing = builds.missing_mount_points(&step)?;
             Ok((image, step, missing))
         })
         .await?;
@@ -61,13 +61,13 @@ impl Engine {
             return Ok(Kind::ExitCode(exit_code));
         }
         let max_mtime = (request.max_mtime_seconds > 0).then_some(request.max_mtime_seconds);
-        let engine = self.clone();
+        let builds = self.clone();
         let result = blocking(move || {
             if !missing.is_empty() {
-                engine.remove_mount_points(&step, &missing)?;
+                builds.remove_mount_points(&step, &missing)?;
             }
             let record = request.record.unwrap_or_default();
-            engine.commit_step(&build, &step.container.id, image.as_ref(), record, max_mtime)
+            builds.commit_step(&build, &step.container.id, image.as_ref(), record, max_mtime)
         });
         Ok(Kind::Result(result.await?))
     }
@@ -82,10 +82,10 @@ impl Engine {
             ..AttachRequest::default()
         });
         // A start is always completed, even if the build ends meanwhile: then the container is killed.
-        let (engine, starting) = (self.clone(), container.clone());
+        let (builds, starting) = (self.clone(), container.clone());
         let started = tokio::spawn(async move {
             let _operation = starting.operation.lock().await;
-            engine.start_if_stopped(&starting).await
+            builds.containers.start_if_stopped(&starting).await
         });
         started
             .await
@@ -130,7 +130,7 @@ impl Engine {
         record: StepRecord,
         max_mtime: Option<i64>,
     ) -> Result<StepResult> {
-        let store = &self.images.store;
+        let store = self.images.store();
         let mut lease = store.shared_lease();
         let image = store
             .commit_step(root, below, step_of(record)?, max_mtime, &mut lease)

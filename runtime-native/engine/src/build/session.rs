@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 
-use crate::engine::Engine;
+use crate::build::Builds;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{
     CheckPolicyReply, CheckPolicyRequest, CredentialsRequest, OpenSessionReply, OpenSessionRequest,
@@ -97,9 +97,9 @@ async fn connect(
     Ok((Session::connect(stream, methods).await?, Some(caller)))
 }
 
-impl Engine {
+impl Builds {
     /// Takes over the connection of a BuildKit client, which the caller joins with the socket in the reply.
-    pub fn build_open_session(self: &Arc<Self>, request: OpenSessionRequest) -> Result<OpenSessionReply> {
+    pub fn open_session(self: &Arc<Self>, request: OpenSessionRequest) -> Result<OpenSessionReply> {
         if request.id.is_empty() {
             return Err(EngineError::invalid("a build session needs an id"));
         }
@@ -116,10 +116,10 @@ impl Engine {
             shared_key: request.shared_key,
             connected: watch::Sender::new(None),
         });
-        let mut known = self.builds.sessions.known.lock().expect("no panic while locked");
+        let mut known = self.sessions.known.lock().expect("no panic while locked");
         known.insert(request.id.clone(), entry.clone());
         drop(known);
-        let engine = self.clone();
+        let builds = self.clone();
         tokio::spawn(async move {
             if let Some(stream) = socket.accept().await {
                 match connect(stream, client, request.methods).await {
@@ -135,28 +135,28 @@ impl Engine {
                         tokio::select! {
                             _ = closed => {}
                             () = caller_gone => session.close(),
-                            () = engine.stopped() => {}
+                            () = builds.shutdown.requested() => {}
                         }
                     }
                     Err(error) => tracing::warn!(%error, "a build client could not be connected"),
                 }
             }
-            engine.builds.sessions.remove(&request.id, &entry);
+            builds.sessions.remove(&request.id, &entry);
         });
         Ok(reply)
     }
 
     /// Asks the client's source policy.
-    pub async fn build_check_policy(&self, request: CheckPolicyRequest) -> Result<CheckPolicyReply> {
-        let client = self.builds.sessions.get(&request.session).await?;
+    pub async fn check_policy(&self, request: CheckPolicyRequest) -> Result<CheckPolicyReply> {
+        let client = self.sessions.get(&request.session).await?;
         let answer = client.session.check_policy(request.platform, request.source);
         let decision = answer.await.map_err(session_error)?;
         Ok(CheckPolicyReply { decision })
     }
 
     /// The client's credentials for a registry.
-    pub async fn build_credentials(&self, request: &CredentialsRequest) -> Result<RegistryAuth> {
-        let client = self.builds.sessions.get(&request.session).await?;
+    pub async fn credentials(&self, request: &CredentialsRequest) -> Result<RegistryAuth> {
+        let client = self.sessions.get(&request.session).await?;
         let found = client.session.credentials(&request.host).await;
         let Some(found) = found.map_err(session_error)? else {
             return Ok(RegistryAuth::default());

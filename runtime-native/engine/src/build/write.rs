@@ -8,13 +8,13 @@ use creel_files::{CopyOptions, FilesError, InlineFile, Selection, checksum, copy
 use super::handle::Build;
 use super::reply::BuildReplies;
 use crate::blocking::blocking;
-use crate::engine::Engine;
+use crate::build::Builds;
+use crate::error::storage_error;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{
     self, ChecksumReply, ChecksumRequest, CopyFiles, FileAction, StepResult, WriteFilesRequest, build_reply,
     file_action::Kind, file_source,
 };
-use crate::volume::storage_error;
 
 /// Converts an error of creel-files.
 pub(super) fn files_error(error: FilesError) -> EngineError {
@@ -47,16 +47,16 @@ fn missing(what: &str) -> EngineError {
     EngineError::invalid(format!("{what} is missing"))
 }
 
-impl Engine {
+impl Builds {
     /// The digest of selected files. Blocks.
-    pub fn build_checksum(&self, request: &ChecksumRequest) -> Result<ChecksumReply> {
-        let build = self.builds.find(&request.build)?;
+    pub fn checksum(&self, request: &ChecksumRequest) -> Result<ChecksumReply> {
+        let build = self.find(&request.build)?;
         let selection = request
             .selection
             .as_ref()
             .ok_or_else(|| missing("the selection"))?;
         let root = build.source(selection.source.as_ref())?;
-        let sum = checksum(&root, &selection_of(selection), &self.builds.contents).map_err(files_error)?;
+        let sum = checksum(&root, &selection_of(selection), &self.contents).map_err(files_error)?;
         Ok(ChecksumReply {
             digest: sum.digest.to_string(),
             files: sum.files as i64,
@@ -64,15 +64,15 @@ impl Engine {
     }
 
     /// Writes files on top of an image, and makes a layer of them.
-    pub fn build_write_files(self: &Arc<Self>, request: WriteFilesRequest) -> Result<BuildReplies> {
+    pub fn write_files(self: &Arc<Self>, request: WriteFilesRequest) -> Result<BuildReplies> {
         let build = request.build.clone();
-        self.build_operation(&build, |engine, build, _| async move {
-            let result = blocking(move || engine.write_files(&build, request));
+        self.operation(&build, |builds, build, _| async move {
+            let result = blocking(move || builds.write_layer(&build, request));
             Ok(build_reply::Kind::Result(result.await?))
         })
     }
 
-    fn write_files(&self, build: &Build, request: WriteFilesRequest) -> Result<StepResult> {
+    fn write_layer(&self, build: &Build, request: WriteFilesRequest) -> Result<StepResult> {
         let below = build.image(&request.image)?;
         let root = build.files_root(below.as_ref())?;
         for action in &request.actions {

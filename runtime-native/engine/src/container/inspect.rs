@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use creel_runtime::spec::{masked_paths, readonly_paths};
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::Status;
-use crate::engine::Engine;
+use crate::error::Result;
 use crate::network::visible;
 use crate::proto;
 
@@ -29,12 +30,13 @@ fn with_paths(mut spec: proto::ContainerSpec) -> proto::ContainerSpec {
     spec
 }
 
-impl Engine {
+impl Containers {
     /// Everything about a container, including its paths.
-    pub fn inspect(&self, container: &Container) -> proto::Container {
+    pub fn inspect(&self, reference: &str) -> Result<proto::Container> {
+        let container = &self.index.find(reference)?;
         let sandbox = container.state().sandbox;
-        let path = Some(self.networks.host.sandbox_path(&sandbox)).filter(|_| !sandbox.is_empty());
-        proto::Container {
+        let path = Some(self.networks.sandbox_path(&sandbox)).filter(|_| !sandbox.is_empty());
+        Ok(proto::Container {
             graph_driver_data: self
                 .storage
                 .graph_driver_data(&container.id)
@@ -43,7 +45,7 @@ impl Engine {
             sandbox_path: path.unwrap_or_default().to_string_lossy().into_owned(),
             link_names: self.link_names().remove(&container.id).unwrap_or_default(),
             ..self.describe(container)
-        }
+        })
     }
 
     /// What a list shows of a container.
@@ -56,16 +58,7 @@ impl Engine {
         let mounts = definition
             .mounts
             .iter()
-            .map(|mount| {
-                let mut mount = mount.clone();
-                if mount.r#type == "volume"
-                    && let Ok(path) = crate::container::mounts::source_path(&mount, &self.volumes)
-                {
-                    // The gRPC API has the path with the volume's name in it: volumes/NAME/_data.
-                    mount.source = path.to_string_lossy().into_owned();
-                }
-                mount
-            })
+            .map(|mount| self.volumes.describe_mount(mount, &container.id))
             .collect();
         let named = self.images.find(&definition.spec.image);
         let own_name = named.is_ok_and(|image| image.id.to_string() == definition.image_id);
@@ -121,7 +114,7 @@ impl Engine {
             merged_healthcheck: merged.healthcheck.clone(),
             links: (state.links.iter())
                 .map(|link| {
-                    let target = self.containers.linked(link);
+                    let target = self.index.linked(link);
                     let name = target.map_or(link.name.clone(), |target| target.name());
                     format!("{name}:{}", link.alias)
                 })
@@ -157,7 +150,7 @@ impl Engine {
             })
         };
         let mut containers: Vec<_> = self
-            .containers
+            .index
             .all()
             .iter()
             .filter(|c| wanted(c))

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::{Definition, Link, Status};
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::network::{DEFAULT_BRIDGE, parse_link};
 use crate::proto::ContainerSpec;
@@ -20,7 +20,7 @@ struct Linked {
     address: String,
 }
 
-impl Engine {
+impl Containers {
     /// The containers that a spec links to. Of two links with the same alias, the first counts.
     pub(crate) fn resolve_links(&self, spec: &ContainerSpec) -> Result<Vec<Link>> {
         let mut links: Vec<Link> = Vec::new();
@@ -30,7 +30,7 @@ impl Engine {
                 let missing = |e: EngineError| {
                     EngineError::invalid(format!("could not get container for {name}: {}", e.text))
                 };
-                self.containers.find(name).map_err(missing)
+                self.index.find(name).map_err(missing)
             };
             let mut target = find(name)?;
             while let Some(other) = target.definition().spec.network_mode.strip_prefix("container:") {
@@ -53,7 +53,7 @@ impl Engine {
     }
 
     fn linked(&self, container: &Container, link: Link) -> Result<Linked> {
-        let target = self.containers.linked(&link);
+        let target = self.index.linked(&link);
         let name = target.as_ref().map_or(link.name.clone(), |target| target.name());
         let failed = |text| Err(EngineError::new(ErrorCode::ContainerFailed, text));
         let Some(target) = target.filter(|target| target.status().has_process()) else {
@@ -133,9 +133,9 @@ impl Engine {
     /// What the containers that link to others call them (`web/db`), by their ids.
     pub(crate) fn link_names(&self) -> HashMap<String, Vec<String>> {
         let mut names: HashMap<String, Vec<String>> = HashMap::new();
-        for container in self.containers.linking() {
+        for container in self.index.linking() {
             for link in container.state().links {
-                if let Some(target) = self.containers.linked(&link) {
+                if let Some(target) = self.index.linked(&link) {
                     let name = format!("{}/{}", container.name(), link.alias);
                     names.entry(target.id.clone()).or_default().push(name);
                 }
@@ -147,13 +147,9 @@ impl Engine {
     /// Updates /etc/hosts of the running containers that link to this one, which has another address than before, and
     /// its own: a container that it links to may have been restarted during its start.
     pub(crate) fn update_linking(&self, target: &Container) {
-        for container in self.containers.linking() {
+        for container in self.index.linking() {
             let links = container.state().links;
-            let to_target = |link| {
-                self.containers
-                    .linked(link)
-                    .is_some_and(|found| found.id == target.id)
-            };
+            let to_target = |link| self.index.linked(link).is_some_and(|found| found.id == target.id);
             let concerned = container.id == target.id || links.iter().any(to_target);
             if !concerned || !container.status().has_process() {
                 continue;
@@ -168,11 +164,11 @@ impl Engine {
     pub async fn remove_link(&self, reference: &str) -> Result<()> {
         let reference = reference.trim_start_matches('/');
         let Some((parent, alias)) = reference.rsplit_once('/') else {
-            self.containers.find(reference)?;
+            self.index.find(reference)?;
             let text = "Conflict, cannot remove the default link name of the container";
             return Err(EngineError::conflict(text));
         };
-        let container = self.containers.find(parent)?;
+        let container = self.index.find(parent)?;
         let _operation = container.operation.lock().await;
         if container.state().links.iter().all(|link| link.alias != alias) {
             let text = format!("No such container: {reference}");

@@ -1,90 +1,24 @@
-//! Connects containers to networks and lists who is connected.
+//! Connects containers to networks .
 
 use std::net::IpAddr;
 
 use crate::blocking::blocking;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::Status;
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::network::{Attachment, addresses_of, protocol_name, visible};
-use crate::proto::{
-    BoundPort, ConnectRequest, DisconnectRequest, Endpoint, Network, NetworkAttachment, PortBinding,
-};
+use crate::network::{Attachment, addresses_of, protocol_name};
+use crate::proto::{BoundPort, ConnectRequest, DisconnectRequest, Endpoint, NetworkAttachment, PortBinding};
 
-impl Engine {
-    /// Creates a network.
-    pub async fn network_create(&self, wanted: Network) -> Result<Network> {
-        let made = self.networks.create(wanted).await?;
-        if made.ingress {
-            // Spares the first task of the cluster the time.
-            let _ = self.networks.gateway_bridge().await;
-        }
-        self.emit_network(&made, "create", []);
-        Ok(made)
-    }
-
-    /// Removes a network that no container uses.
-    pub async fn network_remove(&self, reference: &str) -> Result<()> {
-        let entry = self.networks.find(reference)?;
-        let users: Vec<String> = self
-            .containers
-            .all()
-            .iter()
-            .filter(|c| self.endpoints_on(c, &entry.record.id).next().is_some())
-            .map(|c| format!("name:\"{}\" id:\"{}\"", c.name(), crate::ids::short(&c.id)))
-            .collect();
-        let removed = self.networks.remove(&entry.record.id, &users).await?;
-        self.emit_network(&removed, "destroy", []);
-        Ok(())
-    }
-
-    fn endpoints_on(&self, container: &Container, network_id: &str) -> impl Iterator<Item = Endpoint> {
-        let state = container.state();
-        let all = state.endpoints.into_iter().chain(state.gateway_endpoint);
-        let network_id = network_id.to_owned();
-        all.filter(move |e| e.network_id == network_id)
-    }
-
-    /// What stands for a running container on the network `host` or `none`.
-    fn endpoint_without_interface(&self, container: &Container, network: &Network) -> Option<Endpoint> {
-        if !matches!(network.driver.as_str(), "host" | "null") || !container.status().has_process() {
-            return None;
-        }
-        let entry = self
-            .networks
-            .find(&container.state().networks.first()?.network)
-            .ok()?;
-        (entry.record.id == network.id && !container.definition().build).then(|| Endpoint {
-            id: container.id.clone(),
-            network_id: network.id.clone(),
-            network_name: network.name.clone(),
-            ..Endpoint::default()
-        })
-    }
-
-    /// A network with the containers on it.
-    pub fn describe_network(&self, record: &Network) -> Network {
-        let mut shown = record.clone();
-        for container in self.containers.all() {
-            let without_interface = self.endpoint_without_interface(&container, record);
-            for endpoint in self.endpoints_on(&container, &record.id).chain(without_interface) {
-                shown.endpoints.push(visible(&endpoint));
-                shown.endpoint_container_ids.push(container.id.clone());
-                shown.endpoint_names.push(container.name());
-            }
-        }
-        shown
-    }
-
+impl Containers {
     /// Connects a container to another network: at once if it runs, otherwise at its next start.
-    pub async fn network_connect(&self, request: ConnectRequest) -> Result<Endpoint> {
-        let container = self.containers.find(&request.container_id)?;
+    pub async fn connect(&self, request: ConnectRequest) -> Result<Endpoint> {
+        let container = self.index.find(&request.container_id)?;
         let _operation = container.operation.lock().await;
         let entry = self.networks.find(&request.network)?;
         let record = &entry.record;
         let mut state = container.state();
-        if matches!(record.driver.as_str(), "host" | "null") {
+        if !entry.has_interface() {
             let text = format!("container cannot be connected to the network {}", record.name);
             return Err(EngineError::conflict(text));
         }
@@ -147,7 +81,7 @@ impl Engine {
         if !endpoint.address.is_empty() {
             self.write_etc(&container, &container.state(), false)?;
         }
-        self.emit_network(
+        self.networks.emit(
             record,
             "connect",
             [("container".to_owned(), container.id.clone())],
@@ -156,10 +90,10 @@ impl Engine {
     }
 
     /// Disconnects a container from a network.
-    pub async fn network_disconnect(&self, request: DisconnectRequest) -> Result<()> {
+    pub async fn disconnect(&self, request: DisconnectRequest) -> Result<()> {
         let entry = self.networks.find(&request.network)?;
         let record = &entry.record;
-        let container = match self.containers.find(&request.container_id) {
+        let container = match self.index.find(&request.container_id) {
             Err(error) if error.code == ErrorCode::NoSuchContainer && request.force => return Ok(()),
             other => other?,
         };
@@ -192,7 +126,7 @@ impl Engine {
         if container.status() == Status::Running {
             self.write_etc(&container, &container.state(), false)?;
         }
-        self.emit_network(
+        self.networks.emit(
             record,
             "disconnect",
             [("container".to_owned(), container.id.clone())],
@@ -237,7 +171,7 @@ impl Engine {
             let mut wanted = networks.iter().flat_map(|n| [&n.address, &n.address6]);
             wanted.any(|text| text.parse() == Ok(address))
         };
-        let owner = self.containers.all().into_iter().find(|other| {
+        let owner = self.index.all().into_iter().find(|other| {
             other.id != container.id
                 && match error.code {
                     ErrorCode::PortTaken => other.state().ports.iter().any(is_wanted_port),
@@ -267,7 +201,7 @@ impl Engine {
         let of = || ("container".to_owned(), container.id.clone());
         for endpoint in container.state().endpoints {
             if let Ok(entry) = self.networks.find(&endpoint.network_id) {
-                self.emit_network(&entry.record, joined, [of()]);
+                self.networks.emit(&entry.record, joined, [of()]);
             }
         }
         for mount in &container.definition().mounts {
@@ -276,25 +210,10 @@ impl Engine {
             }
             let attributes = [
                 of(),
-                ("driver".to_owned(), "local".to_owned()),
                 ("destination".to_owned(), mount.target.clone()),
                 ("read/write".to_owned(), (!mount.read_only).to_string()),
             ];
-            self.events.emit("volume", mounted, &mount.source, attributes);
+            self.volumes.emit(mounted, &mount.source, attributes);
         }
-    }
-
-    fn emit_network(
-        &self,
-        network: &Network,
-        action: &str,
-        more: impl IntoIterator<Item = (String, String)>,
-    ) {
-        let attributes = [
-            ("name".to_owned(), network.name.clone()),
-            ("type".to_owned(), network.driver.clone()),
-        ];
-        self.events
-            .emit("network", action, &network.id, attributes.into_iter().chain(more));
     }
 }

@@ -3,65 +3,67 @@
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
-use super::{Answers, GrpcService, Reply, empty, run};
-use crate::container::lifecycle::wait::{Condition, wait};
-use crate::logs::options;
-use crate::logs::{CopyUntil, Selection, copy_log};
+use super::{Answers, Reply, Service, empty, run};
+use crate::container::{Condition, Containers};
 use crate::proto::{self, containers_server};
 
 #[tonic::async_trait]
-impl containers_server::Containers for GrpcService {
+impl containers_server::Containers for Service<Containers> {
     async fn create(
         &self,
         request: Request<proto::CreateContainerRequest>,
     ) -> Reply<proto::CreateContainerReply> {
-        let engine = self.0.clone();
-        let (id, warnings) = run(async move { engine.create(request.into_inner()).await }).await?;
+        let containers = self.0.clone();
+        let (id, warnings) = run(async move { containers.create(request.into_inner()).await }).await?;
         Ok(Response::new(proto::CreateContainerReply { id, warnings }))
     }
 
     async fn start(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
-        let (engine, id) = (self.0.clone(), request.into_inner().id);
-        run(async move { engine.start(&id).await }).await?;
+        let (containers, id) = (self.0.clone(), request.into_inner().id);
+        run(async move { containers.start(&id).await }).await?;
         empty()
     }
 
     async fn stop(&self, request: Request<proto::StopRequest>) -> Reply<proto::Empty> {
-        let engine = self.0.clone();
-        run(async move { engine.stop(&request.into_inner()).await }).await?;
+        let containers = self.0.clone();
+        run(async move { containers.stop(&request.into_inner()).await }).await?;
         empty()
     }
 
     async fn restart(&self, request: Request<proto::StopRequest>) -> Reply<proto::Empty> {
-        let engine = self.0.clone();
-        run(async move { engine.restart(&request.into_inner()).await }).await?;
+        let containers = self.0.clone();
+        run(async move { containers.restart(&request.into_inner()).await }).await?;
         empty()
     }
 
     async fn kill(&self, request: Request<proto::KillRequest>) -> Reply<proto::Empty> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        run(async move { engine.kill(&request.id, &request.signal).await }).await?;
+        let (containers, request) = (self.0.clone(), request.into_inner());
+        run(async move { containers.kill(&request.id, &request.signal).await }).await?;
         empty()
     }
 
     async fn pause(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
-        let (engine, id) = (self.0.clone(), request.into_inner().id);
-        run(async move { engine.pause(&id).await }).await?;
+        let (containers, id) = (self.0.clone(), request.into_inner().id);
+        run(async move { containers.pause(&id).await }).await?;
         empty()
     }
 
     async fn unpause(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Empty> {
-        let (engine, id) = (self.0.clone(), request.into_inner().id);
-        run(async move { engine.unpause(&id).await }).await?;
+        let (containers, id) = (self.0.clone(), request.into_inner().id);
+        run(async move { containers.unpause(&id).await }).await?;
         empty()
     }
 
     async fn remove(&self, request: Request<proto::RemoveContainerRequest>) -> Reply<proto::Empty> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
+        let (containers, request) = (self.0.clone(), request.into_inner());
         run(async move {
             match request.link() {
-                true => engine.remove_link(&request.id).await,
-                false => engine.remove(&request.id, request.force, request.volumes).await,
+                true => containers.remove_link(&request.id).await,
+                false => {
+                    containers
+                        .remove(&request.id, request.force, request.volumes)
+                        .await
+                }
             }
         })
         .await?;
@@ -69,14 +71,13 @@ impl containers_server::Containers for GrpcService {
     }
 
     async fn rename(&self, request: Request<proto::RenameRequest>) -> Reply<proto::Empty> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        run(async move { engine.rename(&request.id, &request.name).await }).await?;
+        let (containers, request) = (self.0.clone(), request.into_inner());
+        run(async move { containers.rename(&request.id, &request.name).await }).await?;
         empty()
     }
 
     async fn inspect(&self, request: Request<proto::ContainerRef>) -> Reply<proto::Container> {
-        let container = self.0.containers.find(&request.into_inner().id)?;
-        Ok(Response::new(self.0.inspect(&container)))
+        Ok(Response::new(self.0.inspect(&request.into_inner().id)?))
     }
 
     async fn list(
@@ -92,12 +93,9 @@ impl containers_server::Containers for GrpcService {
     async fn wait(&self, request: Request<proto::WaitRequest>) -> Reply<Self::WaitStream> {
         let request = request.into_inner();
         let condition = Condition::parse(&request.condition)?;
-        let container = self.0.containers.find(&request.id)?;
-        Ok(Response::new(ReceiverStream::new(wait(
-            self.0.clone(),
-            &container,
-            condition,
-        ))))
+        Ok(Response::new(ReceiverStream::new(
+            self.0.wait(&request.id, condition)?,
+        )))
     }
 
     async fn attach(&self, request: Request<proto::AttachRequest>) -> Reply<proto::StreamReply> {
@@ -111,40 +109,7 @@ impl containers_server::Containers for GrpcService {
     }
 
     async fn logs(&self, request: Request<proto::LogsRequest>) -> Reply<proto::StreamReply> {
-        let request = request.into_inner();
-        let container = self.0.containers.find(&request.id)?;
-        let definition = container.definition();
-        let source = options::source(&definition)?;
-        if !request.stdout && !request.stderr {
-            let text = "Bad parameters: you must choose at least one stream";
-            return Err(crate::error::EngineError::invalid(text).into());
-        }
-        let raw = definition.spec.tty && !request.frames;
-        let selection = Selection::new(&request, raw);
-        let socket = self.0.stream_sockets.create()?;
-        let reply = proto::StreamReply {
-            socket: socket.path(),
-            raw,
-        };
-        let watched = container.watch();
-        let ended = !watched.borrow().has_process && !watched.borrow().restarting;
-        let until = if request.follow && !ended {
-            CopyUntil::Exit(watched)
-        } else {
-            CopyUntil::Now
-        };
-        drop(container);
-        tokio::spawn(async move {
-            let Some(mut stream) = socket.accept().await else {
-                return;
-            };
-            if let Err(error) = copy_log(&mut stream, &source, request.tail, &selection, until).await
-                && error.kind() != std::io::ErrorKind::BrokenPipe
-            {
-                tracing::warn!(container = definition.id, %error, "the container's log could not be read");
-            }
-        });
-        Ok(Response::new(reply))
+        Ok(Response::new(self.0.logs(request.into_inner())?))
     }
 
     async fn listening(&self, request: Request<proto::ContainerRef>) -> Reply<proto::ListeningReply> {
@@ -194,8 +159,8 @@ impl containers_server::Containers for GrpcService {
     }
 
     async fn commit(&self, request: Request<proto::CommitRequest>) -> Reply<proto::ImageRef> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        let id = run(async move { engine.commit(request).await }).await?;
+        let (containers, request) = (self.0.clone(), request.into_inner());
+        let id = run(async move { containers.commit(request).await }).await?;
         Ok(Response::new(proto::ImageRef { r#ref: id }))
     }
 
@@ -204,8 +169,8 @@ impl containers_server::Containers for GrpcService {
     }
 
     async fn update(&self, request: Request<proto::UpdateRequest>) -> Reply<proto::UpdateReply> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        let warnings = run(async move { engine.update(request).await }).await?;
+        let (containers, request) = (self.0.clone(), request.into_inner());
+        let warnings = run(async move { containers.update(request).await }).await?;
         Ok(Response::new(proto::UpdateReply { warnings }))
     }
 

@@ -1,13 +1,12 @@
 //! The service Engine: information, events, shutdown.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
-use super::{Answers, GrpcService, Reply};
+use super::{Answers, Reply, Service};
 use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode};
 use crate::events::Reader;
@@ -34,15 +33,12 @@ async fn next(engine: &Engine, reader: &mut Reader) -> Vec<proto::Event> {
 }
 
 #[tonic::async_trait]
-impl engine_server::Engine for GrpcService {
+impl engine_server::Engine for Service<Engine> {
     async fn info(&self, request: Request<proto::InfoRequest>) -> Reply<proto::InfoReply> {
         // This is the first call of every creeld. Those of earlier releases do not name themselves.
         let agent = request.metadata().get("user-agent");
         let is_earlier = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"grpc-node-js"));
-        self.0
-            .networks
-            .is_downgrading
-            .store(is_earlier, Ordering::Relaxed);
+        self.0.networks.set_downgrading(is_earlier);
         Ok(Response::new(info::info(&self.0)))
     }
 
@@ -57,7 +53,7 @@ impl engine_server::Engine for GrpcService {
                 let batch = tokio::select! {
                     batch = next(&engine, &mut reader) => batch,
                     () = sender.closed() => return,
-                    () = engine.stopped() => return,
+                    () = engine.shutdown.requested() => return,
                 };
                 for event in batch {
                     if sender.send(Ok(event)).await.is_err() {
@@ -71,9 +67,9 @@ impl engine_server::Engine for GrpcService {
 
     async fn shutdown(&self, request: Request<proto::ShutdownRequest>) -> Reply<proto::ShutdownReply> {
         if request.into_inner().stop_containers {
-            self.0.stop_all().await;
+            self.0.containers.stop_all().await;
         }
-        self.0.request_stop();
+        self.0.shutdown.request();
         Ok(Response::new(proto::ShutdownReply {}))
     }
 
@@ -81,6 +77,13 @@ impl engine_server::Engine for GrpcService {
         let read = crate::client_socket::wait_until_read(request.into_inner()).await;
         read.map_err(|e| EngineError::io("look at the connection of a client", e))?;
         Ok(Response::new(proto::Empty {}))
+    }
+
+    async fn peer_of(&self, request: Request<proto::ClientSocket>) -> Reply<proto::SocketPeer> {
+        let peer = crate::client_socket::peer_of(&request.into_inner());
+        Ok(Response::new(peer.map_err(|e| {
+            EngineError::io("look at the connection of a client", e)
+        })?))
     }
 
     async fn set_log_level(&self, request: Request<proto::SetLogLevelRequest>) -> Reply<proto::Empty> {

@@ -1,14 +1,22 @@
 //! Images.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
-use super::{Answers, GrpcService, Reply};
+use super::{Answers, Reply};
 use crate::blocking::blocking;
+use crate::build::Builds;
+use crate::images::Images;
 use crate::proto::{self, images_server};
 
+/// Removing unused images includes what builds have left.
+pub(super) struct ImageService(pub Arc<Images>, pub Arc<Builds>);
+
 #[tonic::async_trait]
-impl images_server::Images for GrpcService {
+impl images_server::Images for ImageService {
     type LoadStream = Answers<proto::Progress>;
 
     async fn load(&self, request: Request<proto::LoadRequest>) -> Reply<Self::LoadStream> {
@@ -42,38 +50,45 @@ impl images_server::Images for GrpcService {
     }
 
     async fn list(&self, request: Request<proto::ListImagesRequest>) -> Reply<proto::ListImagesReply> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        let listed = blocking(move || engine.image_list(&request)).await?;
+        let (images, request) = (self.0.clone(), request.into_inner());
+        let listed = blocking(move || images.list(&request)).await?;
         Ok(Response::new(listed))
     }
 
     async fn inspect(&self, request: Request<proto::ImageRef>) -> Reply<proto::Image> {
-        let engine = self.0.clone();
-        let image = blocking(move || engine.image_inspect(&request.into_inner().r#ref)).await?;
+        let images = self.0.clone();
+        let image = blocking(move || images.inspect(&request.into_inner().r#ref)).await?;
         Ok(Response::new(image))
     }
 
     async fn tag(&self, request: Request<proto::TagRequest>) -> Reply<proto::TagReply> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        let id = blocking(move || engine.image_tag(&request.source, &request.target)).await?;
+        let (images, request) = (self.0.clone(), request.into_inner());
+        let id = blocking(move || images.tag(&request.source, &request.target)).await?;
         Ok(Response::new(proto::TagReply { id }))
     }
 
     async fn remove(&self, request: Request<proto::RemoveImageRequest>) -> Reply<proto::RemoveImageReply> {
-        let engine = self.0.clone();
-        let removed = blocking(move || engine.image_remove(&request.into_inner())).await?;
+        let images = self.0.clone();
+        let removed = blocking(move || images.remove(&request.into_inner())).await?;
         Ok(Response::new(removed))
     }
 
     async fn prune(&self, request: Request<proto::PruneImagesRequest>) -> Reply<proto::RemoveImageReply> {
-        let engine = self.0.clone();
-        let removed = blocking(move || engine.image_prune(&request.into_inner())).await?;
+        let images = self.0.clone();
+        let removed = blocking(move || images.prune(&request.into_inner())).await?;
         Ok(Response::new(removed))
     }
 
     async fn collect(&self, request: Request<proto::CollectImagesRequest>) -> Reply<proto::RemoveImageReply> {
-        let engine = self.0.clone();
-        let collected = blocking(move || engine.image_collect(&request.into_inner())).await?;
+        let (images, builds, request) = (self.0.clone(), self.1.clone(), request.into_inner());
+        let collected = blocking(move || {
+            let collected = images.collect(&request)?;
+            if let Ok(seconds @ 1..) = u64::try_from(request.max_age_seconds) {
+                builds.remove_unused(Duration::from_secs(seconds))?;
+            }
+            Ok(collected)
+        })
+        .await?;
         Ok(Response::new(collected))
     }
 
@@ -94,32 +109,32 @@ impl images_server::Images for GrpcService {
     }
 
     async fn resolve(&self, request: Request<proto::ResolveRequest>) -> Reply<proto::ResolveReply> {
-        Ok(Response::new(self.0.image_resolve(request.into_inner()).await?))
+        Ok(Response::new(self.0.look_up(request.into_inner()).await?))
     }
 
     async fn login(&self, request: Request<proto::LoginRequest>) -> Reply<proto::LoginReply> {
-        Ok(Response::new(self.0.registry_login(request.into_inner()).await?))
+        Ok(Response::new(self.0.login(request.into_inner()).await?))
     }
 
     async fn search(&self, request: Request<proto::SearchRequest>) -> Reply<proto::SearchReply> {
-        Ok(Response::new(self.0.registry_search(request.into_inner()).await?))
+        Ok(Response::new(self.0.search(request.into_inner()).await?))
     }
 
     async fn verify(&self, request: Request<proto::VerifyImagesRequest>) -> Reply<proto::VerifyImagesReply> {
-        let (engine, request) = (self.0.clone(), request.into_inner());
-        let verified = blocking(move || engine.image_verify(&request.refs, request.repair)).await?;
+        let (images, request) = (self.0.clone(), request.into_inner());
+        let verified = blocking(move || images.verify(&request.refs, request.repair)).await?;
         Ok(Response::new(verified))
     }
 
     async fn get_manifest(&self, request: Request<proto::ImageRef>) -> Reply<proto::ImageManifest> {
-        let engine = self.0.clone();
-        let manifest = blocking(move || engine.image_manifest(&request.into_inner().r#ref)).await?;
+        let images = self.0.clone();
+        let manifest = blocking(move || images.manifest(&request.into_inner().r#ref)).await?;
         Ok(Response::new(manifest))
     }
 
     async fn stat_blobs(&self, request: Request<proto::StatBlobsRequest>) -> Reply<proto::StatBlobsReply> {
-        let engine = self.0.clone();
-        let sizes = blocking(move || engine.stat_blobs(&request.into_inner().digests)).await?;
+        let images = self.0.clone();
+        let sizes = blocking(move || images.stat_blobs(&request.into_inner().digests)).await?;
         Ok(Response::new(proto::StatBlobsReply { sizes }))
     }
 

@@ -1,4 +1,4 @@
-//! The gRPC services. Each method calls one of the engine's.
+//! The gRPC services. Each is implemented by a part of the engine.
 
 mod builds;
 mod containers;
@@ -20,31 +20,39 @@ use crate::proto;
 type Answers<T> = ReceiverStream<Result<T, Status>>;
 type Reply<T> = Result<Response<T>, Status>;
 
-/// Implements all services by calling the engine.
-#[derive(Clone)]
-struct GrpcService(Arc<Engine>);
+/// Implements a service by calling a part of the engine.
+struct Service<Part>(Arc<Part>);
 
 /// All services of the engine.
 pub fn routes(engine: Arc<Engine>) -> Routes {
     const LARGEST: usize = 64 << 20;
-    let service = GrpcService(engine);
+
     Routes::default()
-        .add_service(proto::engine_server::EngineServer::new(service.clone()))
+        .add_service(proto::engine_server::EngineServer::new(Service(engine.clone())))
         .add_service(
-            proto::builds_server::BuildsServer::new(service.clone())
+            proto::builds_server::BuildsServer::new(Service(engine.builds.clone()))
                 .max_decoding_message_size(LARGEST)
                 .max_encoding_message_size(LARGEST),
         )
-        .add_service(proto::images_server::ImagesServer::new(service.clone()))
+        .add_service(proto::images_server::ImagesServer::new(images::ImageService(
+            engine.images.clone(),
+            engine.builds.clone(),
+        )))
         .add_service(
-            proto::containers_server::ContainersServer::new(service.clone())
+            proto::containers_server::ContainersServer::new(Service(engine.containers.clone()))
                 .max_decoding_message_size(LARGEST)
                 .max_encoding_message_size(LARGEST),
         )
         .add_service(
-            proto::networks_server::NetworksServer::new(service.clone()).max_decoding_message_size(LARGEST),
+            proto::networks_server::NetworksServer::new(networks::NetworkService(
+                engine.networks.clone(),
+                engine.containers.clone(),
+            ))
+            .max_decoding_message_size(LARGEST),
         )
-        .add_service(proto::volumes_server::VolumesServer::new(service))
+        .add_service(proto::volumes_server::VolumesServer::new(Service(
+            engine.volumes.clone(),
+        )))
 }
 
 fn empty() -> Reply<proto::Empty> {

@@ -5,23 +5,23 @@ use std::sync::Arc;
 
 use creel_image::{ImportOptions, Progress as Step};
 
-use super::image_error;
-use crate::engine::Engine;
+use super::{image_error, parse_container_config};
 use crate::error::{EngineError, Result};
+use crate::images::Images;
 use crate::progress::{ProgressStream, message};
 use crate::proto::{ImportRequest, ProgressDone, ProgressLine, progress::Kind};
 
-impl Engine {
+impl Images {
     /// Loads an archive that the client writes to the socket named in the first message.
     pub fn load(self: &Arc<Self>, quiet: bool) -> Result<ProgressStream> {
-        self.over_socket(move |engine, stream, sender| {
+        self.stream_sockets.transfer(self, move |images, stream, sender| {
             let progress = sender.clone();
             let report = move |step: Step| {
                 if !quiet && let Some(line) = line(&step) {
                     let _ = progress.try_send(message(Kind::Line(line)));
                 }
             };
-            let loaded = engine.images.store.load(stream, report).map_err(image_error)?;
+            let loaded = images.store.load(stream, report).map_err(image_error)?;
             let mut done = ProgressDone::default();
             let mut lines = Vec::new();
             for image in loaded {
@@ -34,7 +34,7 @@ impl Engine {
                 }
                 lines.extend(image.references.iter().map(|name| format!("Loaded image: {name}\n")));
                 let name = image.references.first().cloned().unwrap_or_else(|| id.clone());
-                engine.events.emit("image", "load", &id, [("name".to_owned(), name)]);
+                images.events.emit("image", "load", &id, [("name".to_owned(), name)]);
                 done.ids.push(id);
                 done.refs.extend(image.references);
             }
@@ -45,6 +45,9 @@ impl Engine {
     /// Creates an image from an archive of a root file system that the client writes to the socket named in the first
     /// message.
     pub fn import(self: &Arc<Self>, request: ImportRequest) -> Result<ProgressStream> {
+        if !request.outdated_changes.is_empty() {
+            return Err(EngineError::outdated_request());
+        }
         let reference = match (request.repo.as_str(), request.tag.as_str()) {
             ("", _) => None,
             (repo, "") => Some(repo.to_owned()),
@@ -52,18 +55,17 @@ impl Engine {
         };
         let options = ImportOptions {
             reference: reference.clone(),
-            changes: request.changes,
+            config: parse_container_config(&request.config)?,
             message: request.message,
             platform: request.platform,
         };
-        self.over_socket(move |engine, stream, _| {
-            let id = engine
-                .images
+        self.stream_sockets.transfer(self, move |images, stream, _| {
+            let id = images
                 .store
                 .import(stream, &options, |_| {})
                 .map_err(image_error)?
                 .to_string();
-            engine.emit_image("import", &id, reference.as_deref().unwrap_or(&id));
+            images.emit("import", &id, reference.as_deref().unwrap_or(&id));
             let done = ProgressDone {
                 ids: vec![id.clone()],
                 refs: reference.into_iter().collect(),
@@ -75,16 +77,16 @@ impl Engine {
     /// Writes an archive of images to the socket named in the first message.
     pub fn save(self: &Arc<Self>, refs: Vec<String>) -> Result<ProgressStream> {
         for name in &refs {
-            self.images.find(name)?;
+            self.find(name)?;
         }
-        self.over_socket(move |engine, stream, _| {
+        self.stream_sockets.transfer(self, move |images, stream, _| {
             let failed = |e| EngineError::io("write the archive", e);
             let mut out = BufWriter::with_capacity(256 << 10, stream);
-            engine.images.store.save(&refs, &mut out).map_err(image_error)?;
+            images.store.save(&refs, &mut out).map_err(image_error)?;
             out.flush().map_err(failed)?;
             for name in &refs {
-                if let Ok(image) = engine.images.find(name) {
-                    engine.emit_image("save", &image.id.to_string(), name);
+                if let Ok(image) = images.find(name) {
+                    images.emit("save", &image.id.to_string(), name);
                 }
             }
             Ok((

@@ -8,8 +8,8 @@ use creel_storage::Digest;
 
 use super::image_error;
 use crate::blocking::blocking;
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
+use crate::images::Images;
 use crate::proto;
 
 /// The timeout for a client that does not read a blob's data.
@@ -17,10 +17,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of blobs per call.
 const MAX_BLOBS: usize = 10_000;
 
-impl Engine {
+impl Images {
     /// The manifest of an image; for a name with a digest, the manifest or index with that digest.
-    pub fn image_manifest(&self, name: &str) -> Result<proto::ImageManifest> {
-        let (image, manifest) = self.images.store.manifest(name).map_err(image_error)?;
+    pub fn manifest(&self, name: &str) -> Result<proto::ImageManifest> {
+        let (image, manifest) = self.store.manifest(name).map_err(image_error)?;
         Ok(proto::ImageManifest {
             digest: manifest.descriptor.digest.to_string(),
             media_type: manifest.descriptor.media_type,
@@ -39,7 +39,7 @@ impl Engine {
             return Err(EngineError::invalid(text));
         }
         let digests = digests.iter().map(|d| digest_of(d)).collect::<Result<Vec<_>>>()?;
-        let sizes = self.images.store.whole_blobs(&digests);
+        let sizes = self.store.whole_blobs(&digests);
         Ok(sizes
             .into_iter()
             .map(|size| size.map_or(-1, |size| size as i64))
@@ -49,7 +49,7 @@ impl Engine {
     /// Returns a socket from which a blob can be read. The blob is protected from deletion meanwhile.
     pub fn read_blob(self: &Arc<Self>, request: &proto::ReadBlobRequest) -> Result<proto::StreamReply> {
         let digest = digest_of(&request.digest)?;
-        let store = &self.images.store;
+        let store = &self.store;
         let Some(Some(size)) = store.whole_blobs(std::slice::from_ref(&digest)).pop() else {
             return Err(EngineError::new(
                 ErrorCode::NoSuchImage,
@@ -72,13 +72,13 @@ impl Engine {
             socket: socket.path(),
             raw: true,
         };
-        let engine = self.clone();
+        let images = self.clone();
         tokio::spawn(async move {
             let Some(stream) = socket.accept().await else {
                 return;
             };
             let sent = blocking(move || {
-                let mut lease = engine.images.store.lease();
+                let mut lease = images.store.lease();
                 lease.protect_blob(&digest);
                 let send = || {
                     let mut stream = stream.into_std()?;

@@ -3,7 +3,7 @@
 mod archive;
 mod content;
 mod describe;
-mod filters;
+
 mod operations;
 mod progress_queue;
 mod pull;
@@ -15,20 +15,33 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use creel_distribution::{BlobLocations, Puller, Pusher};
-use creel_image::{Image, ImageError, ImageStore};
+use creel_image::{ContainerConfig, Image, ImageError, ImageStore, ImageUse};
 use creel_storage::{Digest, PrepareOptions, StorageDriver};
 
+use crate::error::storage_error;
 use crate::error::{EngineError, ErrorCode, Result};
+use crate::events::Events;
 use crate::proto::ImageConfig;
-use crate::volume::storage_error;
-pub use describe::describe;
-pub use filters::until as moment;
+use crate::stream_socket::StreamSockets;
+use describe::describe;
+
 pub use registry::registry_options;
 
+/// The containers that use images.
+pub trait ImageUsers: Send + Sync {
+    /// The number of containers by the id of their image.
+    fn counts(&self) -> HashMap<String, i64>;
+    /// A container that runs or mounts an image; one that runs, if there is one.
+    fn user(&self, image: &str) -> Option<ImageUse>;
+}
+
 /// The images of the node.
-#[derive(Clone)]
 pub struct Images {
-    pub store: Arc<ImageStore>,
+    store: Arc<ImageStore>,
+    storage: Arc<dyn StorageDriver>,
+    users: Arc<dyn ImageUsers>,
+    events: Arc<Events>,
+    stream_sockets: Arc<StreamSockets>,
     /// Images from which containers are being created: they count as used before the containers exist.
     claims: Arc<Mutex<HashMap<String, Digest>>>,
     puller: Arc<Puller>,
@@ -76,17 +89,38 @@ pub fn image_error(error: ImageError) -> EngineError {
     EngineError::new(code, text)
 }
 
+/// Parses the defaults for containers that a new image is to have.
+pub fn parse_container_config(json: &[u8]) -> Result<ContainerConfig> {
+    serde_json::from_slice(if json.is_empty() { b"{}" } else { json })
+        .map_err(|e| EngineError::invalid(format!("invalid configuration of the image: {e}")))
+}
+
 impl Images {
     /// Opens the images below the data root.
-    pub fn open(data_root: &Path, storage: Arc<dyn StorageDriver>) -> Result<Self> {
-        let store = Arc::new(ImageStore::open(data_root, storage).map_err(image_error)?);
+    pub fn open(
+        data_root: &Path,
+        storage: Arc<dyn StorageDriver>,
+        users: Arc<dyn ImageUsers>,
+        events: Arc<Events>,
+        stream_sockets: Arc<StreamSockets>,
+    ) -> Result<Self> {
+        let store = Arc::new(ImageStore::open(data_root, storage.clone()).map_err(image_error)?);
         let locations = Arc::new(BlobLocations::open(data_root));
         Ok(Self {
             claims: Arc::default(),
             puller: Arc::new(Puller::new(Arc::clone(&store), Arc::clone(&locations))),
             pusher: Arc::new(Pusher::new(Arc::clone(&store), locations)),
             store,
+            storage,
+            users,
+            events,
+            stream_sockets,
         })
+    }
+
+    /// The content of the images, for those who make new ones.
+    pub fn store(&self) -> &Arc<ImageStore> {
+        &self.store
     }
 
     /// Finds the image of a container.
@@ -117,10 +151,10 @@ impl Images {
 
     /// Creates a container's writable layer on top of the image's layers, which are unpacked first if the storage
     /// driver has changed.
-    pub fn prepare_rootfs(&self, storage: &dyn StorageDriver, id: &str, image: &ResolvedImage) -> Result<()> {
+    pub fn prepare_rootfs(&self, id: &str, image: &ResolvedImage) -> Result<()> {
         let image = &image.image;
         self.store.ensure_layers(image, |_| {}).map_err(image_error)?;
-        storage
+        self.storage
             .create(id, image.top_layer(), &PrepareOptions::default())
             .map_err(storage_error)
     }

@@ -1,40 +1,32 @@
 //! Operations on images, with their events. All of them block.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
-use creel_image::{DiskUsage, ImageUse, Policy, RemoveOptions, Removed};
+use creel_image::{DiskUsage, ImageFilter, ImageUse, Policy, RemoveOptions, Removed};
 use creel_storage::Digest;
 
-use super::{describe, filters, image_error};
-use crate::engine::Engine;
-use crate::error::Result;
+use super::{describe, image_error};
+use crate::error::{EngineError, Result};
+use crate::images::Images;
 use crate::proto;
 
-impl Engine {
+impl Images {
     /// The images that match the filters, newest first.
-    pub fn image_list(&self, request: &proto::ListImagesRequest) -> Result<proto::ListImagesReply> {
-        let filter = filters::parse(&request.filters)?;
-        let mut users: HashMap<String, i64> = HashMap::new();
-        for container in self.containers.all() {
-            *users.entry(container.definition().image_id.clone()).or_default() += 1;
-        }
+    pub fn list(&self, request: &proto::ListImagesRequest) -> Result<proto::ListImagesReply> {
+        let filter = filter_of(request.filter.clone(), &request.outdated_filters)?;
+        let users = self.users.counts();
         let usage = match request.sizes {
             true => {
                 let used = |id: &Digest| users.contains_key(id.as_str());
-                self.images.store.disk_usage(&used).map_err(image_error)?
+                self.store.disk_usage(&used).map_err(image_error)?
             }
             false => DiskUsage::default(),
         };
-        let listed = self
-            .images
-            .store
-            .list(&filter, request.all)
-            .map_err(image_error)?;
+        let listed = self.store.list(&filter, request.all).map_err(image_error)?;
         let to_message = |summary: creel_image::ImageSummary| {
             let id = summary.id.to_string();
             // The image was removed meanwhile.
-            let detail = self.images.store.inspect(&id).ok()?;
+            let detail = self.store.inspect(&id).ok()?;
             let mut image = describe(&detail, users.get(&id).copied().unwrap_or(0));
             // A reference filter also selects the names to show.
             image.repo_tags = summary.repo_tags;
@@ -52,17 +44,12 @@ impl Engine {
     }
 
     /// All details of one image.
-    pub fn image_inspect(&self, reference: &str) -> Result<proto::Image> {
-        let detail = self.images.store.inspect(reference).map_err(image_error)?;
+    pub fn inspect(&self, reference: &str) -> Result<proto::Image> {
+        let detail = self.store.inspect(reference).map_err(image_error)?;
         let id = detail.image.id.to_string();
-        let users = self
-            .containers
-            .all()
-            .iter()
-            .filter(|c| c.definition().image_id == id)
-            .count();
-        let mut image = describe(&detail, users as i64);
-        let lines = self.images.store.history(&id).map_err(image_error)?;
+        let users = self.users.counts().get(&id).copied().unwrap_or(0);
+        let mut image = describe(&detail, users);
+        let lines = self.store.history(&id).map_err(image_error)?;
         for (step, line) in image.history.iter_mut().rev().zip(lines) {
             step.size = line.size as i64;
         }
@@ -74,22 +61,21 @@ impl Engine {
     }
 
     /// Tags an image.
-    pub fn image_tag(&self, source: &str, target: &str) -> Result<String> {
-        self.images.store.tag(source, target).map_err(image_error)?;
-        let id = self.images.find(source)?.id.to_string();
-        self.emit_image("tag", &id, target);
+    pub fn tag(&self, source: &str, target: &str) -> Result<String> {
+        self.store.tag(source, target).map_err(image_error)?;
+        let id = self.find(source)?.id.to_string();
+        self.emit("tag", &id, target);
         Ok(id)
     }
 
     /// Removes a name of an image, and the image with its last name.
-    pub fn image_remove(&self, request: &proto::RemoveImageRequest) -> Result<proto::RemoveImageReply> {
+    pub fn remove(&self, request: &proto::RemoveImageRequest) -> Result<proto::RemoveImageReply> {
         let options = RemoveOptions {
             force: request.force,
             prune_parents: !request.no_prune,
         };
-        let id = self.images.find(&request.r#ref)?.id.to_string();
+        let id = self.find(&request.r#ref)?.id.to_string();
         let steps = self
-            .images
             .store
             .remove(&request.r#ref, options, &|id| self.image_use(id))
             .map_err(image_error)?;
@@ -97,10 +83,9 @@ impl Engine {
     }
 
     /// Removes unused images.
-    pub fn image_prune(&self, request: &proto::PruneImagesRequest) -> Result<proto::RemoveImageReply> {
-        let filter = filters::parse(&request.filters)?;
+    pub fn prune(&self, request: &proto::PruneImagesRequest) -> Result<proto::RemoveImageReply> {
+        let filter = filter_of(request.filter.clone(), &request.outdated_filters)?;
         let pruned = self
-            .images
             .store
             .prune(&filter, request.all, &|id| self.image_use(id))
             .map_err(image_error)?;
@@ -116,7 +101,7 @@ impl Engine {
     }
 
     /// Removes unused images, and what only the build cache needs, according to a policy.
-    pub fn image_collect(&self, request: &proto::CollectImagesRequest) -> Result<proto::RemoveImageReply> {
+    pub fn collect(&self, request: &proto::CollectImagesRequest) -> Result<proto::RemoveImageReply> {
         let policy = Policy {
             max_age: u64::try_from(request.max_age_seconds)
                 .ok()
@@ -125,21 +110,17 @@ impl Engine {
             max_disk_percent: Some(request.max_disk_percent).filter(|percent| *percent > 0),
         };
         let collected = self
-            .images
             .store
             .collect_unused(policy, &|id| self.image_use(id))
             .map_err(image_error)?;
-        if let Some(max_age) = policy.max_age {
-            self.builds.remove_unused(max_age)?;
-        }
         let mut reply = self.removed("", collected.removed);
         reply.freed_bytes = collected.reclaimed as i64;
         Ok(reply)
     }
 
     /// Verifies the named images, or all; see [`creel_image::ImageStore::verify`].
-    pub fn image_verify(&self, names: &[String], repair: bool) -> Result<proto::VerifyImagesReply> {
-        let verified = self.images.store.verify(names, repair).map_err(image_error)?;
+    pub fn verify(&self, names: &[String], repair: bool) -> Result<proto::VerifyImagesReply> {
+        let verified = self.store.verify(names, repair).map_err(image_error)?;
         let fault = |fault: creel_image::Fault| proto::ImageFault {
             image: fault.image,
             digest: fault.digest.to_string(),
@@ -157,13 +138,13 @@ impl Engine {
         for step in steps {
             match step {
                 Removed::Untagged(name) => {
-                    self.emit_image("untag", if id.is_empty() { &name } else { id }, &name);
+                    self.emit("untag", if id.is_empty() { &name } else { id }, &name);
                     reply.untagged.push(name);
                 }
                 Removed::Deleted(digest) => {
                     let digest = digest.to_string();
                     if id.is_empty() || digest == id {
-                        self.emit_image("delete", &digest, &digest);
+                        self.emit("delete", &digest, &digest);
                     }
                     reply.deleted.push(digest);
                 }
@@ -173,25 +154,34 @@ impl Engine {
     }
 
     fn image_use(&self, id: &Digest) -> Option<ImageUse> {
-        if let Some(container) = self.images.claimed(id) {
+        if let Some(container) = self.claimed(id) {
             return Some(ImageUse {
                 container,
                 running: true,
             });
         }
-        let id = id.to_string();
-        let all = self.containers.all();
-        let mut users: Vec<_> = all.iter().filter(|c| c.definition().uses_image(&id)).collect();
-        users.sort_by_key(|c| !c.status().has_process());
-        let first = users.first()?;
-        Some(ImageUse {
-            container: first.id.clone(),
-            running: first.status().has_process(),
-        })
+        self.users.user(id.as_str())
     }
 
-    pub(crate) fn emit_image(&self, action: &str, id: &str, name: &str) {
+    /// Emits an event about an image.
+    pub(crate) fn emit(&self, action: &str, id: &str, name: &str) {
         self.events
             .emit("image", action, id, [("name".to_owned(), name.to_owned())]);
     }
+}
+
+fn filter_of(filter: Option<proto::ImageFilter>, outdated: &[Vec<u8>]) -> Result<ImageFilter> {
+    if !outdated.is_empty() {
+        return Err(EngineError::outdated_request());
+    }
+    let filter = filter.unwrap_or_default();
+    Ok(ImageFilter {
+        references: filter.references,
+        dangling: filter.dangling,
+        labels: filter.labels,
+        without_labels: filter.without_labels,
+        before: filter.before,
+        since: filter.since,
+        until: filter.until_seconds,
+    })
 }

@@ -10,15 +10,15 @@ use tokio::sync::mpsc;
 use super::image_error;
 use super::progress_queue::ProgressQueue;
 use super::registry::{client, credentials, peers, transfer_error};
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
+use crate::images::Images;
 use crate::progress::{ProgressStream, message};
 use crate::proto::{self, ProgressDone, progress::Kind};
 
 /// The maximum number of messages that wait to be sent.
 const QUEUE: usize = 32;
 
-impl Engine {
+impl Images {
     /// Pulls an image, or all tags of a repository. Ends if the client disconnects.
     pub fn pull(self: &Arc<Self>, request: proto::PullRequest) -> Result<ProgressStream> {
         let reference = Reference::parse(&request.r#ref).map_err(image_error)?;
@@ -40,10 +40,10 @@ impl Engine {
             only_peers: request.only_peers,
             parallel,
         };
-        let engine = Arc::clone(self);
+        let images = Arc::clone(self);
         Ok(self.transfer(move |lines| async move {
             let for_build = cache_key.is_some();
-            let pulled = engine.images.puller.pull_to(request, cache_key, lines.progress());
+            let pulled = images.puller.pull_to(request, cache_key, lines.progress());
             let pulled = pulled.await.map_err(transfer_error)?;
             if for_build {
                 let pinned = |image: &Pulled| format!("{}@{}", image.reference.familiar_name(), image.digest);
@@ -53,7 +53,7 @@ impl Engine {
                 }));
             }
             for image in &pulled {
-                engine.emit_transfer("pull", &image.reference);
+                images.emit_transfer("pull", &image.reference);
             }
             Ok(done(&pulled))
         }))
@@ -90,7 +90,6 @@ impl Engine {
     /// Emits the event of a pull or push: like in dockerd, the id is the name with its tag.
     pub(super) fn emit_transfer(&self, action: &str, reference: &Reference) {
         let labels = self
-            .images
             .find(&reference.to_string())
             .map(|image| image.config.config.labels.clone());
         let name = [("name".to_owned(), reference.familiar_name())];

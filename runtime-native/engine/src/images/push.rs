@@ -8,12 +8,12 @@ use creel_image::Reference;
 use super::image_error;
 use super::progress_queue::ProgressQueue;
 use super::registry::{client, credentials, transfer_error};
-use crate::engine::Engine;
 use crate::error::Result;
+use crate::images::Images;
 use crate::progress::ProgressStream;
 use crate::proto::{self, ProgressDone, PushedImage, progress::Kind};
 
-impl Engine {
+impl Images {
     /// Pushes a tag, or all local tags of a repository. Ends if the client disconnects.
     pub fn push(self: &Arc<Self>, request: proto::PushRequest) -> Result<ProgressStream> {
         let options = request.registry.unwrap_or_default();
@@ -25,12 +25,12 @@ impl Engine {
             auth: credentials(request.auth),
             parallel,
         };
-        let engine = Arc::clone(self);
+        let images = Arc::clone(self);
         Ok(self.transfer(move |lines: Arc<ProgressQueue>| async move {
             let mut done = ProgressDone::default();
             let tagged = lines.clone();
-            let pushed = engine.images.pusher.push(request, lines.progress(), |pushed| {
-                engine.emit_transfer("push", &pushed.reference);
+            let pushed = images.pusher.push(request, lines.progress(), |pushed| {
+                images.emit_transfer("push", &pushed.reference);
                 done.refs.push(pushed.reference.familiar());
                 tagged.pushed(PushedImage {
                     tag: pushed.reference.tag().unwrap_or_default().to_owned(),

@@ -12,8 +12,8 @@ use creel_image::{ImageConfig, Reference};
 
 use super::image_error;
 use crate::clock::parse_rfc3339;
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
+use crate::images::Images;
 use crate::progress::ProgressStream;
 use crate::proto;
 
@@ -92,9 +92,9 @@ pub(super) fn credentials(auth: Option<proto::RegistryAuth>) -> registry::Regist
     }
 }
 
-impl Engine {
+impl Images {
     /// The manifest or index that a registry has for a name.
-    pub async fn image_resolve(&self, request: proto::ResolveRequest) -> Result<proto::ResolveReply> {
+    pub async fn look_up(&self, request: proto::ResolveRequest) -> Result<proto::ResolveReply> {
         let reference = Reference::parse(&request.r#ref)
             .map_err(image_error)?
             .with_default_tag();
@@ -152,7 +152,7 @@ impl Engine {
     /// Writes the content of a URL to the socket named in the first message.
     pub fn download(self: &Arc<Self>, request: proto::DownloadRequest) -> Result<ProgressStream> {
         let options = registry_options(request.registry.unwrap_or_default());
-        self.over_socket(move |_, mut stream, _| {
+        self.stream_sockets.transfer(self, move |_, mut stream, _| {
             let download = registry::download(&request.url, &options, &mut stream);
             let done = tokio::runtime::Handle::current().block_on(download);
             done.map_err(|error| EngineError::internal(format!("cannot download the archive: {error}")))?;
@@ -161,7 +161,7 @@ impl Engine {
     }
 
     /// Verifies credentials with a registry.
-    pub async fn registry_login(&self, request: proto::LoginRequest) -> Result<proto::LoginReply> {
+    pub async fn login(&self, request: proto::LoginRequest) -> Result<proto::LoginReply> {
         let login = client(request.registry)
             .login(&credentials(request.auth))
             .await
@@ -173,7 +173,7 @@ impl Engine {
     }
 
     /// Searches repositories.
-    pub async fn registry_search(&self, request: proto::SearchRequest) -> Result<proto::SearchReply> {
+    pub async fn search(&self, request: proto::SearchRequest) -> Result<proto::SearchReply> {
         let results = client(request.registry)
             .search(&request.term, request.limit, &credentials(request.auth))
             .await

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Mutex, MutexGuard};
 
+use super::drivers::{self, Connection};
 use super::endpoint::addresses_of;
 use super::ipam::{AddressPool, parse_subnet6, to_ip_net};
 use super::{
@@ -16,8 +17,9 @@ const SERIAL: &str = "com.docker.network.ipam.serial";
 
 impl Entry {
     /// A network on which only the gateways' and the auxiliary addresses are used.
-    pub(super) fn new(record: Network) -> Self {
-        let is_local = matches!(record.driver.as_str(), "bridge" | "macvlan");
+    pub(super) fn new(record: Network) -> Result<Self> {
+        let driver = drivers::by_name(&record.driver)?;
+        let is_local = driver.connection() == Connection::LocalAddress;
         let serial = record.ipam_options.get(SERIAL).is_some_and(|on| on == "true");
         let pool = |subnet, range| is_local.then(|| Mutex::new(AddressPool::new(subnet, range, serial)));
         let subnet = match record.no_ipv4 {
@@ -31,10 +33,11 @@ impl Entry {
             pool: subnet.and_then(|subnet| pool(to_ip_net(subnet), range)),
             pool6: subnet6.and_then(|subnet| pool(subnet.into(), range6)),
             record,
+            driver,
         };
         entry.mark_used(IDENTITY_OF_GATEWAY.into());
         reservations(&entry.record).for_each(|(address, _)| entry.mark_used(address));
-        entry
+        Ok(entry)
     }
 
     fn mark_used(&self, address: IpAddr) {

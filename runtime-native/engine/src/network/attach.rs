@@ -59,7 +59,7 @@ impl Networks {
     pub fn check(&self, networks: &[NetworkAttachment]) -> Result<()> {
         for wanted in networks {
             let entry = self.find(&wanted.network)?;
-            if matches!(entry.record.driver.as_str(), "host" | "null") && networks.len() > 1 {
+            if !entry.has_interface() && networks.len() > 1 {
                 let text = format!(
                     "the network {} cannot be combined with other networks",
                     entry.record.name
@@ -104,7 +104,7 @@ impl Networks {
         let mut plans: Vec<PlannedEndpoint> = Vec::with_capacity(request.networks.len() + 1);
         for wanted in &request.networks {
             let entry = self.find(&wanted.network)?;
-            if matches!(entry.record.driver.as_str(), "host" | "null") {
+            if !entry.has_interface() {
                 continue;
             }
             plans.push(PlannedEndpoint {
@@ -134,10 +134,7 @@ impl Networks {
             .iter()
             .filter_map(|n| self.find(&n.network).ok())
             .collect();
-        // The ingress network only brings in requests to published ports.
-        let wants_out =
-            |e: &Arc<Entry>| e.record.driver == "overlay" && !e.record.internal && !e.record.ingress;
-        if !entries.iter().any(wants_out) || entries.iter().any(|e| e.is_outward()) {
+        if !entries.iter().any(|e| e.needs_gateway_bridge()) || entries.iter().any(|e| e.is_outward()) {
             return Ok(None);
         }
         let entry = self.gateway_bridge().await?;
@@ -160,7 +157,7 @@ impl Networks {
         }
         let record = Network {
             name: GATEWAY_BRIDGE.into(),
-            driver: "bridge".into(),
+
             predefined: true,
             options: [(
                 "com.docker.network.bridge.enable_icc".to_owned(),
@@ -169,7 +166,7 @@ impl Networks {
             .into(),
             ..Network::default()
         };
-        match self.create(record).await {
+        match self.add(record).await {
             Ok(record) => self.find(&record.id),
             // Another container has created it meanwhile.
             Err(error) if error.code == ErrorCode::NetworkNameTaken => self.find(GATEWAY_BRIDGE),
@@ -212,7 +209,9 @@ impl Networks {
             mac: mac.or_else(|| {
                 // The IPv4 address that only identifies an endpoint is not unique among the machines of a LAN.
                 address6
-                    .filter(|_| plan.entry.record.driver == "macvlan" && plan.entry.record.no_ipv4)
+                    .filter(|_| {
+                        !plan.entry.is_bridge() && plan.entry.pool6.is_some() && plan.entry.record.no_ipv4
+                    })
                     .map(Mac::derived6)
             }),
             gateway_priority: plan.gateway_priority(),
@@ -220,6 +219,7 @@ impl Networks {
             published,
             dns_names: names(request, plan),
             dns_links,
+            external: None,
         };
         let id = ids::new_id();
         let connected = async {

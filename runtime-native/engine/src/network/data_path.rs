@@ -44,7 +44,7 @@ impl DataPath {
 
 impl Networks {
     /// Sets and saves the data path. It cannot change while there are overlay networks.
-    pub async fn set_data_path(&self, data_root: &Path, wanted: &proto::DataPath) -> Result<()> {
+    pub async fn set_data_path(&self, wanted: &proto::DataPath) -> Result<()> {
         let port = u16::try_from(wanted.port)
             .map_err(|_| EngineError::invalid(format!("{} is not a UDP port", wanted.port)))?;
         let addr = parse_address(&wanted.addr)?;
@@ -56,7 +56,7 @@ impl Networks {
         // Prevents that an overlay network is created meanwhile.
         let _changing = self.changing.lock().await;
         let host = self.host.clone();
-        let data_root = data_root.to_owned();
+        let data_root = self.data_root.clone();
         blocking(move || {
             let path = DataPath { addr, port };
             host.set_data_path(addr, port).map_err(net_error)?;

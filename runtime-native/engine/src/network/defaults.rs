@@ -5,19 +5,20 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
 
+use super::drivers::Connection;
 use super::ipam::{AddressPool, free_subnet, overlaps, parse_subnet, parse_subnet6, to_ip_net};
 use super::{HOST_BINDING, Networks, net_error, parse_address, parse_address6};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::Network;
 
 impl Networks {
-    pub(super) fn set_defaults(&self, network: &mut Network) -> Result<()> {
+    pub(super) fn set_defaults(&self, network: &mut Network, connection: Connection) -> Result<()> {
         if !matches!(network.mtu, 0 | 68..=65_535) {
             let text = format!("invalid MTU {}: use a number from 68 to 65535", network.mtu);
             return Err(EngineError::invalid(text));
         }
-        match network.driver.as_str() {
-            "bridge" | "macvlan" => match (network.no_ipv4, network.ipv6) {
+        match connection {
+            Connection::LocalAddress => match (network.no_ipv4, network.ipv6) {
                 (true, false) => Err(EngineError::invalid("IPv4 or IPv6 must be enabled")),
                 (true, true) => self.set_ipv6_defaults(network),
                 (false, false) => self.set_ipv4_defaults(network),
@@ -26,20 +27,12 @@ impl Networks {
                     self.set_ipv6_defaults(network)
                 }
             },
-            "overlay" => parse_subnet(&network.subnet).map(|_| ()),
-            "host" | "null" if network.predefined => Ok(()),
-            "host" => Err(EngineError::new(
-                ErrorCode::PredefinedNetwork,
-                "only one instance of \"host\" network is allowed",
-            )),
-            "null" => Err(EngineError::new(
-                ErrorCode::PredefinedNetwork,
-                "only one instance of \"null\" network is allowed",
-            )),
-            other => Err(EngineError::new(
-                ErrorCode::NoSuchNetwork,
-                format!("could not find plugin {other} in v1 plugin registry: plugin not found"),
-            )),
+            Connection::ClusterAddress => parse_subnet(&network.subnet).map(drop),
+            Connection::Host | Connection::Nothing if network.predefined => Ok(()),
+            Connection::Host | Connection::Nothing => {
+                let text = format!("only one instance of {:?} network is allowed", network.driver);
+                Err(EngineError::new(ErrorCode::PredefinedNetwork, text))
+            }
         }
     }
 

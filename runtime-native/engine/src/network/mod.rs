@@ -5,11 +5,14 @@ mod apply;
 mod attach;
 mod data_path;
 mod defaults;
+mod describe;
 mod drivers;
 mod endpoint;
+mod entry;
 mod host_routes;
 pub mod interface;
 mod ipam;
+mod lifecycle;
 mod link;
 mod reaper;
 mod settings;
@@ -19,21 +22,25 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, RwLock};
 
-use creel_net::{Host, Ipv6Gateway, Subnet};
+use creel_net::{Host, HostConfig, Ipv6Gateway, Subnet};
 
 use crate::blocking::blocking;
-use crate::clock::now_nanos;
+use crate::config::Config;
+use crate::container::mounts::etc_files::HOST_RESOLV_CONF;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::ids;
+use crate::events::Events;
+
 use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
 pub use attach::{AttachRequest, Attachment, addresses};
-pub use data_path::DataPath;
+use data_path::DataPath;
+pub use describe::{NetworkUser, NetworkUsers};
 pub use endpoint::{addresses_of, visible};
+pub use entry::Entry;
 pub use ipam::SubnetPool;
-use ipam::{AddressPool, parse_subnet, parse_subnet6};
+use ipam::{parse_subnet, parse_subnet6};
 pub use link::parse_link;
 use reaper::Reaper;
 pub use settings::BridgeSettings;
@@ -55,44 +62,20 @@ const IDENTITY_OF_GATEWAY: Ipv4Addr = Ipv4Addr::new(0, 0, 0, 1);
 
 /// All networks of the node.
 pub struct Networks {
+    data_root: PathBuf,
     dir: PathBuf,
-    pub host: Arc<Host>,
+    host: Arc<Host>,
+    users: Arc<dyn NetworkUsers>,
+    events: Arc<Events>,
     settings: BridgeSettings,
     reaper: Reaper,
     /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
-    pub tunnel_key: Vec<u8>,
+    tunnel_key: Vec<u8>,
     /// Whether the running creeld is of a release whose engine has the ingress subnet in the node's main routing table.
-    pub is_downgrading: AtomicBool,
+    is_downgrading: AtomicBool,
     known: RwLock<BTreeMap<String, Arc<Entry>>>,
     /// Locked while a network is created or removed.
     changing: tokio::sync::Mutex<()>,
-}
-
-/// One network.
-pub struct Entry {
-    pub record: Network,
-    /// The addresses of a bridge network; the manager allocates those of overlay networks.
-    pool: Option<Mutex<AddressPool>>,
-    pool6: Option<Mutex<AddressPool>>,
-}
-
-impl Entry {
-    /// Whether container names resolve on this network.
-    pub fn has_names(&self) -> bool {
-        matches!(self.record.driver.as_str(), "overlay" | "macvlan")
-            || (self.record.driver == "bridge" && self.record.name != DEFAULT_BRIDGE)
-    }
-
-    fn is_bridge(&self) -> bool {
-        self.record.driver == "bridge"
-    }
-
-    /// Whether the network has an IPv4 gateway to the outside.
-    fn is_outward(&self) -> bool {
-        matches!(self.record.driver.as_str(), "bridge" | "macvlan")
-            && !self.record.internal
-            && !self.record.no_ipv4
-    }
 }
 
 pub(crate) fn net_error(error: creel_net::Error) -> EngineError {
@@ -117,31 +100,56 @@ pub(crate) fn protocol_name(text: &str) -> &str {
 impl Networks {
     /// Reads the records, creates the predefined networks, and has `host` create or restore each network.
     pub async fn open(
-        dir: PathBuf,
-        host: Host,
-        settings: BridgeSettings,
+        config: &Config,
+        users: Arc<dyn NetworkUsers>,
+        events: Arc<Events>,
         starts: Arc<StartLimiter>,
     ) -> Result<Self> {
+        let data_path = match config.data_path_addr {
+            Some(addr) => Some(DataPath {
+                addr,
+                port: config.data_path_port,
+            }),
+            None => DataPath::load(&config.data_root)?,
+        };
+        let host_config = HostConfig {
+            exec_root: config.exec_root.join("net"),
+            underlay: data_path.map(|d| d.addr),
+            vxlan_port: data_path.map_or(config.data_path_port, |d| d.port),
+            resolv_conf: HOST_RESOLV_CONF.into(),
+            tunnel_program: "/proc/self/exe".into(),
+        };
+        let opened =
+            || Host::open(host_config).map_err(|e| EngineError::internal(format!("open the network: {e}")));
+        let host = blocking(opened).await?;
+        let (dir, settings) = (config.data_root.join("networks"), config.bridges.clone());
         host.set_default_mtu(settings.mtu);
         let host = Arc::new(host);
         let reaper = Reaper::start(host.clone(), starts);
         let tunnel_key = host.public_key().map(|key| key.0.to_vec()).unwrap_or_default();
-        let known = store::load(&dir)?
-            .into_iter()
-            .map(|record| (record.id.clone(), Arc::new(Entry::new(record))));
+        let mut known = BTreeMap::new();
+        for record in store::load(&dir)? {
+            match Entry::new(record) {
+                Ok(entry) => drop(known.insert(entry.record.id.clone(), Arc::new(entry))),
+                Err(error) => tracing::error!(%error, "cannot restore a network; it is ignored"),
+            }
+        }
         let networks = Self {
+            data_root: config.data_root.clone(),
             dir,
             host,
+            users,
+            events,
             settings,
             reaper,
             tunnel_key,
             is_downgrading: AtomicBool::new(false),
-            known: RwLock::new(known.collect()),
+            known: RwLock::new(known),
             changing: tokio::sync::Mutex::new(()),
         };
         networks.move_own_bridges().await?;
         for entry in networks.all() {
-            if let Err(error) = networks.ensure_on_host(&entry.record).await {
+            if let Err(error) = networks.ensure_on_host(&entry).await {
                 tracing::error!(network = entry.record.name, %error, "cannot create a network; containers cannot use it");
             }
         }
@@ -159,15 +167,34 @@ impl Networks {
                             .create_own_bridge(networks.settings.placed(record))
                             .await?
                     }
-                    _ => drop(networks.create(record).await?),
+                    _ => drop(networks.add(record).await?),
                 }
             }
         }
         Ok(networks)
     }
 
-    /// All networks.
-    pub fn all(&self) -> Vec<Arc<Entry>> {
+    /// The key by which other nodes know this one on encrypted networks; empty if it cannot encrypt.
+    pub fn tunnel_key(&self) -> &[u8] {
+        &self.tunnel_key
+    }
+
+    /// Notes whether the running creeld is of a release for whose engine the node has to be prepared.
+    pub fn set_downgrading(&self, is_downgrading: bool) {
+        self.is_downgrading.store(is_downgrading, Ordering::Relaxed);
+    }
+
+    /// The ids of all sandboxes.
+    pub fn sandboxes(&self) -> Vec<String> {
+        self.host.sandboxes()
+    }
+
+    /// The network namespace of a sandbox.
+    pub fn sandbox_path(&self, sandbox: &str) -> PathBuf {
+        self.host.sandbox_path(sandbox)
+    }
+
+    fn all(&self) -> Vec<Arc<Entry>> {
         self.known
             .read()
             .expect("no panic while locked")
@@ -214,86 +241,6 @@ impl Networks {
         Ok(first.clone())
     }
 
-    /// Creates a network. If a network with this id exists, it must have the same properties.
-    pub async fn create(&self, mut wanted: Network) -> Result<Network> {
-        let _changing = self.changing.lock().await;
-        if wanted.name.is_empty() || wanted.name.contains(['/', ' ']) {
-            let text = format!(
-                "invalid name {:?}: network names cannot contain slashes or blanks",
-                wanted.name
-            );
-            return Err(EngineError::new(ErrorCode::InvalidName, text));
-        }
-        if wanted.driver.is_empty() {
-            wanted.driver = "bridge".into();
-        }
-        if wanted.driver == "none" {
-            wanted.driver = "null".into();
-        }
-        if !wanted.id.is_empty()
-            && let Ok(known) = self.find(&wanted.id)
-            && known.record.id == wanted.id
-        {
-            return self.ensure_identical(&known, wanted).await;
-        }
-        if self.by_name(&wanted.name).is_some() {
-            let text = format!("network with name {} already exists", wanted.name);
-            return Err(EngineError::new(ErrorCode::NetworkNameTaken, text));
-        }
-        if wanted.id.is_empty() {
-            wanted.id = ids::new_id();
-        }
-        if wanted.scope.is_empty() {
-            wanted.scope = if wanted.driver == "overlay" {
-                "swarm"
-            } else {
-                "local"
-            }
-            .into();
-        }
-        wanted.created_nanos = now_nanos();
-        wanted.endpoints.clear();
-        wanted.endpoint_container_ids.clear();
-        wanted.endpoint_names.clear();
-        self.set_defaults(&mut wanted)?;
-        self.ensure_on_host(&wanted).await?;
-        if let Err(error) = self.insert(&wanted) {
-            let (host, id) = (self.host.clone(), wanted.id.clone());
-            let _ = blocking(move || host.remove_network(&id).map_err(net_error)).await;
-            return Err(error);
-        }
-        Ok(wanted)
-    }
-
-    /// Saves a new or changed record.
-    fn insert(&self, record: &Network) -> Result<()> {
-        store::save(&self.dir, record)?;
-        self.known
-            .write()
-            .expect("no panic while locked")
-            .insert(record.id.clone(), Arc::new(Entry::new(record.clone())));
-        Ok(())
-    }
-
-    async fn ensure_identical(&self, known: &Entry, wanted: Network) -> Result<Network> {
-        let old = &known.record;
-        let same = old.name == wanted.name
-            && old.driver == wanted.driver
-            && (wanted.subnet.is_empty() || old.subnet == wanted.subnet)
-            && old.vni == wanted.vni;
-        if !same {
-            let text = format!("network {} already exists with different properties", old.name);
-            return Err(EngineError::conflict(text));
-        }
-        let mut record = old.clone();
-        record.encrypted |= wanted.encrypted;
-        self.ensure_on_host(&record).await?;
-        if record.encrypted != old.encrypted {
-            self.insert(&record)?;
-        }
-        Ok(record)
-    }
-
     /// When the engine stops, removes its rules from the host's firewall, unless containers keep running.
     pub async fn release_firewall(&self) {
         self.reaper.flush().await;
@@ -316,35 +263,6 @@ impl Networks {
         if let Err(error) = blocking(move || host.purge().map_err(net_error)).await {
             tracing::warn!(%error, "cannot remove Creel's interfaces from the host");
         }
-    }
-
-    /// Removes a network. `users` are the containers attached to it; there must be none.
-    pub async fn remove(&self, reference: &str, users: &[String]) -> Result<Network> {
-        let _changing = self.changing.lock().await;
-        let entry = self.find(reference)?;
-        let record = &entry.record;
-        if record.predefined && record.name != GATEWAY_BRIDGE {
-            let text = format!("{} is a pre-defined network and cannot be removed", record.name);
-            return Err(EngineError::new(ErrorCode::PredefinedNetwork, text));
-        }
-        if !users.is_empty() {
-            let text = format!(
-                "error while removing network: network {} id {} has active endpoints ({})",
-                record.name,
-                record.id,
-                users.join(", ")
-            );
-            return Err(EngineError::new(ErrorCode::NetworkInUse, text));
-        }
-        self.reaper.flush().await;
-        let (host, id) = (self.host.clone(), record.id.clone());
-        blocking(move || host.remove_network(&id).map_err(net_error)).await?;
-        store::delete(&self.dir, &record.id)?;
-        self.known
-            .write()
-            .expect("no panic while locked")
-            .remove(&record.id);
-        Ok(record.clone())
     }
 }
 

@@ -88,7 +88,7 @@ impl Networks {
             "create the network {} (see the settings bip and default-address-pools)",
             record.name
         );
-        self.create(record)
+        self.add(record)
             .await
             .map(drop)
             .map_err(|error| error.context(&what))

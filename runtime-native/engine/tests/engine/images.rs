@@ -115,7 +115,7 @@ async fn damage_is_named_and_a_used_image_is_never_collected() {
     let engine = TestEngine::start().await;
     assert_eq!(engine.verify(false).await.faults, []);
     let id = engine.create("user", spec(&["exit", "0"])).await.unwrap();
-    let unused = engine.import(&["LABEL unused=yes"]).await;
+    let unused = engine.import(r#"{"Labels": {"unused": "yes"}}"#).await;
     let tag = proto::TagRequest {
         source: unused.clone(),
         target: "unused:1".into(),

@@ -61,7 +61,7 @@ fn seeded() -> impl FnMut(u64) -> u64 {
 async fn an_engine_killed_while_it_creates_images_has_only_complete_ones() {
     let mut below = seeded();
     let mut engine = TestEngine::start().await;
-    engine.import(&[]).await;
+    engine.import("{}").await;
     let id = engine
         .create("source", spec(&["write", "/own", "kept"]))
         .await
@@ -70,13 +70,15 @@ async fn an_engine_killed_while_it_creates_images_has_only_complete_ones() {
     engine.wait_for(&id).await;
     for round in 0..6 {
         let commit = || proto::CommitRequest {
+            config: "{}".into(),
             id: id.clone(),
             repo: "made".into(),
             tag: format!("t{round}"),
             ..Default::default()
         };
         let work = async {
-            while engine.try_import(&[]).await.is_ok() && engine.containers().commit(commit()).await.is_ok() {
+            while engine.try_import("{}").await.is_ok() && engine.containers().commit(commit()).await.is_ok()
+            {
             }
         };
         let _ = tokio::time::timeout(Duration::from_millis(5 + below(150)), work).await;

@@ -179,7 +179,7 @@ async fn other_processes_cannot_read_the_engines_memory() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn anonymous_volumes_are_removed_with_their_container() {
     let engine = TestEngine::start().await;
-    engine.import(&["VOLUME /cache"]).await;
+    engine.import(r#"{"Volumes": {"/cache": {}}}"#).await;
     let id = engine.create("cached", spec(&["ls", "/cache"])).await.unwrap();
     let listed = || async {
         engine

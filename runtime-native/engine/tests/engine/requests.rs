@@ -12,21 +12,18 @@ use crate::image;
 use crate::test_engine::{LIMIT, TestEngine};
 
 impl TestEngine {
-    /// Imports the tests' image, with further `--change`s.
-    pub async fn import(&self, changes: &[&str]) -> String {
-        self.try_import(changes).await.unwrap()
+    /// Imports the tests' image, with further fields of its configuration in JSON.
+    pub async fn import(&self, config: &str) -> String {
+        self.try_import(config).await.unwrap()
     }
 
     /// The same with an engine that may be killed meanwhile.
-    pub async fn try_import(&self, changes: &[&str]) -> Result<String, Status> {
-        let changes = changes
-            .iter()
-            .chain(&["ENTRYPOINT [\"/bin/helper\"]"])
-            .map(|c| (*c).to_owned())
-            .collect();
+    pub async fn try_import(&self, config: &str) -> Result<String, Status> {
+        let mut config: serde_json::Value = serde_json::from_str(config).unwrap();
+        config["Entrypoint"] = serde_json::json!(["/bin/helper"]);
         let request = proto::ImportRequest {
             repo: "helper".into(),
-            changes,
+            config: config.to_string().into(),
             ..Default::default()
         };
         let mut progress = self.images().import(request).await?.into_inner();

@@ -58,7 +58,7 @@ impl TestEngine {
             without: None,
         };
         engine.spawn().await;
-        engine.import(&[]).await;
+        engine.import("{}").await;
         engine
     }
 

@@ -238,18 +238,18 @@ fn filters() {
     let node = Node::new();
     load(&node, &["app:1", "app:2"], &[layer(&[("a", "1")])], "/a");
     load(&node, &["reg.example/team/app:1"], &[layer(&[("b", "1")])], "/b");
-    let import = |name: &str, changes: &[&str]| {
-        let changes = changes.iter().map(|c| (*c).to_owned()).collect();
+    let import = |name: &str, config: &str| {
+        let config = serde_json::from_str(config).unwrap();
         let options = ImportOptions {
             reference: Some(name.to_owned()),
-            changes,
+            config,
             ..ImportOptions::default()
         };
         node.store
             .import(&layer(&[(name, "1")])[..], &options, |_| {})
             .unwrap()
     };
-    import("late", &["LABEL kind=late"]);
+    import("late", r#"{"Labels": {"kind": "late"}}"#);
     let list = |filter: ImageFilter| names(&filter, &node);
     let one = |text: &str| vec![text.to_owned()];
     assert_eq!(
@@ -378,15 +378,13 @@ fn what_is_saved_loads_the_same_elsewhere() {
 }
 
 #[test]
-fn import_makes_one_layer_with_the_changes() {
+fn import_makes_one_layer_with_the_configuration() {
     let node = Node::new();
     let archive = layer(&[("bin/app", "x")]);
-    let changes = [r#"CMD ["/bin/app"]"#, "ENV A=b", "EXPOSE 8080", "WORKDIR /srv"]
-        .map(str::to_owned)
-        .to_vec();
+    let config = serde_json::from_str(r#"{"Cmd": ["/bin/app"], "WorkingDir": "/srv"}"#).unwrap();
     let options = ImportOptions {
         reference: Some("app".to_owned()),
-        changes,
+        config,
         message: "by hand".to_owned(),
         platform: "linux/amd64".to_owned(),
     };
@@ -407,17 +405,6 @@ fn import_makes_one_layer_with_the_changes() {
         assert_eq!(node.store.inspect("app").unwrap().repo_tags, ["app:latest"]);
     }
     let before = node.blob_count();
-    let bad_change = ImportOptions {
-        changes: vec!["RUN x".to_owned()],
-        ..ImportOptions::default()
-    };
-    assert_eq!(
-        node.store
-            .import(&archive[..], &bad_change, |_| {})
-            .unwrap_err()
-            .kind(),
-        ErrorKind::InvalidArgument
-    );
     let bad_name = ImportOptions {
         reference: Some("Bad".to_owned()),
         ..ImportOptions::default()

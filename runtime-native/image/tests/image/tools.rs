@@ -31,7 +31,7 @@ fn skopeo_reads_what_is_saved_and_writes_what_loads() {
     let node = Node::new();
     let options = ImportOptions {
         reference: Some("reg.example/team/app:1".to_owned()),
-        changes: vec!["CMD [\"/app\"]".to_owned()],
+        config: serde_json::from_str(r#"{"Cmd": ["/app"]}"#).unwrap(),
         platform: "linux/amd64".to_owned(),
         ..ImportOptions::default()
     };

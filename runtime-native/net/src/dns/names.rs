@@ -158,11 +158,15 @@ impl Tables {
     }
 
     /// The addresses of `NAME` on the first network that has it, or of `NAME.NETWORK`. The sandbox's links come first.
+    /// A link with the alias `*` names a domain in which every name is looked for before it is looked for alone.
     pub(crate) fn addresses(&self, view: &SandboxView, name: &str) -> Option<Vec<IpAddr>> {
         let on_network = |network: &NetworkNames| name.strip_suffix(&network.domain)?.strip_suffix('.');
         let visible = || self.visible_to(view);
         visible()
             .find_map(|(seen, n)| n.addresses(seen.links.get(name)?))
+            .or_else(|| {
+                visible().find_map(|(seen, n)| n.addresses(&format!("{name}.{}", seen.links.get("*")?)))
+            })
             .or_else(|| visible().find_map(|(_, n)| n.addresses(name)))
             .or_else(|| visible().find_map(|(_, n)| n.addresses(on_network(n)?)))
     }

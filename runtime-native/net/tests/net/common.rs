@@ -208,6 +208,7 @@ pub fn endpoint(sandbox: &str, network: &str, ifname: &str, address: Ipv4Addr) -
         published: Vec::new(),
         dns_names: Vec::new(),
         dns_links: BTreeMap::new(),
+        external: None,
     }
 }
 

@@ -55,6 +55,15 @@ pub(crate) fn unpack(directory: &Path, stream: &mut dyn Read, options: &Options<
     Ok(unpacker.done)
 }
 
+/// Unpacks a layer into a directory that has the content of the layers below it.
+pub fn apply_layer(directory: &Path, stream: &mut dyn Read) -> Result<()> {
+    let options = Options {
+        whiteouts: Whiteouts::Delete,
+        parents: &[],
+    };
+    unpack(directory, stream, &options).map(drop)
+}
+
 /// Settings for extracting an archive into a container.
 #[derive(Debug, Clone, Default)]
 pub struct Placement {

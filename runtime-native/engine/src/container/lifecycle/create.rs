@@ -8,14 +8,14 @@ use creel_runtime::kernel_features::KernelFeatures;
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::mounts;
 use crate::container::mounts::secrets;
 use crate::container::record::{ContainerDir, Definition, State};
 use crate::container::spec::kernel_support;
 use crate::container::spec::merge;
 use crate::container::spec::validate;
-use crate::engine::Engine;
-use crate::error::{EngineError, Result};
+use crate::error::{EngineError, Result, storage_error};
 use crate::ids;
 use crate::images::ResolvedImage;
 use crate::logs::driver;
@@ -23,7 +23,7 @@ use crate::logs::options;
 use crate::network::{DEFAULT_BRIDGE, GATEWAY_BRIDGE};
 use crate::proto::{ContainerSpec, CreateContainerRequest, ImageConfig, NetworkAttachment};
 
-impl Engine {
+impl Containers {
     /// Creates a container. Returns its id and warnings.
     pub async fn create(self: &Arc<Self>, request: CreateContainerRequest) -> Result<(String, Vec<String>)> {
         let mut spec = request
@@ -52,9 +52,7 @@ impl Engine {
             ..State::default()
         };
         let id = ids::new_id();
-        let name = self
-            .containers
-            .reserve(request.name.trim_start_matches('/'), &id)?;
+        let name = self.index.reserve(request.name.trim_start_matches('/'), &id)?;
         let under_way = self.starts.begin();
         let created = self.create_named(id.clone(), name.clone(), spec, state).await;
         drop(under_way);
@@ -65,7 +63,7 @@ impl Engine {
                 Ok((id, warnings))
             }
             Err(error) => {
-                self.containers.release(&name, &id);
+                self.index.release(&name, &id);
                 Err(error)
             }
         }
@@ -74,9 +72,9 @@ impl Engine {
     /// Syncs a new container to disk in the background, since that can take long. The start of a container with a restart
     /// policy waits for it.
     fn sync_later(self: &Arc<Self>, container: Arc<Container>) {
-        let engine = self.clone();
+        let containers = self.clone();
         tokio::spawn(async move {
-            engine.starts.wait_while_busy().await;
+            containers.starts.wait_while_busy().await;
             if let Err(error) = container.sync_definition().await
                 && container.dir.path().exists()
             {
@@ -85,7 +83,7 @@ impl Engine {
         });
     }
 
-    /// Creates the container's files and adds it to the registry.
+    /// Creates the container's files and adds it to the index.
     async fn create_named(
         self: &Arc<Self>,
         id: String,
@@ -93,35 +91,47 @@ impl Engine {
         spec: ContainerSpec,
         state: State,
     ) -> Result<Arc<Container>> {
-        let engine = self.clone();
-        blocking(move || {
-            let image = engine.images.claim(&spec.image, &id)?;
-            let dir = ContainerDir::new(&engine.config.data_root, &id);
-            let (definition, contents) = engine.define(id, name, spec, image.id.clone(), &image.config)?;
-            let container = Arc::new(Container::new(dir, definition, state));
-            let _claim = engine.volumes.claim(&container.definition().mounts);
-            let mut volumes = Vec::new();
-            let made = engine.create_files(&container, &image, &contents, &mut volumes);
-            if let Err(error) = made {
-                let paths = engine.runtime_paths(&container);
+        let containers = self.clone();
+        let (image, container, contents) = blocking(move || {
+            let image = containers.images.claim(&spec.image, &id)?;
+            let dir = ContainerDir::new(&containers.config.data_root, &id);
+            let (definition, contents) =
+                containers.define(id, name, spec, image.id.clone(), &image.config)?;
+            options::read(&definition)?;
+            Ok((
+                Arc::new(image),
+                Arc::new(Container::new(dir, definition, state)),
+                contents,
+            ))
+        })
+        .await?;
+        let _claim = self.volumes.claim(&container.definition().mounts);
+        let mut volumes = Vec::new();
+        let made = self
+            .create_parts(&container, image.clone(), contents, &mut volumes)
+            .await;
+        if let Err(error) = made {
+            let containers = self.clone();
+            blocking(move || {
+                let paths = containers.runtime_paths(&container);
                 secrets::unmount(&paths.secrets_dir);
                 let _ = paths.state_dir.parent().map(fs::remove_dir_all);
-                let _ = engine.storage.remove(&container.id);
-                let _ = mounts::images::remove(&*engine.storage, &container.definition());
+                let _ = containers.storage.remove(&container.id);
+                let _ = mounts::images::remove(&*containers.storage, &container.definition());
                 let _ = fs::remove_dir_all(container.dir.path());
-                for volume in &volumes {
-                    let _ = engine.volumes.remove(volume);
-                }
-                return Err(error);
+                Ok(())
+            })
+            .await?;
+            for volume in &volumes {
+                let _ = self.volumes.discard(volume).await;
             }
-            engine.containers.insert(container.clone());
-            for volume in volumes {
-                let attributes = [("driver".to_owned(), "local".to_owned())];
-                engine.events.emit("volume", "create", &volume, attributes);
-            }
-            Ok(container)
-        })
-        .await
+            return Err(error);
+        }
+        self.index.insert(container.clone());
+        for volume in volumes {
+            self.volumes.emit("create", &volume, []);
+        }
+        Ok(container)
     }
 
     /// The definition of a new container, with `defaults` from its image. Returns it with the content of its secrets and
@@ -161,35 +171,46 @@ impl Engine {
     }
 
     /// `made` collects the volumes created here, for the caller to remove if the creation fails.
-    fn create_files(
-        &self,
-        container: &Container,
-        image: &ResolvedImage,
-        contents: &[Vec<u8>],
+    async fn create_parts(
+        self: &Arc<Self>,
+        container: &Arc<Container>,
+        image: Arc<ResolvedImage>,
+        contents: Vec<Vec<u8>>,
         made: &mut Vec<String>,
     ) -> Result<()> {
         let definition = container.definition();
-        options::read(&definition)?;
-        let paths = self.runtime_paths(container);
         container.dir.create(&definition.anonymous_volumes)?;
-        mounts::create_volumes(&definition.mounts, &self.volumes, made)?;
-        self.images.prepare_rootfs(&*self.storage, &container.id, image)?;
+        self.volumes.create_missing(&definition.mounts, made).await?;
+        let to_fill: Vec<_> = (definition.mounts.iter())
+            .filter(|mount| mounts::needs_image_content(mount))
+            .cloned()
+            .collect();
+        let created = async {
+            self.volumes.acquire(&to_fill, &container.id).await?;
+            let (containers, container) = (self.clone(), container.clone());
+            blocking(move || containers.create_files(&container, &image, &contents)).await
+        };
+        let created = created.await;
+        self.volumes.release(&to_fill, &container.id).await;
+        created
+    }
+
+    /// Creates the root file system and the records, and fills the volumes, which are mounted. Blocks.
+    fn create_files(&self, container: &Container, image: &ResolvedImage, contents: &[Vec<u8>]) -> Result<()> {
+        let definition = container.definition();
+        self.images.prepare_rootfs(&container.id, image)?;
         self.create_mounted_images(&definition)?;
         if !definition.spec.files.is_empty() {
-            secrets::write(&paths.secrets_dir, &definition.spec.files, contents)?;
+            secrets::write(
+                &self.runtime_paths(container).secrets_dir,
+                &definition.spec.files,
+                contents,
+            )?;
         }
         if definition.mounts.iter().any(mounts::needs_image_content) {
-            let rootfs = self
-                .storage
-                .mount(&container.id)
-                .map_err(crate::volume::storage_error)?;
-            let acquired = self.volumes.acquire(&definition.mounts, &container.id);
-            let copied = acquired
-                .and_then(|()| mounts::copy_image_content(&definition.mounts, &rootfs, &self.volumes));
-            self.volumes.release(&container.id);
-            self.storage
-                .release(&container.id)
-                .map_err(crate::volume::storage_error)?;
+            let rootfs = self.storage.mount(&container.id).map_err(storage_error)?;
+            let copied = mounts::copy_image_content(&definition, &rootfs, &self.volumes);
+            self.storage.release(&container.id).map_err(storage_error)?;
             copied?;
         }
         container.dir.save_state(&container.state())?;
@@ -201,7 +222,7 @@ impl Engine {
         let Some(other) = spec.network_mode.strip_prefix("container:") else {
             return Ok(());
         };
-        let other = self.containers.find(other)?.definition();
+        let other = self.index.find(other)?.definition();
         if spec.hostname.is_empty() && spec.uts_mode != "host" {
             spec.hostname.clone_from(&other.merged.hostname);
             spec.domainname.clone_from(&other.spec.domainname);
@@ -212,7 +233,7 @@ impl Engine {
     /// The networks to attach the container to, checked.
     pub(crate) fn attachments(&self, spec: &ContainerSpec) -> Result<Vec<NetworkAttachment>> {
         if let Some(other) = spec.network_mode.strip_prefix("container:") {
-            self.containers.find(other)?;
+            self.index.find(other)?;
             if !spec.networks.is_empty() {
                 return Err(EngineError::conflict(
                     "conflicting options: container type network can't be used with other networks",

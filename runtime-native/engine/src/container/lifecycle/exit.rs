@@ -12,25 +12,25 @@ use creel_shim::protocol::ExitStatus;
 use crate::blocking::blocking;
 use crate::clock::{now_nanos, parse_rfc3339, rfc3339_nano};
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::lifecycle::orphans::RunFiles;
 use crate::container::lifecycle::restart::wants_restart;
 use crate::container::mounts::secrets;
 use crate::container::record::{State, Status};
 use crate::container::spec::bundle::RuntimePaths;
-use crate::engine::Engine;
 use crate::error::Result;
+use crate::error::storage_error;
 use crate::network::addresses_of;
-use crate::volume::storage_error;
 
-impl Engine {
+impl Containers {
     /// Waits for a container's exit in the background.
     pub(crate) fn watch_exit(self: &Arc<Self>, container: Arc<Container>, shim: Arc<Shim>) {
-        let engine = self.clone();
+        let containers = self.clone();
         tokio::spawn(async move {
-            let (exit, shim_lock) = engine.wait_for_exit(&container, &shim).await;
-            engine.stop_health(&container);
-            engine.starts.wait_while_busy().await;
-            engine.handle_exit(container, exit).await;
+            let (exit, shim_lock) = containers.wait_for_exit(&container, &shim).await;
+            containers.stop_health(&container);
+            containers.starts.wait_while_busy().await;
+            containers.handle_exit(container, exit).await;
             drop(shim_lock);
         });
     }
@@ -67,7 +67,7 @@ impl Engine {
         let policy = definition.spec.restart.clone().unwrap_or_default();
         let started = container.state().started_nanos;
         let finished = parse_rfc3339(&exit.finished_at).unwrap_or_else(now_nanos);
-        let stopping = self.is_stopping();
+        let stopping = self.shutdown.has_begun();
         let secrets = self.secrets_dir(&container);
         let (mut again, mut requested) = (false, false);
         let saved = self.record_stopped(&container, |state| {
@@ -139,13 +139,16 @@ impl Engine {
             self.networks
                 .detach(&state.sandbox, addresses, !state.ports.is_empty());
         }
-        let (storage, volumes, id) = (self.storage.clone(), self.volumes.clone(), container.id.clone());
+        self.volumes
+            .release(&container.definition().mounts, &container.id)
+            .await;
+        let (storage, id) = (self.storage.clone(), container.id.clone());
         let paths = self.runtime_paths(container);
         let definition = container.definition();
         let released = blocking(move || {
             secrets::unmount_and_remove(&paths.rootfs);
             secrets::unmount_and_remove(&paths.shm_dir);
-            volumes.release(&id);
+
             let images = crate::container::mounts::images::release(&*storage, &definition);
             storage.release(&id).map_err(storage_error).and(images)
         })
@@ -177,7 +180,7 @@ impl Engine {
             change(state);
         })?;
         if ran {
-            RunFiles { state_dir, cgroup }.remove(self);
+            RunFiles { state_dir, cgroup }.remove(&self.shutdown);
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! From the creation of a container to its removal.
 
+mod build_step;
 pub mod create;
 pub mod exit;
 pub mod orphans;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::blocking::blocking;
-use crate::engine::Engine;
 use crate::error::EngineError;
+use crate::shutdown::Shutdown;
 
 /// After this time no process of a killed shim is left.
 const CLEANUP_DELAY: Duration = Duration::from_secs(1);
@@ -23,16 +23,16 @@ pub(crate) struct RunFiles {
 impl RunFiles {
     /// Removes the files of a run after its cleanup: at once if its shim has recorded the exit, otherwise after another
     /// cleanup.
-    pub(crate) fn remove(self, engine: &Arc<Engine>) {
+    pub(crate) fn remove(self, shutdown: &Arc<Shutdown>) {
         if creel_shim::read_exit(&self.state_dir).is_some() {
             return self.remove_dirs();
         }
-        let engine = engine.clone();
+        let shutdown = shutdown.clone();
         tokio::spawn(async move {
             tokio::select! {
                 () = tokio::time::sleep(CLEANUP_DELAY) => {}
                 // the next engine does it
-                () = engine.stopped() => return,
+                () = shutdown.requested() => return,
             }
             let looked = blocking(move || {
                 creel_shim::cleanup(&self.state_dir, &self.cgroup)

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use crate::blocking::blocking;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::mounts::{images, secrets};
 use crate::container::record::Status;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
-use crate::volume::storage_error;
 
-impl Engine {
+impl Containers {
     /// Removes a container; a running one only with `force`. `volumes` also removes its anonymous volumes.
     pub async fn remove(self: &Arc<Self>, reference: &str, force: bool, volumes: bool) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         self.remove_one(&container, force, volumes).await
     }
 
@@ -64,15 +64,15 @@ impl Engine {
             return Err(error.context(format_args!("cannot remove container \"/{}\"", container.name())));
         }
         if let Ok(image) = container.definition().image_id.parse() {
-            self.images.store.note_use(&image);
+            self.images.store().note_use(&image);
         }
-        self.containers.remove(&container.id);
+        self.index.remove(&container.id);
         self.emit_container(container, "destroy", []);
         container.notify_removal();
         Ok(())
     }
 
-    /// Removes everything of a container except its entry in the registry. Can be repeated after a failure.
+    /// Removes everything of a container except its entry in the index. Can be repeated after a failure.
     pub(crate) async fn remove_parts(
         self: &Arc<Self>,
         container: &Arc<Container>,
@@ -93,7 +93,7 @@ impl Engine {
         } else {
             Vec::new()
         };
-        let (all_volumes, definition) = (self.volumes.clone(), container.definition());
+        let definition = container.definition();
         blocking(move || {
             storage.remove(&id).map_err(storage_error)?;
             images::remove(&*storage, &definition)?;
@@ -101,22 +101,23 @@ impl Engine {
             if let Some(own) = paths.state_dir.parent() {
                 remove_empty(own)?;
             }
-            for name in anonymous {
-                if let Err(error) = all_volumes.remove(&name) {
-                    tracing::warn!(volume = name, %error, "the volume could not be removed with its container");
-                }
-            }
-            // The record goes last: as long as it exists, a restarted engine resumes the removal.
-            dir.remove()
+            Ok(())
         })
-        .await
+        .await?;
+        for name in anonymous {
+            if let Err(error) = self.volumes.discard(&name).await {
+                tracing::warn!(volume = name, %error, "the volume could not be removed with its container");
+            }
+        }
+        // The record goes last: as long as it exists, a restarted engine resumes the removal.
+        blocking(move || dir.remove()).await
     }
 
     /// Removes, in the background, an exited container that was started with `--rm`.
     pub(crate) fn remove_later(self: &Arc<Self>, container: Arc<Container>) {
-        let engine = self.clone();
+        let containers = self.clone();
         tokio::spawn(async move {
-            match engine.remove_one(&container, true, true).await {
+            match containers.remove_one(&container, true, true).await {
                 Ok(()) => {}
                 // Somebody else is removing it.
                 Err(error) if error.code == crate::error::ErrorCode::Conflict => {}
@@ -129,7 +130,7 @@ impl Engine {
 
     /// Renames a container.
     pub async fn rename(&self, reference: &str, name: &str) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let name = name.strip_prefix('/').unwrap_or(name);
         if name.is_empty() {
             return Err(EngineError::invalid("Neither old nor new names may be empty"));
@@ -141,12 +142,12 @@ impl Engine {
                 "Renaming a container with the same name as its current name",
             ));
         }
-        self.containers.reserve(name, &container.id)?;
+        self.index.reserve(name, &container.id)?;
         if let Err(error) = container.set_name(name) {
-            self.containers.release(name, &container.id);
+            self.index.release(name, &container.id);
             return Err(error);
         }
-        self.containers.release(&old, &container.id);
+        self.index.release(&old, &container.id);
         let state = container.state();
         let request = self.attach_request(&container)?;
         for endpoint in &state.endpoints {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::{State, Status};
-use crate::engine::Engine;
 use crate::error::{ErrorCode, Result};
 use crate::proto::{RestartPolicy, StopRequest};
 
@@ -31,10 +31,10 @@ impl Drop for Requested<'_> {
     }
 }
 
-impl Engine {
+impl Containers {
     /// Stops a container, if it runs, and starts it. No other operation on the container comes in between.
     pub async fn restart(self: &Arc<Self>, request: &StopRequest) -> Result<()> {
-        let container = self.containers.find(&request.id)?;
+        let container = self.index.find(&request.id)?;
         let _operation = container.operation.lock().await;
         let requested = Requested::mark(&container.restart_requested);
         match self.stop_locked(&container, request).await {
@@ -49,19 +49,19 @@ impl Engine {
 
     /// Restarts a container after a delay, unless it is stopped or removed before.
     pub(crate) fn restart_after(self: &Arc<Self>, container: Arc<Container>, delay: Duration) {
-        let engine = self.clone();
+        let containers = self.clone();
         tokio::spawn(async move {
             let mut watched = container.watch();
             tokio::select! {
                 () = tokio::time::sleep(delay) => {}
                 _ = watched.wait_for(|watched| !watched.restarting || watched.removed) => return,
             }
-            engine.wait_for_others(&container).await;
+            containers.wait_for_others(&container).await;
             let _operation = container.operation.lock().await;
-            if container.status() != Status::Restarting || engine.is_stopping() {
+            if container.status() != Status::Restarting || containers.shutdown.has_begun() {
                 return;
             }
-            if let Err(error) = engine.start_locked(&container, true).await {
+            if let Err(error) = containers.start_locked(&container, true).await {
                 tracing::warn!(container = container.id, %error, "the container could not be restarted");
             }
         });

@@ -12,6 +12,7 @@ use creel_shim::client::{Shim, ShimError};
 
 use crate::blocking::blocking;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::errors::shim_error;
 use crate::container::lifecycle::create::requested_networks;
 use crate::container::lifecycle::exit::unknown_exit;
@@ -19,37 +20,34 @@ use crate::container::lifecycle::orphans::RunFiles;
 use crate::container::lifecycle::restart::wants_restart;
 use crate::container::mounts::secrets;
 use crate::container::record::{ContainerDir, Definition, Loaded, State, Status, UNKNOWN_EXIT_CODE};
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::proto::RestartPolicy;
-use crate::volume::storage_error;
 
-impl Engine {
+impl Containers {
     /// Reads all records, and brings every container to its current state.
     pub async fn restore(self: &Arc<Self>) -> Result<()> {
-        let containers = self.load_records()?;
-        for container in &containers {
+        let all = self.load_records().await?;
+        for container in &all {
             // Before anything new can take these addresses.
             let state = container.state();
             self.networks
                 .restore_addresses(state.endpoints.iter().chain(&state.gateway_endpoint));
-            self.containers.insert(container.clone());
-            if !state.run.is_empty()
-                && let Err(error) = self
-                    .volumes
-                    .acquire(&container.definition().mounts, &container.id)
-            {
-                tracing::warn!(container = container.id, %error, "a volume of the container could not be mounted again");
+            self.index.insert(container.clone());
+            if !state.run.is_empty() {
+                self.volumes
+                    .keep_mounted(&container.definition().mounts, &container.id)
+                    .await;
             }
         }
-        self.volumes.sweep();
-        self.restore_roots(&containers).await?;
-        self.remove_leftovers(&containers).await?;
-        let restored: Vec<_> = containers
+        self.volumes.unmount_unused();
+        self.restore_roots(&all).await?;
+        self.remove_leftovers(&all).await?;
+        let restored: Vec<_> = all
             .into_iter()
             .map(|container| {
-                let engine = self.clone();
-                tokio::spawn(async move { engine.restore_one(container).await })
+                let containers = self.clone();
+                tokio::spawn(async move { containers.restore_one(container).await })
             })
             .collect();
         let mut again = Vec::new();
@@ -77,14 +75,14 @@ impl Engine {
         if without.is_empty() {
             return Ok(());
         }
-        let engine = self.clone();
+        let containers = self.clone();
         blocking(move || {
             for definition in without {
-                let image = engine.images.resolve(&definition.image_id);
+                let image = containers.images.resolve(&definition.image_id);
                 let made = image.and_then(|image| {
-                    engine
+                    containers
                         .images
-                        .prepare_rootfs(&*engine.storage, &definition.id, &image)
+                        .prepare_rootfs(&definition.id, &image)
                 });
                 match made {
                     Ok(()) => tracing::warn!(
@@ -101,7 +99,7 @@ impl Engine {
         .await
     }
 
-    fn load_records(&self) -> Result<Vec<Arc<Container>>> {
+    async fn load_records(&self) -> Result<Vec<Arc<Container>>> {
         let root = self.config.data_root.join("containers");
         let failed = |e| EngineError::io(format_args!("read {}", root.display()), e);
         let mut containers = Vec::new();
@@ -113,7 +111,7 @@ impl Engine {
                     self.remove_build_step(&Container::new(dir, definition, state));
                 }
                 Ok(Some((definition, state))) => {
-                    match self.containers.reserve(&definition.name, &id) {
+                    match self.index.reserve(&definition.name, &id) {
                         Ok(_) => {}
                         Err(error) => {
                             tracing::error!(container = id, %error, "the container's name is used by another one")
@@ -127,7 +125,7 @@ impl Engine {
                         "removing what an unfinished creation or removal has left"
                     );
                     for volume in dir.pending_volumes() {
-                        let _ = self.volumes.remove(&volume);
+                        let _ = self.volumes.discard(&volume).await;
                     }
                     let _ = dir.remove();
                 }
@@ -206,7 +204,7 @@ impl Engine {
             .iter()
             .map(|c| self.runtime_paths(c).state_dir)
             .collect();
-        for sandbox in self.networks.host.sandboxes() {
+        for sandbox in self.networks.sandboxes() {
             if !sandboxes.contains(&sandbox) {
                 self.networks.detach(&sandbox, Vec::new(), false);
             }
@@ -255,7 +253,7 @@ impl Engine {
         })
         .await?;
         for run in lost {
-            run.remove(self);
+            run.remove(&self.shutdown);
         }
         Ok(())
     }
@@ -389,7 +387,7 @@ impl Engine {
         self.record_stopped(container, |_| {})?;
         self.remove_parts(container, container.state().remove_volumes)
             .await?;
-        self.containers.remove(&container.id);
+        self.index.remove(&container.id);
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ use creel_shim::protocol::{CreateRequest, FailureKind, PROTOCOL};
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::lifecycle::restart::wants_restart;
 use crate::container::mounts::etc_files::{self, EtcFiles, Resolver};
 use crate::container::record::{Definition, State, Status};
@@ -18,7 +19,6 @@ use crate::container::rootfs::setup::RootfsAndNetwork;
 use crate::container::spec::bundle::RuntimePaths;
 use crate::container::spec::namespaces::RemappedUsers;
 use crate::container::spec::runtime_spec::{self, RunEnvironment};
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
 use crate::init;
@@ -34,7 +34,7 @@ struct CreatedProcess {
     attachment: Attachment,
 }
 
-impl Engine {
+impl Containers {
     /// The container's paths outside the data root.
     pub fn runtime_paths(&self, container: &Container) -> RuntimePaths {
         let root = self.config.exec_root.join("containers").join(&container.id);
@@ -57,7 +57,7 @@ impl Engine {
 
     /// Starts a container. If it runs already, the error is `not_modified`.
     pub async fn start(self: &Arc<Self>, reference: &str) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let _operation = container.operation.lock().await;
         self.start_if_stopped(&container).await
     }
@@ -106,7 +106,8 @@ impl Engine {
         let definition = container.definition();
         let policy = definition.spec.restart.clone().unwrap_or_default();
         // A restart that fails because of the shim or the runtime is tried again, since the cause may be temporary.
-        let passing = was_restarting && error.code == ErrorCode::ContainerFailed && !self.is_stopping();
+        let passing =
+            was_restarting && error.code == ErrorCode::ContainerFailed && !self.shutdown.has_begun();
         let mut retry = false;
         let _ = self.record_stopped(container, |state| {
             retry = passing && wants_restart(&policy, state, exit_code);
@@ -195,8 +196,8 @@ impl Engine {
         let definition = container.definition();
         let users = match self.remap {
             Some(_) => {
-                let (engine, of) = (self.clone(), definition.clone());
-                blocking(move || engine.create_user_namespace(&of)).await?
+                let (containers, of) = (self.clone(), definition.clone());
+                blocking(move || containers.create_user_namespace(&of)).await?
             }
             None => None,
         };
@@ -334,11 +335,10 @@ impl Engine {
     pub(crate) fn write_etc(&self, container: &Container, state: &State, shared: bool) -> Result<()> {
         let definition = container.definition();
         let host_network = definition.spec.network_mode == "host"
-            || state.networks.iter().any(|n| {
-                self.networks
-                    .find(&n.network)
-                    .is_ok_and(|e| e.record.driver == "host")
-            });
+            || state
+                .networks
+                .iter()
+                .any(|n| self.networks.find(&n.network).is_ok_and(|e| e.is_host()));
         let named = state
             .endpoints
             .iter()
@@ -347,11 +347,7 @@ impl Engine {
             .endpoints
             .iter()
             .chain(&state.gateway_endpoint)
-            .find(|e| {
-                self.networks
-                    .find(&e.network_id)
-                    .is_ok_and(|n| n.record.driver == "bridge")
-            })
+            .find(|e| self.networks.find(&e.network_id).is_ok_and(|n| n.is_bridge()))
             .map(|e| e.gateway.clone())
             .or_else(|| {
                 self.networks

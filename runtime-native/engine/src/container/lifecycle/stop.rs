@@ -1,7 +1,7 @@
 //! Stops, signals, pauses and resizes containers.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+
 use std::time::Duration;
 
 use creel_shim::client::{Shim, ShimError};
@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::WatchedState;
 use crate::container::errors::shim_error;
 use crate::container::record::{Definition, Status};
 use crate::container::spec::signals;
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::StopRequest;
 
@@ -22,10 +22,10 @@ use crate::proto::StopRequest;
 const AFTER_KILL: Duration = Duration::from_secs(30);
 const FOR_EVER: Duration = Duration::from_secs(60 * 60 * 24 * 365);
 
-impl Engine {
+impl Containers {
     /// Stops a container: sends its stop signal, and SIGKILL after the timeout.
     pub async fn stop(self: &Arc<Self>, request: &StopRequest) -> Result<()> {
-        let container = self.containers.find(&request.id)?;
+        let container = self.index.find(&request.id)?;
         let _operation = container.operation.lock().await;
         self.stop_locked(&container, request).await
     }
@@ -62,10 +62,10 @@ impl Engine {
     /// Ends all containers at the same time, each with its stop signal and grace period, and restarts none. The next engine
     /// sees containers that nobody stopped.
     pub(crate) async fn stop_all(self: &Arc<Self>) {
-        self.ending_containers.store(true, Ordering::Relaxed);
+        self.shutdown.include_containers();
         let mut ends = JoinSet::new();
-        for container in self.containers.all() {
-            let engine = self.clone();
+        for container in self.index.all() {
+            let containers = self.clone();
             ends.spawn(async move {
                 let _operation = container.operation.lock().await;
                 if !container.status().has_process() {
@@ -73,8 +73,8 @@ impl Engine {
                 }
                 let definition = container.definition();
                 let signal = definition.merged.stop_signal;
-                match engine.end(&container, signal, grace_period(grace_seconds(&definition))).await {
-                    Ok(()) => engine.emit_container(&container, "stop", []),
+                match containers.end(&container, signal, grace_period(grace_seconds(&definition))).await {
+                    Ok(()) => containers.emit_container(&container, "stop", []),
                     Err(error) => {
                         tracing::error!(container = container.id, %error, "the container could not be stopped")
                     }
@@ -151,7 +151,7 @@ impl Engine {
     pub async fn kill(self: &Arc<Self>, reference: &str, signal: &str) -> Result<()> {
         let failed = |error: EngineError| error.context(format_args!("cannot kill container: {reference}"));
         let signal = signals::parse(signal, libc::SIGKILL)?;
-        let container = self.containers.find(reference).map_err(failed)?;
+        let container = self.index.find(reference).map_err(failed)?;
         let deadly = signal == libc::SIGKILL || signal == container.definition().merged.stop_signal;
         // There is no process that takes the signal. It cancels the restart.
         if container.status() == Status::Restarting {
@@ -225,7 +225,7 @@ impl Engine {
 
     /// Freezes a container's processes. If that is only for a commit, an engine that restarts meanwhile resumes them.
     pub(crate) async fn freeze(&self, reference: &str, to_commit: bool) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let _operation = container.operation.lock().await;
         let shim = self.shim_in(&container, Status::Running)?;
         shim.pause().await.map_err(shim_error)?;
@@ -244,7 +244,7 @@ impl Engine {
 
     /// Resumes a container's processes.
     pub async fn unpause(&self, reference: &str) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let _operation = container.operation.lock().await;
         let shim = self.shim_in(&container, Status::Paused)?;
         shim.resume().await.map_err(shim_error)?;
@@ -255,7 +255,7 @@ impl Engine {
 
     /// Sets the size of a container's terminal.
     pub async fn resize(&self, reference: &str, width: u32, height: u32) -> Result<()> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let shim = self.shim_in(&container, Status::Running)?;
         if !container.definition().spec.tty {
             return Ok(());

@@ -6,19 +6,19 @@ use creel_runtime::kernel_features::KernelFeatures;
 use creel_runtime::{LibcontainerRuntime, OciRuntime};
 
 use crate::blocking::blocking;
+use crate::container::Containers;
 use crate::container::errors::runtime_error;
 use crate::container::record::Status;
 use crate::container::spec::kernel_support;
 use crate::container::spec::runtime_spec::resources_input;
 use crate::container::spec::validate;
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 use crate::proto::{Resources, UpdateRequest};
 
-impl Engine {
+impl Containers {
     /// Changes what the request names, and leaves the rest. Returns warnings about unsupported limits.
     pub async fn update(self: &Arc<Self>, request: UpdateRequest) -> Result<Vec<String>> {
-        let container = self.containers.find(&request.id)?;
+        let container = self.index.find(&request.id)?;
         let _operation = container.operation.lock().await;
         if matches!(container.status(), Status::Removing | Status::Dead) {
             let text = "container is marked for removal and cannot be \"update\"";

@@ -1,11 +1,8 @@
 //! Waits for a container to exit or to be removed.
 
-use std::sync::Arc;
-
 use tokio::sync::mpsc;
 
-use crate::container::Container;
-use crate::engine::Engine;
+use crate::container::Containers;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{WaitReply, WaitResult, wait_reply::Kind};
 
@@ -29,54 +26,58 @@ impl Condition {
     }
 }
 
-/// Sends `armed` once no exit can be missed any more, and the result later. Ends early if the receiver is dropped.
-pub fn wait(
-    engine: Arc<Engine>,
-    container: &Container,
-    condition: Condition,
-) -> mpsc::Receiver<std::result::Result<WaitReply, tonic::Status>> {
-    let (sender, receiver) = mpsc::channel(2);
-    let mut watched = container.watch();
-    let exits = watched.borrow().exits;
-    tokio::spawn(async move {
-        if sender
-            .send(Ok(WaitReply {
-                kind: Some(Kind::Armed(true)),
-            }))
-            .await
-            .is_err()
-        {
-            return;
-        }
-        let over = watched.wait_for(|watched| match condition {
-            Condition::NotRunning => {
-                !(watched.has_process || watched.restarting) || watched.exits > exits || watched.removed
+impl Containers {
+    /// Sends `armed` once no exit can be missed any more, and the result later. Ends early if the receiver is dropped.
+    pub fn wait(
+        &self,
+        reference: &str,
+        condition: Condition,
+    ) -> Result<mpsc::Receiver<std::result::Result<WaitReply, tonic::Status>>> {
+        let container = self.index.find(reference)?;
+        let shutdown = self.shutdown.clone();
+        let (sender, receiver) = mpsc::channel(2);
+        let mut watched = container.watch();
+        let exits = watched.borrow().exits;
+        tokio::spawn(async move {
+            if sender
+                .send(Ok(WaitReply {
+                    kind: Some(Kind::Armed(true)),
+                }))
+                .await
+                .is_err()
+            {
+                return;
             }
-            Condition::NextExit => watched.exits > exits || watched.removed,
-            Condition::Removed => watched.removed,
+            let over = watched.wait_for(|watched| match condition {
+                Condition::NotRunning => {
+                    !(watched.has_process || watched.restarting) || watched.exits > exits || watched.removed
+                }
+                Condition::NextExit => watched.exits > exits || watched.removed,
+                Condition::Removed => watched.removed,
+            });
+            let stopping = || Err(EngineError::new(ErrorCode::Stopped, "creel-engine is stopping").into());
+            let result = tokio::select! {
+                over = over => match over {
+                    Ok(watched) => Ok(WaitResult {
+                        exit_code: watched.exit_code,
+                        // A failed start is reported by the start itself.
+                        error: match condition {
+                            Condition::NextExit => String::new(),
+                            _ => watched.error.clone(),
+                        },
+                    }),
+                    // The last reference to the container is gone, so it was removed.
+                    Err(_) => Ok(WaitResult::default()),
+                },
+                () = sender.closed() => return,
+                () = shutdown.requested() => stopping(),
+            };
+            let _ = sender
+                .send(result.map(|result| WaitReply {
+                    kind: Some(Kind::Result(result)),
+                }))
+                .await;
         });
-        let stopping = || Err(EngineError::new(ErrorCode::Stopped, "creel-engine is stopping").into());
-        let result = tokio::select! {
-            over = over => match over {
-                Ok(watched) => Ok(WaitResult {
-                    exit_code: watched.exit_code,
-                    // A failed start is reported by the start itself.
-                    error: match condition {
-                        Condition::NextExit => String::new(),
-                        _ => watched.error.clone(),
-                    },
-                }),
-                // The last reference to the container is gone, so it was removed.
-                Err(_) => Ok(WaitResult::default()),
-            },
-            () = sender.closed() => return,
-            () = engine.stopped() => stopping(),
-        };
-        let _ = sender
-            .send(result.map(|result| WaitReply {
-                kind: Some(Kind::Result(result)),
-            }))
-            .await;
-    });
-    receiver
+        Ok(receiver)
+    }
 }

@@ -7,12 +7,12 @@ use creel_storage::{PrepareOptions, StorageDriver};
 
 use super::subpaths::Subpaths;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::Definition;
-use crate::engine::Engine;
 use crate::error::Result;
+use crate::error::storage_error;
 use crate::images::image_error;
 use crate::proto::Mount;
-use crate::volume::storage_error;
 
 const INFIX: &str = "-image-";
 
@@ -37,7 +37,7 @@ pub fn remove(storage: &dyn StorageDriver, definition: &Definition) -> Result<()
     roots(definition).try_for_each(|(id, _)| storage.remove(&id).map_err(storage_error))
 }
 
-impl Engine {
+impl Containers {
     /// Replaces the names of mounted images by their ids.
     pub(crate) fn resolve_mounted_images(&self, mounts: &mut [Mount]) -> Result<()> {
         for mount in mounts.iter_mut().filter(|mount| mount.r#type == "image") {
@@ -55,7 +55,7 @@ impl Engine {
         for (id, mount) in roots(definition).filter(|(id, _)| !self.storage.holds(id)) {
             let image = self.images.find(&mount.source)?;
             self.images
-                .store
+                .store()
                 .ensure_layers(&image, |_| {})
                 .map_err(image_error)?;
             self.storage
@@ -70,7 +70,7 @@ impl Engine {
         let definition = container.definition();
         self.create_mounted_images(&definition)?;
         let dir = self.runtime_paths(container).subpaths_dir;
-        let mut subpaths = Subpaths::pin(dir, &definition.mounts, &self.volumes)?;
+        let mut subpaths = Subpaths::pin(dir, &definition, &self.volumes)?;
         for (id, mount) in roots(&definition) {
             let root: PathBuf = self.storage.mount(&id).map_err(storage_error)?;
             subpaths.add(mount, &root)?;

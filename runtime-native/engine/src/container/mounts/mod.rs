@@ -7,6 +7,4 @@ mod resolve;
 pub mod secrets;
 pub mod subpaths;
 
-pub use resolve::{
-    copy_image_content, create_volumes, mount_inputs, needs_image_content, resolve, source_path,
-};
+pub use resolve::{copy_image_content, mount_inputs, needs_image_content, resolve};

@@ -1,6 +1,5 @@
 //! Resolves a container's mounts when it is created, and prepares them at each start.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
@@ -8,6 +7,7 @@ use creel_runtime::spec::MountInput;
 
 use crate::container::mounts::propagation;
 use crate::container::mounts::subpaths::{self, Subpaths};
+use crate::container::record::Definition;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
 use crate::proto::{ContainerSpec, ImageConfig, Mount};
@@ -18,20 +18,6 @@ use crate::volume::{ANONYMOUS, Volumes};
 pub struct ResolvedMounts {
     pub mounts: Vec<Mount>,
     pub anonymous: Vec<String>,
-}
-
-/// Creates the volumes of `mounts` that do not exist. Their names are added to `made`, also on failure.
-pub fn create_volumes(mounts: &[Mount], volumes: &Volumes, made: &mut Vec<String>) -> Result<()> {
-    for mount in mounts.iter().filter(|mount| mount.r#type == "volume") {
-        if volumes.exists(&mount.source) {
-            continue;
-        }
-        let labels: BTreeMap<_, _> = mount.volume_labels.clone().into_iter().collect();
-        let options: BTreeMap<_, _> = mount.volume_options.clone().into_iter().collect();
-        volumes.create(&mount.source, labels, options)?;
-        made.push(mount.source.clone());
-    }
-    Ok(())
 }
 
 /// Checks and completes the mounts of `spec`, and adds the image's volumes. Creates no volume yet.
@@ -133,13 +119,14 @@ fn resolve_volume(mount: &mut Mount, resolved: &mut ResolvedMounts) -> Result<()
 }
 
 /// The current path of a mount's source on the host.
-pub fn source_path(mount: &Mount, volumes: &Volumes) -> Result<PathBuf> {
+fn source_path(mount: &Mount, container: &str, volumes: &Volumes) -> Result<PathBuf> {
     match mount.r#type.as_str() {
         "volume" => {
+            let root = volumes.path(&mount.source, container)?;
             if mount.subpath.is_empty() {
-                return Ok(volumes.inspect(&mount.source)?.mountpoint);
+                return Ok(root);
             }
-            let found = subpaths::open(mount, &volumes.inspect(&mount.source)?.mountpoint)?;
+            let found = subpaths::open(mount, &root)?;
             let fd = std::os::fd::AsRawFd::as_raw_fd(&found);
             fs::read_link(format!("/proc/self/fd/{fd}"))
                 .map_err(|e| EngineError::io(format_args!("look at {}", mount.subpath), e))
@@ -149,9 +136,13 @@ pub fn source_path(mount: &Mount, volumes: &Volumes) -> Result<PathBuf> {
 }
 
 /// The mounts as the runtime takes them, parents before children.
-pub fn mount_inputs(mounts: &[Mount], volumes: &Volumes, subpaths: &Subpaths) -> Result<Vec<MountInput>> {
-    let mut inputs = Vec::with_capacity(mounts.len());
-    for mount in mounts {
+pub fn mount_inputs(
+    definition: &Definition,
+    volumes: &Volumes,
+    subpaths: &Subpaths,
+) -> Result<Vec<MountInput>> {
+    let mut inputs = Vec::with_capacity(definition.mounts.len());
+    for mount in &definition.mounts {
         if mount.r#type == "tmpfs" {
             let mode = if mount.read_only { "ro" } else { "rw" };
             let mut options: Vec<String> = ["nosuid", "nodev", "noexec", mode].map(str::to_owned).to_vec();
@@ -178,7 +169,7 @@ pub fn mount_inputs(mounts: &[Mount], volumes: &Volumes, subpaths: &Subpaths) ->
         };
         let source = match subpaths.source(&mount.target) {
             Some(source) => source,
-            None => source_path(mount, volumes)?,
+            None => source_path(mount, &definition.id, volumes)?,
         };
         if !source.exists() {
             let text = format!(
@@ -211,8 +202,8 @@ pub fn mount_inputs(mounts: &[Mount], volumes: &Volumes, subpaths: &Subpaths) ->
 }
 
 /// Fills empty volumes with what the image has at their mount points, as Docker does.
-pub fn copy_image_content(mounts: &[Mount], rootfs: &Path, volumes: &Volumes) -> Result<()> {
-    for mount in mounts.iter().filter(|m| needs_image_content(m)) {
+pub fn copy_image_content(definition: &Definition, rootfs: &Path, volumes: &Volumes) -> Result<()> {
+    for mount in definition.mounts.iter().filter(|m| needs_image_content(m)) {
         let failed = |e| {
             EngineError::io(
                 format_args!("copy the image's {} into its volume", mount.target),
@@ -231,12 +222,14 @@ pub fn copy_image_content(mounts: &[Mount], rootfs: &Path, volumes: &Volumes) ->
         };
         let fd = std::os::fd::AsRawFd::as_raw_fd(&inside);
         let source = fs::read_link(format!("/proc/self/fd/{fd}")).map_err(failed)?;
-        volumes.fill(&mount.source, &source).map_err(|e| {
-            e.context(format_args!(
-                "failed to copy the image's {} into its volume",
-                mount.target
-            ))
-        })?;
+        volumes
+            .fill(&mount.source, &definition.id, &source)
+            .map_err(|e| {
+                e.context(format_args!(
+                    "failed to copy the image's {} into its volume",
+                    mount.target
+                ))
+            })?;
     }
     Ok(())
 }

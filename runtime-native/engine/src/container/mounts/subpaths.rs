@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use creel_runtime::rootfs::open_in_root;
 use rustix::mount::UnmountFlags;
 
+use crate::container::record::Definition;
 use crate::error::{EngineError, Result};
 use crate::proto::Mount;
 use crate::volume::Volumes;
@@ -20,16 +21,16 @@ pub struct Subpaths {
 }
 
 impl Subpaths {
-    /// Bind-mounts the subpath of each of `mounts` below `dir`.
-    pub fn pin(dir: PathBuf, mounts: &[Mount], volumes: &Volumes) -> Result<Self> {
+    /// Bind-mounts the subpath of each of a container's mounts below `dir`.
+    pub fn pin(dir: PathBuf, definition: &Definition, volumes: &Volumes) -> Result<Self> {
         unpin_all(&dir);
         let mut subpaths = Self {
             dir,
             sources: HashMap::new(),
         };
-        for mount in mounts {
+        for mount in &definition.mounts {
             if mount.r#type == "volume" && !mount.subpath.is_empty() {
-                subpaths.add(mount, &volumes.inspect(&mount.source)?.mountpoint)?;
+                subpaths.add(mount, &volumes.path(&mount.source, &definition.id)?)?;
             }
         }
         Ok(subpaths)

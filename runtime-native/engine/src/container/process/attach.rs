@@ -8,9 +8,9 @@ use tokio::net::UnixStream;
 use tokio::sync::oneshot;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::errors::shim_error;
 use crate::container::record::Status;
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 use crate::logs::options;
 use crate::logs::{CopyUntil, Selection, copy_log};
@@ -39,10 +39,10 @@ impl Container {
     }
 }
 
-impl Engine {
+impl Containers {
     /// Returns a socket that is connected to the container's streams: now, or once it starts.
     pub async fn attach(self: &Arc<Self>, request: AttachRequest) -> Result<StreamReply> {
-        let container = self.containers.find(&request.id)?;
+        let container = self.index.find(&request.id)?;
         let definition = container.definition();
         let raw = definition.spec.tty;
         let keys = detach_keys(&request.detach_keys)?;
@@ -71,7 +71,7 @@ impl Engine {
             socket: socket.path(),
             raw,
         };
-        let engine = self.clone();
+        let containers = self.clone();
         tokio::spawn(async move {
             let Some(mut client) = socket.accept().await else {
                 return;
@@ -96,7 +96,7 @@ impl Engine {
                 }
             }
             let Some(shim_stream) = shim_stream else { return };
-            engine.emit_container(&container, "attach", []);
+            containers.emit_container(&container, "attach", []);
             let stream = match shim_stream {
                 ShimStream::Now(stream) => stream,
                 ShimStream::Later(joined) => {

@@ -9,6 +9,7 @@ use creel_shim::protocol::{AttachRequest, FailureKind};
 use tokio::sync::oneshot;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::errors::runtime_error;
 use crate::container::errors::shim_error;
 use crate::container::process::attach::detach_keys;
@@ -16,7 +17,6 @@ use crate::container::record::Status;
 use crate::container::spec::bundle::SPEC_INPUT;
 use crate::container::spec::merge;
 use crate::container::spec::runtime_spec::with_home;
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::proto::{Exec, ExecCreateRequest, ExecStartRequest, StreamReply};
@@ -29,10 +29,10 @@ const LAST_OUTPUT: Duration = Duration::from_secs(5);
 /// The exit code of a command that cannot be executed.
 const CANNOT_RUN: i32 = 126;
 
-impl Engine {
+impl Containers {
     /// Creates an exec and returns its id.
     pub fn exec_create(&self, request: ExecCreateRequest) -> Result<String> {
-        let container = self.containers.find(&request.container_id)?;
+        let container = self.index.find(&request.container_id)?;
         check_running(&container)?;
         if request.cmd.is_empty() {
             return Err(EngineError::invalid("No exec command specified"));
@@ -58,7 +58,7 @@ impl Engine {
     pub async fn exec_start(self: &Arc<Self>, request: ExecStartRequest) -> Result<StreamReply> {
         let exec = self.execs.get(&request.id)?;
         let spec = exec.spec.clone().unwrap_or_default();
-        let container = self.containers.find(&exec.container_id)?;
+        let container = self.index.find(&exec.container_id)?;
         let shim = check_running(&container)?;
         if exec.pid != 0 || exec.running {
             return Err(EngineError::conflict(format!(
@@ -180,7 +180,7 @@ impl Engine {
         shim: Arc<Shim>,
         id: String,
     ) -> oneshot::Receiver<()> {
-        let (engine, container) = (self.clone(), container.clone());
+        let (containers, container) = (self.clone(), container.clone());
         let (notify, ended) = oneshot::channel();
         tokio::spawn(async move {
             let code = match shim.wait_exec(&id).await {
@@ -188,11 +188,11 @@ impl Engine {
                 // The container exited.
                 Err(_) => 137,
             };
-            engine.execs.change(&id, |e| {
+            containers.execs.change(&id, |e| {
                 e.running = false;
                 e.exit_code = code;
             });
-            engine.emit_container(
+            containers.emit_container(
                 &container,
                 "exec_die",
                 [
@@ -203,7 +203,7 @@ impl Engine {
             drop(container);
             let _ = notify.send(());
             tokio::time::sleep(KEPT).await;
-            engine.execs.remove(&id);
+            containers.execs.remove(&id);
         });
         ended
     }
@@ -211,7 +211,7 @@ impl Engine {
     /// Sets the size of an exec's terminal.
     pub async fn exec_resize(&self, id: &str, width: u32, height: u32) -> Result<()> {
         let exec = self.execs.started(id).await?;
-        let shim = check_running(&*self.containers.find(&exec.container_id)?)?;
+        let shim = check_running(&*self.index.find(&exec.container_id)?)?;
         shim.resize_exec(&exec.id, width as u16, height as u16)
             .await
             .map_err(shim_error)

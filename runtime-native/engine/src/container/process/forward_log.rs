@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::container::Container;
-use crate::engine::Engine;
+use crate::container::Containers;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::logs::forward::{Connection, Forwarder, Job};
 use crate::logs::options;
@@ -11,7 +11,7 @@ use crate::logs::options;
 /// The file in a container's directory with the position up to which its log has been sent.
 const RECORD: &str = "log-sent";
 
-impl Engine {
+impl Containers {
     /// Connects to the receiver of a container that is about to start; none if its driver has no receiver, or connects
     /// later. It is an error if the receiver cannot be reached.
     pub(crate) async fn connect_log(&self, container: &Container) -> Result<Option<Connection>> {

@@ -10,8 +10,8 @@ use tokio::task::AbortHandle;
 
 use crate::clock::{now_nanos, span};
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::record::Status;
-use crate::engine::Engine;
 use crate::proto::{HealthResult, Healthcheck};
 use crate::write_file::write_file;
 
@@ -47,7 +47,7 @@ impl Health {
     }
 }
 
-impl Engine {
+impl Containers {
     /// Starts the health checks of a container that was started, if it has any.
     pub(crate) fn start_health(self: &Arc<Self>, container: &Arc<Container>) {
         self.check_from(container, HealthState::default());
@@ -67,7 +67,7 @@ impl Engine {
         let Some(check) = container.definition().merged.healthcheck.clone() else {
             return;
         };
-        let (engine, checked) = (self.clone(), container.clone());
+        let (containers, checked) = (self.clone(), container.clone());
         let mut health = container.health.lock().expect("no panic while locked");
         if let Some(task) = health.task.take() {
             task.abort();
@@ -77,7 +77,7 @@ impl Engine {
             save(container, &state);
         }
         health.state = state;
-        let task = tokio::spawn(async move { engine.run_checks(&checked, &check).await });
+        let task = tokio::spawn(async move { containers.run_checks(&checked, &check).await });
         health.task = Some(task.abort_handle());
     }
 

@@ -5,5 +5,6 @@ pub mod exec;
 pub mod exec_store;
 pub mod forward_log;
 pub mod health;
+mod read_log;
 mod stats;
 mod top;

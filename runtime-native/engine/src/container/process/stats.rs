@@ -7,8 +7,8 @@ use creel_runtime::stats::{BlkioDeviceStat, Stats, read};
 
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
+use crate::container::Containers;
 use crate::container::errors::runtime_error;
-use crate::engine::Engine;
 use crate::error::Result;
 use crate::network::net_error;
 use crate::proto::{ContainerStats, InterfaceStats, IoStats, ListeningReply};
@@ -16,10 +16,10 @@ use crate::proto::{ContainerStats, InterfaceStats, IoStats, ListeningReply};
 /// The largest integer that JavaScript clients can represent.
 const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
-impl Engine {
+impl Containers {
     /// The counters of a container; all 0 if it does not run.
     pub async fn stats(&self, reference: &str) -> Result<ContainerStats> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         let mut stats = ContainerStats {
             id: container.id.clone(),
             name: container.name(),
@@ -41,10 +41,10 @@ impl Engine {
     }
 }
 
-impl Engine {
+impl Containers {
     /// The TCP ports on which a container accepts connections from outside; none if it does not run.
     pub async fn listening(&self, reference: &str) -> Result<ListeningReply> {
-        let state = self.containers.find(reference)?.state();
+        let state = self.index.find(reference)?.state();
         if !state.status.has_process() {
             return Ok(ListeningReply::default());
         }

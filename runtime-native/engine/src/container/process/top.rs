@@ -8,16 +8,16 @@ use std::process::{Command, Output};
 use creel_runtime::cgroup::Cgroup;
 
 use crate::blocking::blocking;
+use crate::container::Containers;
 use crate::container::record::Status;
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::{TopProcess, TopReply};
 
-impl Engine {
+impl Containers {
     /// The processes of a running container: with the columns of `ps -ef`, or from the host's `ps` if other arguments are
     /// given.
     pub async fn top(&self, reference: &str, ps_args: &str) -> Result<TopReply> {
-        let container = self.containers.find(reference)?;
+        let container = self.index.find(reference)?;
         if !matches!(container.status(), Status::Running | Status::Paused) {
             return Err(container.not_running());
         }

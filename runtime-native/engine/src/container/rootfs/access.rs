@@ -13,17 +13,17 @@ use rustix::fs::{Mode, OFlags};
 use rustix::mount::{MountFlags, MountPropagationFlags};
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::mounts;
 use crate::container::record::Status;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
-use crate::volume::storage_error;
 
 /// How long to wait until a process that has exited is known as such.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
-impl Engine {
+impl Containers {
     /// Runs `work` on a container's root as its processes see it. If none runs, the volumes are mounted for this, and the
     /// container cannot be started until `work` is done. Blocks.
     pub(crate) fn with_container_root<T: Send>(
@@ -40,10 +40,11 @@ impl Engine {
             return work(&root, container.state().ids.as_ref());
         }
         let definition = container.definition();
-        let acquired = self.volumes.acquire(&definition.mounts, &container.id);
+        let runtime = tokio::runtime::Handle::current();
+        let acquired = runtime.block_on(self.volumes.acquire(&definition.mounts, &container.id));
         let done = acquired.and_then(|()| {
             let subpaths = self.pin_sources(container)?;
-            let mounts = mounts::mount_inputs(&definition.mounts, &self.volumes, &subpaths)?;
+            let mounts = mounts::mount_inputs(&definition, &self.volumes, &subpaths)?;
             self.with_rootfs_locked(container, |rootfs| {
                 // The mounts belong to this thread and disappear with it.
                 std::thread::scope(|scope| {
@@ -57,7 +58,7 @@ impl Engine {
                 })
             })
         });
-        self.volumes.release(&container.id);
+        runtime.block_on(self.volumes.release(&definition.mounts, &container.id));
         let released = mounts::images::release(&*self.storage, &definition);
         done.and_then(|value| released.map(|()| value))
     }

@@ -19,13 +19,13 @@ use rustix::fs::{AtFlags, FileType, Stat};
 
 use crate::blocking::blocking;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::errors::runtime_error;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::images::image_error;
 use crate::progress::ProgressStream;
 use crate::proto::{PathRef, PathStat, ProgressDone, WriteArchiveRequest};
-use crate::volume::storage_error;
 
 /// How long a client may stop reading or sending.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -39,13 +39,13 @@ struct Found {
     stat: Stat,
 }
 
-impl Engine {
+impl Containers {
     /// Returns what `docker cp` needs to know about a path.
     pub async fn stat_path(self: &Arc<Self>, request: PathRef) -> Result<PathStat> {
-        let container = self.containers.find(&request.id)?;
-        let engine = self.clone();
+        let container = self.index.find(&request.id)?;
+        let containers = self.clone();
         blocking(move || {
-            engine.with_container_root(&container, |root, _| {
+            containers.with_container_root(&container, |root, _| {
                 let found = find(root, &request)?;
                 describe(&found, &request.path)
             })
@@ -55,9 +55,9 @@ impl Engine {
 
     /// Writes an archive of a path to the socket that the first message names.
     pub fn read_archive(self: &Arc<Self>, request: PathRef) -> Result<ProgressStream> {
-        let container = self.containers.find(&request.id)?;
-        self.over_socket(move |engine, stream, _| {
-            engine.with_container_root(&container, |root, ids| {
+        let container = self.index.find(&request.id)?;
+        self.stream_sockets.transfer(self, move |containers, stream, _| {
+            containers.with_container_root(&container, |root, ids| {
                 let found = find(root, &request)?;
                 send(stream, |out| {
                     write_archive(
@@ -69,17 +69,17 @@ impl Engine {
                     )
                 })
             })?;
-            engine.emit_container(&container, "archive-path", []);
+            containers.emit_container(&container, "archive-path", []);
             Ok((Vec::new(), ProgressDone::default()))
         })
     }
 
     /// Extracts an archive into a directory. The caller sends it over the socket that the first message names.
     pub fn write_archive(self: &Arc<Self>, request: WriteArchiveRequest) -> Result<ProgressStream> {
-        let container = self.containers.find(&request.id)?;
-        self.over_socket(move |engine, stream, _| {
+        let container = self.index.find(&request.id)?;
+        self.stream_sockets.transfer(self, move |containers, stream, _| {
             set_timeouts(&stream)?;
-            engine.with_container_root(&container, |root, ids| {
+            containers.with_container_root(&container, |root, ids| {
                 let mut placement = placement(root, &container, &request)?;
                 placement.owners = ids
                     .cloned()
@@ -91,7 +91,7 @@ impl Engine {
                 as_root_of(ids, || Ok(place_all()))
                     .map_err(|e| EngineError::io("create files as the container's root", e))?
             })?;
-            engine.emit_container(&container, "extract-to-dir", []);
+            containers.emit_container(&container, "extract-to-dir", []);
             Ok((Vec::new(), ProgressDone::default()))
         })
     }

@@ -5,27 +5,27 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use creel_image::{Empty, Healthcheck, History, ImageConfig, apply_changes};
+use creel_image::History;
 use creel_storage::{Change, ChangeKind, write_root};
 
 use crate::blocking::blocking;
 use crate::container::Container;
-use crate::container::record::{Definition, Status};
+use crate::container::Containers;
+use crate::container::record::Status;
 use crate::container::rootfs::archive::{container_owners, send};
 use crate::container::rootfs::base_layer;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
-use crate::images::image_error;
+use crate::images::{image_error, parse_container_config};
 use crate::progress::ProgressStream;
 use crate::proto::{self, CommitRequest, ContainerSize, ProgressDone};
-use crate::volume::storage_error;
 
-impl Engine {
+impl Containers {
     /// The files that differ from the container's image.
     pub async fn changes(self: &Arc<Self>, reference: &str) -> Result<Vec<proto::Change>> {
-        let container = self.containers.find(reference)?;
-        let engine = self.clone();
-        let own = blocking(move || engine.user_changes(&container)).await?;
+        let container = self.index.find(reference)?;
+        let containers = self.clone();
+        let own = blocking(move || containers.user_changes(&container)).await?;
         let to_message = |change: Change| proto::Change {
             path: format!("/{}", change.path.to_string_lossy()),
             kind: match change.kind {
@@ -52,11 +52,15 @@ impl Engine {
 
     /// How much disk space a container uses.
     pub async fn size(self: &Arc<Self>, reference: &str) -> Result<ContainerSize> {
-        let container = self.containers.find(reference)?;
-        let engine = self.clone();
+        let container = self.index.find(reference)?;
+        let containers = self.clone();
         blocking(move || {
-            let own = engine.storage.usage(&container.id).map_err(storage_error)?.bytes;
-            let image = engine.images.find(&container.definition().image_id);
+            let own = containers
+                .storage
+                .usage(&container.id)
+                .map_err(storage_error)?
+                .bytes;
+            let image = containers.images.find(&container.definition().image_id);
             let below = image.map_or(0, |image| image.record.size);
             Ok(ContainerSize {
                 own: own as i64,
@@ -68,32 +72,35 @@ impl Engine {
 
     /// Writes an archive of a container's files, without volumes, to the socket that the first message names.
     pub fn export(self: &Arc<Self>, reference: &str) -> Result<ProgressStream> {
-        let container = self.containers.find(reference)?;
-        self.over_socket(move |engine, stream, _| {
-            engine.with_rootfs(&container, |rootfs, ids| {
+        let container = self.index.find(reference)?;
+        self.stream_sockets.transfer(self, move |containers, stream, _| {
+            containers.with_rootfs(&container, |rootfs, ids| {
                 let root = std::fs::File::open(rootfs)
                     .map_err(|e| EngineError::io(format_args!("open {}", rootfs.display()), e))?;
                 send(stream, |out| {
                     write_root(&root.into(), container_owners(ids), None, out)
                 })
             })?;
-            engine.emit_container(&container, "export", []);
+            containers.emit_container(&container, "export", []);
             Ok((Vec::new(), ProgressDone::default()))
         })
     }
 
     /// Creates an image from a container and returns its id.
     pub async fn commit(self: &Arc<Self>, request: CommitRequest) -> Result<String> {
-        let container = self.containers.find(&request.id)?;
+        let container = self.index.find(&request.id)?;
         if matches!(container.status(), Status::Removing | Status::Dead) {
             return Err(EngineError::conflict("container is marked for removal"));
+        }
+        if request.config.is_empty() {
+            return Err(EngineError::outdated_request());
         }
         let paused = request.pause && container.status() == Status::Running;
         if paused {
             self.freeze(&container.id, true).await?;
         }
-        let (engine, of) = (self.clone(), container.clone());
-        let made = blocking(move || engine.commit_files(&of, &request)).await;
+        let (containers, of) = (self.clone(), container.clone());
+        let made = blocking(move || containers.commit_files(&of, &request)).await;
         if paused {
             // It may have been killed meanwhile.
             let _ = self.unpause(&container.id).await;
@@ -105,9 +112,7 @@ impl Engine {
         let definition = container.definition();
         let parent = self.images.find(&definition.image_id)?;
         let mut config = (*parent.config).clone();
-        apply_container_config(&mut config, &definition);
-        let changes = &request.changes;
-        apply_changes(&mut config.config, changes).map_err(image_error)?;
+        config.config = parse_container_config(&request.config)?;
         let given = |text: &String| (!text.is_empty()).then(|| text.clone());
         config.author = given(&request.author);
         config.comment = given(&request.message);
@@ -126,7 +131,7 @@ impl Engine {
         let mut layer = DiffStream::read(self, container)?;
         let id = self
             .images
-            .store
+            .store()
             .create(
                 Some(&parent.id),
                 config,
@@ -146,44 +151,6 @@ impl Engine {
     }
 }
 
-/// Changes the image's configuration to that of the container.
-fn apply_container_config(config: &mut ImageConfig, definition: &Definition) {
-    let (merged, spec) = (&definition.merged, &definition.spec);
-    let config = &mut config.config;
-    let list = |words: &Vec<String>| (!words.is_empty()).then(|| words.clone());
-    config.entrypoint = list(&merged.entrypoint);
-    config.cmd = list(&merged.cmd);
-    config.env.clone_from(&merged.env);
-    config.working_dir.clone_from(&merged.working_dir);
-    config.user.clone_from(&merged.user);
-    config.labels.clone_from(&merged.labels);
-    config.exposed_ports = merged
-        .exposed_ports
-        .iter()
-        .map(|port| (port.clone(), Empty {}))
-        .collect();
-    if !spec.stop_signal.is_empty() {
-        config.stop_signal.clone_from(&spec.stop_signal);
-    }
-    let anonymous = spec
-        .mounts
-        .iter()
-        .filter(|m| m.r#type == "volume" && m.source.is_empty());
-    config
-        .volumes
-        .extend(anonymous.map(|m| (m.target.clone(), Empty {})));
-    if let Some(check) = &spec.healthcheck {
-        config.healthcheck = Some(Healthcheck {
-            test: check.test.clone(),
-            interval: check.interval_nanos,
-            timeout: check.timeout_nanos,
-            start_period: check.start_period_nanos,
-            start_interval: check.start_interval_nanos,
-            retries: check.retries.into(),
-        });
-    }
-}
-
 /// The archive of a container's changes, written by a thread while it is read. A read fails if the thread failed.
 struct DiffStream {
     pipe: PipeReader,
@@ -191,14 +158,14 @@ struct DiffStream {
 }
 
 impl DiffStream {
-    fn read(engine: &Engine, container: &Container) -> Result<Self> {
+    fn read(containers: &Containers, container: &Container) -> Result<Self> {
         let (pipe, mut sink) = std::io::pipe().map_err(|e| EngineError::io("make a pipe", e))?;
-        let own = engine.user_changes(container)?;
+        let own = containers.user_changes(container)?;
         let leave_out: Vec<_> = base_layer::paths()
             .filter(|path| own.iter().all(|change| change.path != *path))
             .map(Path::to_owned)
             .collect();
-        let (storage, id) = (engine.storage.clone(), container.id.clone());
+        let (storage, id) = (containers.storage.clone(), container.id.clone());
         let writer = std::thread::spawn(move || storage.diff(&id, &leave_out, &mut sink));
         Ok(Self {
             pipe,

@@ -8,12 +8,12 @@ use creel_runtime::spec::NamespaceMode;
 
 use crate::blocking::blocking;
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::rootfs::base_layer;
 use crate::container::spec::namespaces::RemappedUsers;
-use crate::engine::Engine;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::network::{Attachment, addresses};
-use crate::volume::storage_error;
 
 pub(crate) struct RootfsAndNetwork {
     pub(crate) rootfs: PathBuf,
@@ -28,7 +28,7 @@ pub(crate) struct NetworkSetup {
     pub(crate) of: Option<Arc<Container>>,
 }
 
-impl Engine {
+impl Containers {
     /// Mounts the root file system and sets up the network, both at once. If this fails, the caller tears down.
     pub(crate) async fn set_up_rootfs_and_network(
         self: &Arc<Self>,
@@ -57,15 +57,15 @@ impl Engine {
     }
 
     async fn mount_rootfs(self: &Arc<Self>, container: &Container, remapped: bool) -> Result<PathBuf> {
-        let (engine, id) = (self.clone(), container.id.clone());
+        let (containers, id) = (self.clone(), container.id.clone());
         let (definition, place) = (container.definition(), self.runtime_paths(container).rootfs);
         let first = container.state().started_nanos == 0;
+        self.volumes.acquire(&definition.mounts, &id).await?;
         blocking(move || {
-            engine.volumes.acquire(&definition.mounts, &id)?;
-            let remap = engine.remap.as_ref().filter(|_| remapped);
+            let remap = containers.remap.as_ref().filter(|_| remapped);
             let rootfs = match remap {
-                Some(remap) => remap.mount(&*engine.storage, &id, &place)?,
-                None => engine.storage.mount(&id).map_err(storage_error)?,
+                Some(remap) => remap.mount(&*containers.storage, &id, &place)?,
+                None => containers.storage.mount(&id).map_err(storage_error)?,
             };
             if first {
                 base_layer::create_missing(&rootfs, remap.map(|remap| &remap.ids))
@@ -103,7 +103,7 @@ impl Engine {
         let mut request = self.attach_request(container)?;
         request.namespace = users.map(RemappedUsers::network).transpose()?.map(Netns::from_fd);
         if let Some(only) = request.networks.first()
-            && self.networks.find(&only.network)?.record.driver == "host"
+            && self.networks.find(&only.network)?.is_host()
         {
             return Ok(none(NamespaceMode::Host, None));
         }

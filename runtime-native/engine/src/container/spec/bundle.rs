@@ -7,8 +7,8 @@ use creel_runtime::Bundle;
 use creel_runtime::spec::SpecInput;
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::errors::runtime_error;
-use crate::engine::Engine;
 use crate::error::{EngineError, Result};
 
 /// The file in the state directory with the input from which the spec was built.
@@ -29,7 +29,7 @@ pub struct RuntimePaths {
     pub cgroup: String,
 }
 
-impl Engine {
+impl Containers {
     /// Writes the bundle into the state directory of a new run. Runtimes other than Creel's compile the seccomp policy
     /// themselves.
     pub(crate) fn write_bundle(

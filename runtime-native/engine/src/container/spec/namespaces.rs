@@ -9,9 +9,9 @@ use creel_runtime::spec::NamespaceMode;
 use creel_runtime::user_namespace::{IdMap, UserNamespace};
 
 use crate::container::Container;
+use crate::container::Containers;
 use crate::container::mounts::secrets;
 use crate::container::record::{Definition, Status};
-use crate::engine::Engine;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::ContainerSpec;
 
@@ -48,7 +48,7 @@ pub(crate) struct SharedNamespaces {
     pub(crate) shm: Option<PathBuf>,
 }
 
-impl Engine {
+impl Containers {
     /// The PID and IPC namespaces of a container, as they are now.
     pub(crate) fn shared_namespaces(&self, container: &Container) -> Result<SharedNamespaces> {
         let definition = container.definition();
@@ -73,7 +73,7 @@ impl Engine {
             "host" => Some(SHM.into()),
             "shareable" if !definition.has_mount(SHM) => Some(self.runtime_paths(container).shm_dir),
             mode => {
-                let giver = self.containers.find(mode.strip_prefix(CONTAINER)?).ok()?;
+                let giver = self.index.find(mode.strip_prefix(CONTAINER)?).ok()?;
                 self.joinable_shm(&giver)
             }
         }
@@ -95,7 +95,7 @@ impl Engine {
 
     /// Finds a container that has to run for another one to join it.
     pub(crate) fn running_container(&self, reference: &str) -> Result<Arc<Container>> {
-        let other = self.containers.find(reference)?;
+        let other = self.index.find(reference)?;
         match other.status() {
             Status::Running | Status::Paused => Ok(other),
             _ => Err(other.not_running()),
@@ -166,7 +166,7 @@ impl Engine {
             let Some(reference) = mode.strip_prefix(CONTAINER) else {
                 continue;
             };
-            let other = self.containers.find(reference).map_err(|error| {
+            let other = self.index.find(reference).map_err(|error| {
                 EngineError::invalid(format!("failed to join {name} namespace: {}", error.text))
             })?;
             if name == "IPC" && self.joinable_shm(&other).is_none() {
@@ -209,9 +209,9 @@ impl Engine {
     /// Waits until the containers that this one joins or links to have been restarted.
     pub(crate) async fn wait_for_others(&self, container: &Container) {
         let definition = container.definition();
-        let joined = joined_containers(&definition.spec).filter_map(|id| self.containers.find(id).ok());
+        let joined = joined_containers(&definition.spec).filter_map(|id| self.index.find(id).ok());
         let links = container.state().links;
-        let linked = links.iter().filter_map(|link| self.containers.linked(link));
+        let linked = links.iter().filter_map(|link| self.index.linked(link));
         for other in joined.chain(linked) {
             let mut watched = other.watch();
             let _ = tokio::time::timeout(

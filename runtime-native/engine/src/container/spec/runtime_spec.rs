@@ -69,7 +69,7 @@ pub fn build(definition: &Definition, run: &RunEnvironment<'_>, volumes: &Volume
         mode => own_or_host(mode),
     };
     let mut all_mounts = etc_mounts(definition, run.etc, run.dir);
-    let mut own_mounts = mounts::mount_inputs(&definition.mounts, volumes, run.subpaths)?;
+    let mut own_mounts = mounts::mount_inputs(definition, volumes, run.subpaths)?;
     if definition.build {
         // What a build mounts belongs to images or contexts, whose owners are those inside of containers.
         let binds = own_mounts.iter_mut().filter(|mount| mount.kind == "bind");

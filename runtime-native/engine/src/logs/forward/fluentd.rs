@@ -6,9 +6,10 @@ use rmp::encode::{write_array_len, write_ext_meta, write_map_len, write_sint, wr
 
 use super::address::{TlsFiles, host_and_port, split};
 use super::{Address, Batch, Destination, Encoder, Message, Origin};
+use crate::clock::parse_duration;
 use crate::error::{EngineError, Result};
 use crate::ids;
-use crate::option_values::{boolean, duration, size};
+use crate::option_values::{boolean, size};
 
 pub const OPTIONS: [&str; 10] = [
     "fluentd-address",
@@ -53,11 +54,11 @@ pub fn destination(options: &HashMap<String, String>, origin: Origin) -> Result<
     destination.connects_later = flag("fluentd-async")? || flag("fluentd-async-connect")?;
     destination.max_retries = value(options, "fluentd-max-retries", |text| text.parse().ok())?;
     for name in ["fluentd-async-reconnect-interval", "fluentd-retry-wait"] {
-        if let Some(wait) = value(options, name, duration)? {
+        if let Some(wait) = value(options, name, parse_duration)? {
             destination.retry_wait = wait;
         }
     }
-    if let Some(timeout) = value(options, "fluentd-write-timeout", duration)? {
+    if let Some(timeout) = value(options, "fluentd-write-timeout", parse_duration)? {
         destination.send_timeout = timeout;
     }
     if let Some(limit) = value(options, "fluentd-buffer-limit", |text| size(text, 1024))? {

@@ -21,7 +21,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { ContainerSpec } from "./container.ts";
-import { ClientSocket, Filter, ImageRef, RegistryAuth, RegistryOptions } from "./engine.ts";
+import { ClientSocket, ImageRef, RegistryAuth, RegistryOptions } from "./engine.ts";
 
 export const protobufPackage = "creel.engine.v1";
 
@@ -422,13 +422,33 @@ export interface ExportFilesRequest {
   maxMtimeSeconds: number;
 }
 
+/** A record must match one value of each field that has some. */
+export interface BuildCacheFilter {
+  /** regular expressions */
+  ids: string[];
+  kinds: string[];
+  descriptions: string[];
+  parents: string[];
+  inUse?: boolean | undefined;
+  shared?:
+    | boolean
+    | undefined;
+  /** since the epoch */
+  unusedSinceSeconds?: number | undefined;
+}
+
 export interface BuildDiskUsageRequest {
-  filters: Filter[];
+  /** of earlier releases; refused */
+  outdatedFilters: Buffer[];
+  filter: BuildCacheFilter | undefined;
 }
 
 export interface PruneBuildsRequest {
-  /** id, until, unused-for, type, description, inuse, shared, private; values as Docker's */
-  filters: Filter[];
+  /** of earlier releases; refused */
+  outdatedFilters: Buffer[];
+  filter:
+    | BuildCacheFilter
+    | undefined;
   /** also what images share */
   all: boolean;
   /** the least recently used go until no more than this is left; 0: all go */
@@ -5145,14 +5165,200 @@ export const ExportFilesRequest: MessageFns<ExportFilesRequest> = {
   },
 };
 
+function createBaseBuildCacheFilter(): BuildCacheFilter {
+  return {
+    ids: [],
+    kinds: [],
+    descriptions: [],
+    parents: [],
+    inUse: undefined,
+    shared: undefined,
+    unusedSinceSeconds: undefined,
+  };
+}
+
+export const BuildCacheFilter: MessageFns<BuildCacheFilter> = {
+  encode(message: BuildCacheFilter, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ids) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.kinds) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.descriptions) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.parents) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.inUse !== undefined) {
+      writer.uint32(40).bool(message.inUse);
+    }
+    if (message.shared !== undefined) {
+      writer.uint32(48).bool(message.shared);
+    }
+    if (message.unusedSinceSeconds !== undefined) {
+      writer.uint32(56).int64(message.unusedSinceSeconds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BuildCacheFilter {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBuildCacheFilter();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ids.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kinds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.descriptions.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.parents.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.inUse = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.shared = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.unusedSinceSeconds = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): BuildCacheFilter {
+    return {
+      ids: globalThis.Array.isArray(object?.ids) ? object.ids.map((e: any) => globalThis.String(e)) : [],
+      kinds: globalThis.Array.isArray(object?.kinds) ? object.kinds.map((e: any) => globalThis.String(e)) : [],
+      descriptions: globalThis.Array.isArray(object?.descriptions)
+        ? object.descriptions.map((e: any) => globalThis.String(e))
+        : [],
+      parents: globalThis.Array.isArray(object?.parents) ? object.parents.map((e: any) => globalThis.String(e)) : [],
+      inUse: isSet(object.inUse)
+        ? globalThis.Boolean(object.inUse)
+        : isSet(object.in_use)
+        ? globalThis.Boolean(object.in_use)
+        : undefined,
+      shared: isSet(object.shared) ? globalThis.Boolean(object.shared) : undefined,
+      unusedSinceSeconds: isSet(object.unusedSinceSeconds)
+        ? globalThis.Number(object.unusedSinceSeconds)
+        : isSet(object.unused_since_seconds)
+        ? globalThis.Number(object.unused_since_seconds)
+        : undefined,
+    };
+  },
+
+  toJSON(message: BuildCacheFilter): unknown {
+    const obj: any = {};
+    if (message.ids?.length) {
+      obj.ids = message.ids;
+    }
+    if (message.kinds?.length) {
+      obj.kinds = message.kinds;
+    }
+    if (message.descriptions?.length) {
+      obj.descriptions = message.descriptions;
+    }
+    if (message.parents?.length) {
+      obj.parents = message.parents;
+    }
+    if (message.inUse !== undefined) {
+      obj.inUse = message.inUse;
+    }
+    if (message.shared !== undefined) {
+      obj.shared = message.shared;
+    }
+    if (message.unusedSinceSeconds !== undefined) {
+      obj.unusedSinceSeconds = Math.round(message.unusedSinceSeconds);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<BuildCacheFilter>): BuildCacheFilter {
+    return BuildCacheFilter.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BuildCacheFilter>): BuildCacheFilter {
+    const message = createBaseBuildCacheFilter();
+    message.ids = object.ids?.map((e) => e) || [];
+    message.kinds = object.kinds?.map((e) => e) || [];
+    message.descriptions = object.descriptions?.map((e) => e) || [];
+    message.parents = object.parents?.map((e) => e) || [];
+    message.inUse = object.inUse ?? undefined;
+    message.shared = object.shared ?? undefined;
+    message.unusedSinceSeconds = object.unusedSinceSeconds ?? undefined;
+    return message;
+  },
+};
+
 function createBaseBuildDiskUsageRequest(): BuildDiskUsageRequest {
-  return { filters: [] };
+  return { outdatedFilters: [], filter: undefined };
 }
 
 export const BuildDiskUsageRequest: MessageFns<BuildDiskUsageRequest> = {
   encode(message: BuildDiskUsageRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.filters) {
-      Filter.encode(v!, writer.uint32(10).fork()).join();
+    for (const v of message.outdatedFilters) {
+      writer.uint32(10).bytes(v!);
+    }
+    if (message.filter !== undefined) {
+      BuildCacheFilter.encode(message.filter, writer.uint32(282).fork()).join();
     }
     return writer;
   },
@@ -5175,7 +5381,15 @@ export const BuildDiskUsageRequest: MessageFns<BuildDiskUsageRequest> = {
               break;
             }
 
-            message.filters.push(Filter.decode(reader, reader.uint32()));
+            message.outdatedFilters.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.filter = BuildCacheFilter.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -5192,14 +5406,22 @@ export const BuildDiskUsageRequest: MessageFns<BuildDiskUsageRequest> = {
 
   fromJSON(object: any): BuildDiskUsageRequest {
     return {
-      filters: globalThis.Array.isArray(object?.filters) ? object.filters.map((e: any) => Filter.fromJSON(e)) : [],
+      outdatedFilters: globalThis.Array.isArray(object?.outdatedFilters)
+        ? object.outdatedFilters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : globalThis.Array.isArray(object?.outdated_filters)
+        ? object.outdated_filters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : [],
+      filter: isSet(object.filter) ? BuildCacheFilter.fromJSON(object.filter) : undefined,
     };
   },
 
   toJSON(message: BuildDiskUsageRequest): unknown {
     const obj: any = {};
-    if (message.filters?.length) {
-      obj.filters = message.filters.map((e) => Filter.toJSON(e));
+    if (message.outdatedFilters?.length) {
+      obj.outdatedFilters = message.outdatedFilters.map((e) => base64FromBytes(e));
+    }
+    if (message.filter !== undefined) {
+      obj.filter = BuildCacheFilter.toJSON(message.filter);
     }
     return obj;
   },
@@ -5209,19 +5431,25 @@ export const BuildDiskUsageRequest: MessageFns<BuildDiskUsageRequest> = {
   },
   fromPartial(object: DeepPartial<BuildDiskUsageRequest>): BuildDiskUsageRequest {
     const message = createBaseBuildDiskUsageRequest();
-    message.filters = object.filters?.map((e) => Filter.fromPartial(e)) || [];
+    message.outdatedFilters = object.outdatedFilters?.map((e) => e) || [];
+    message.filter = (object.filter !== undefined && object.filter !== null)
+      ? BuildCacheFilter.fromPartial(object.filter)
+      : undefined;
     return message;
   },
 };
 
 function createBasePruneBuildsRequest(): PruneBuildsRequest {
-  return { filters: [], all: false, keepBytes: 0 };
+  return { outdatedFilters: [], filter: undefined, all: false, keepBytes: 0 };
 }
 
 export const PruneBuildsRequest: MessageFns<PruneBuildsRequest> = {
   encode(message: PruneBuildsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.filters) {
-      Filter.encode(v!, writer.uint32(10).fork()).join();
+    for (const v of message.outdatedFilters) {
+      writer.uint32(10).bytes(v!);
+    }
+    if (message.filter !== undefined) {
+      BuildCacheFilter.encode(message.filter, writer.uint32(282).fork()).join();
     }
     if (message.all !== false) {
       writer.uint32(16).bool(message.all);
@@ -5250,7 +5478,15 @@ export const PruneBuildsRequest: MessageFns<PruneBuildsRequest> = {
               break;
             }
 
-            message.filters.push(Filter.decode(reader, reader.uint32()));
+            message.outdatedFilters.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.filter = BuildCacheFilter.decode(reader, reader.uint32());
             continue;
           }
           case 2: {
@@ -5283,7 +5519,12 @@ export const PruneBuildsRequest: MessageFns<PruneBuildsRequest> = {
 
   fromJSON(object: any): PruneBuildsRequest {
     return {
-      filters: globalThis.Array.isArray(object?.filters) ? object.filters.map((e: any) => Filter.fromJSON(e)) : [],
+      outdatedFilters: globalThis.Array.isArray(object?.outdatedFilters)
+        ? object.outdatedFilters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : globalThis.Array.isArray(object?.outdated_filters)
+        ? object.outdated_filters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : [],
+      filter: isSet(object.filter) ? BuildCacheFilter.fromJSON(object.filter) : undefined,
       all: isSet(object.all) ? globalThis.Boolean(object.all) : false,
       keepBytes: isSet(object.keepBytes)
         ? globalThis.Number(object.keepBytes)
@@ -5295,8 +5536,11 @@ export const PruneBuildsRequest: MessageFns<PruneBuildsRequest> = {
 
   toJSON(message: PruneBuildsRequest): unknown {
     const obj: any = {};
-    if (message.filters?.length) {
-      obj.filters = message.filters.map((e) => Filter.toJSON(e));
+    if (message.outdatedFilters?.length) {
+      obj.outdatedFilters = message.outdatedFilters.map((e) => base64FromBytes(e));
+    }
+    if (message.filter !== undefined) {
+      obj.filter = BuildCacheFilter.toJSON(message.filter);
     }
     if (message.all !== false) {
       obj.all = message.all;
@@ -5312,7 +5556,10 @@ export const PruneBuildsRequest: MessageFns<PruneBuildsRequest> = {
   },
   fromPartial(object: DeepPartial<PruneBuildsRequest>): PruneBuildsRequest {
     const message = createBasePruneBuildsRequest();
-    message.filters = object.filters?.map((e) => Filter.fromPartial(e)) || [];
+    message.outdatedFilters = object.outdatedFilters?.map((e) => e) || [];
+    message.filter = (object.filter !== undefined && object.filter !== null)
+      ? BuildCacheFilter.fromPartial(object.filter)
+      : undefined;
     message.all = object.all ?? false;
     message.keepBytes = object.keepBytes ?? 0;
     return message;

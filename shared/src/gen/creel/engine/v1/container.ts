@@ -208,6 +208,8 @@ export interface Mount {
   readOnlyNonRecursive: boolean;
   /** bind: fail where the mounts below cannot be made read-only */
   readOnlyForceRecursive: boolean;
+  /** in `Container.mounts` alone, where `source` is a path */
+  volumeName: string;
 }
 
 export interface Mount_VolumeOptionsEntry {
@@ -686,10 +688,10 @@ export interface CommitRequest {
   tag: string;
   author: string;
   message: string;
-  /** Dockerfile instructions */
-  changes: string[];
   /** while its files are read */
   pause: boolean;
+  /** the object `config` of the new image's configuration, in JSON; earlier releases send none, and are refused */
+  config: Buffer;
 }
 
 export interface UpdateRequest {
@@ -2434,6 +2436,7 @@ function createBaseMount(): Mount {
     nonRecursive: false,
     readOnlyNonRecursive: false,
     readOnlyForceRecursive: false,
+    volumeName: "",
   };
 }
 
@@ -2489,6 +2492,9 @@ export const Mount: MessageFns<Mount> = {
     }
     if (message.readOnlyForceRecursive !== false) {
       writer.uint32(136).bool(message.readOnlyForceRecursive);
+    }
+    if (message.volumeName !== "") {
+      writer.uint32(282).string(message.volumeName);
     }
     return writer;
   },
@@ -2648,6 +2654,14 @@ export const Mount: MessageFns<Mount> = {
             message.readOnlyForceRecursive = reader.bool();
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.volumeName = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2771,6 +2785,11 @@ export const Mount: MessageFns<Mount> = {
         : isSet(object.read_only_force_recursive)
         ? globalThis.Boolean(object.read_only_force_recursive)
         : false,
+      volumeName: isSet(object.volumeName)
+        ? globalThis.String(object.volumeName)
+        : isSet(object.volume_name)
+        ? globalThis.String(object.volume_name)
+        : "",
     };
   },
 
@@ -2839,6 +2858,9 @@ export const Mount: MessageFns<Mount> = {
     if (message.readOnlyForceRecursive !== false) {
       obj.readOnlyForceRecursive = message.readOnlyForceRecursive;
     }
+    if (message.volumeName !== "") {
+      obj.volumeName = message.volumeName;
+    }
     return obj;
   },
 
@@ -2880,6 +2902,7 @@ export const Mount: MessageFns<Mount> = {
     message.nonRecursive = object.nonRecursive ?? false;
     message.readOnlyNonRecursive = object.readOnlyNonRecursive ?? false;
     message.readOnlyForceRecursive = object.readOnlyForceRecursive ?? false;
+    message.volumeName = object.volumeName ?? "";
     return message;
   },
 };
@@ -10138,7 +10161,7 @@ export const WriteArchiveRequest: MessageFns<WriteArchiveRequest> = {
 };
 
 function createBaseCommitRequest(): CommitRequest {
-  return { id: "", repo: "", tag: "", author: "", message: "", changes: [], pause: false };
+  return { id: "", repo: "", tag: "", author: "", message: "", pause: false, config: Buffer.alloc(0) };
 }
 
 export const CommitRequest: MessageFns<CommitRequest> = {
@@ -10158,11 +10181,11 @@ export const CommitRequest: MessageFns<CommitRequest> = {
     if (message.message !== "") {
       writer.uint32(42).string(message.message);
     }
-    for (const v of message.changes) {
-      writer.uint32(50).string(v!);
-    }
     if (message.pause !== false) {
       writer.uint32(56).bool(message.pause);
+    }
+    if (message.config.length !== 0) {
+      writer.uint32(282).bytes(message.config);
     }
     return writer;
   },
@@ -10220,20 +10243,20 @@ export const CommitRequest: MessageFns<CommitRequest> = {
             message.message = reader.string();
             continue;
           }
-          case 6: {
-            if (tag !== 50) {
-              break;
-            }
-
-            message.changes.push(reader.string());
-            continue;
-          }
           case 7: {
             if (tag !== 56) {
               break;
             }
 
             message.pause = reader.bool();
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.config = Buffer.from(reader.bytes());
             continue;
           }
         }
@@ -10255,8 +10278,8 @@ export const CommitRequest: MessageFns<CommitRequest> = {
       tag: isSet(object.tag) ? globalThis.String(object.tag) : "",
       author: isSet(object.author) ? globalThis.String(object.author) : "",
       message: isSet(object.message) ? globalThis.String(object.message) : "",
-      changes: globalThis.Array.isArray(object?.changes) ? object.changes.map((e: any) => globalThis.String(e)) : [],
       pause: isSet(object.pause) ? globalThis.Boolean(object.pause) : false,
+      config: isSet(object.config) ? Buffer.from(bytesFromBase64(object.config)) : Buffer.alloc(0),
     };
   },
 
@@ -10277,11 +10300,11 @@ export const CommitRequest: MessageFns<CommitRequest> = {
     if (message.message !== "") {
       obj.message = message.message;
     }
-    if (message.changes?.length) {
-      obj.changes = message.changes;
-    }
     if (message.pause !== false) {
       obj.pause = message.pause;
+    }
+    if (message.config.length !== 0) {
+      obj.config = base64FromBytes(message.config);
     }
     return obj;
   },
@@ -10296,8 +10319,8 @@ export const CommitRequest: MessageFns<CommitRequest> = {
     message.tag = object.tag ?? "";
     message.author = object.author ?? "";
     message.message = object.message ?? "";
-    message.changes = object.changes?.map((e) => e) || [];
     message.pause = object.pause ?? false;
+    message.config = object.config ?? Buffer.alloc(0);
     return message;
   },
 };

@@ -171,6 +171,12 @@ export interface ClientSocket {
   inode: number;
 }
 
+export interface SocketPeer {
+  uid: number;
+  /** 0: in a PID namespace that the engine does not see */
+  pid: number;
+}
+
 export interface WaitUntilReadRequest {
   socket: ClientSocket | undefined;
   timeoutMillis: number;
@@ -192,10 +198,12 @@ export interface ImportRequest {
   repo: string;
   tag: string;
   message: string;
-  /** Dockerfile instructions */
-  changes: string[];
+  /** of earlier releases; refused */
+  outdatedChanges: string[];
   /** "os/arch[/variant]" or empty for the node's */
   platform: string;
+  /** the object `config` of the image's configuration, in JSON; empty: none */
+  config: Buffer;
 }
 
 export interface DownloadRequest {
@@ -240,14 +248,31 @@ export interface ProgressDone {
 
 export interface ListImagesRequest {
   all: boolean;
-  filters: Filter[];
+  /** of earlier releases; refused */
+  outdatedFilters: Buffer[];
+  filter:
+    | ImageFilter
+    | undefined;
   /** also what the images take on disk */
   sizes: boolean;
 }
 
-export interface Filter {
-  key: string;
-  values: string[];
+/** An image must match one value of each field that has some, but every label. */
+export interface ImageFilter {
+  /** patterns: app, app:1.*, reg.example/* /app */
+  references: string[];
+  dangling?:
+    | boolean
+    | undefined;
+  /** NAME or NAME=VALUE */
+  labels: string[];
+  withoutLabels: string[];
+  /** images that were created later than it */
+  before: string[];
+  /** images that were created earlier than it */
+  since: string[];
+  /** since the epoch: it was created before */
+  untilSeconds?: number | undefined;
 }
 
 export interface ListImagesReply {
@@ -363,7 +388,9 @@ export interface RemoveImageReply {
 export interface PruneImagesRequest {
   /** also tagged ones that no container uses */
   all: boolean;
-  filters: Filter[];
+  /** of earlier releases; refused */
+  outdatedFilters: Buffer[];
+  filter: ImageFilter | undefined;
 }
 
 export interface CollectImagesRequest {
@@ -1840,6 +1867,91 @@ export const ClientSocket: MessageFns<ClientSocket> = {
   },
 };
 
+function createBaseSocketPeer(): SocketPeer {
+  return { uid: 0, pid: 0 };
+}
+
+export const SocketPeer: MessageFns<SocketPeer> = {
+  encode(message: SocketPeer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.uid !== 0) {
+      writer.uint32(8).uint32(message.uid);
+    }
+    if (message.pid !== 0) {
+      writer.uint32(16).int32(message.pid);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SocketPeer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSocketPeer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.uid = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.pid = reader.int32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): SocketPeer {
+    return {
+      uid: isSet(object.uid) ? globalThis.Number(object.uid) : 0,
+      pid: isSet(object.pid) ? globalThis.Number(object.pid) : 0,
+    };
+  },
+
+  toJSON(message: SocketPeer): unknown {
+    const obj: any = {};
+    if (message.uid !== 0) {
+      obj.uid = Math.round(message.uid);
+    }
+    if (message.pid !== 0) {
+      obj.pid = Math.round(message.pid);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<SocketPeer>): SocketPeer {
+    return SocketPeer.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SocketPeer>): SocketPeer {
+    const message = createBaseSocketPeer();
+    message.uid = object.uid ?? 0;
+    message.pid = object.pid ?? 0;
+    return message;
+  },
+};
+
 function createBaseWaitUntilReadRequest(): WaitUntilReadRequest {
   return { socket: undefined, timeoutMillis: 0 };
 }
@@ -2118,7 +2230,7 @@ export const LoadRequest: MessageFns<LoadRequest> = {
 };
 
 function createBaseImportRequest(): ImportRequest {
-  return { repo: "", tag: "", message: "", changes: [], platform: "" };
+  return { repo: "", tag: "", message: "", outdatedChanges: [], platform: "", config: Buffer.alloc(0) };
 }
 
 export const ImportRequest: MessageFns<ImportRequest> = {
@@ -2132,11 +2244,14 @@ export const ImportRequest: MessageFns<ImportRequest> = {
     if (message.message !== "") {
       writer.uint32(26).string(message.message);
     }
-    for (const v of message.changes) {
+    for (const v of message.outdatedChanges) {
       writer.uint32(34).string(v!);
     }
     if (message.platform !== "") {
       writer.uint32(42).string(message.platform);
+    }
+    if (message.config.length !== 0) {
+      writer.uint32(282).bytes(message.config);
     }
     return writer;
   },
@@ -2183,7 +2298,7 @@ export const ImportRequest: MessageFns<ImportRequest> = {
               break;
             }
 
-            message.changes.push(reader.string());
+            message.outdatedChanges.push(reader.string());
             continue;
           }
           case 5: {
@@ -2192,6 +2307,14 @@ export const ImportRequest: MessageFns<ImportRequest> = {
             }
 
             message.platform = reader.string();
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.config = Buffer.from(reader.bytes());
             continue;
           }
         }
@@ -2211,8 +2334,13 @@ export const ImportRequest: MessageFns<ImportRequest> = {
       repo: isSet(object.repo) ? globalThis.String(object.repo) : "",
       tag: isSet(object.tag) ? globalThis.String(object.tag) : "",
       message: isSet(object.message) ? globalThis.String(object.message) : "",
-      changes: globalThis.Array.isArray(object?.changes) ? object.changes.map((e: any) => globalThis.String(e)) : [],
+      outdatedChanges: globalThis.Array.isArray(object?.outdatedChanges)
+        ? object.outdatedChanges.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.outdated_changes)
+        ? object.outdated_changes.map((e: any) => globalThis.String(e))
+        : [],
       platform: isSet(object.platform) ? globalThis.String(object.platform) : "",
+      config: isSet(object.config) ? Buffer.from(bytesFromBase64(object.config)) : Buffer.alloc(0),
     };
   },
 
@@ -2227,11 +2355,14 @@ export const ImportRequest: MessageFns<ImportRequest> = {
     if (message.message !== "") {
       obj.message = message.message;
     }
-    if (message.changes?.length) {
-      obj.changes = message.changes;
+    if (message.outdatedChanges?.length) {
+      obj.outdatedChanges = message.outdatedChanges;
     }
     if (message.platform !== "") {
       obj.platform = message.platform;
+    }
+    if (message.config.length !== 0) {
+      obj.config = base64FromBytes(message.config);
     }
     return obj;
   },
@@ -2244,8 +2375,9 @@ export const ImportRequest: MessageFns<ImportRequest> = {
     message.repo = object.repo ?? "";
     message.tag = object.tag ?? "";
     message.message = object.message ?? "";
-    message.changes = object.changes?.map((e) => e) || [];
+    message.outdatedChanges = object.outdatedChanges?.map((e) => e) || [];
     message.platform = object.platform ?? "";
+    message.config = object.config ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -2766,7 +2898,7 @@ export const ProgressDone: MessageFns<ProgressDone> = {
 };
 
 function createBaseListImagesRequest(): ListImagesRequest {
-  return { all: false, filters: [], sizes: false };
+  return { all: false, outdatedFilters: [], filter: undefined, sizes: false };
 }
 
 export const ListImagesRequest: MessageFns<ListImagesRequest> = {
@@ -2774,8 +2906,11 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
     if (message.all !== false) {
       writer.uint32(8).bool(message.all);
     }
-    for (const v of message.filters) {
-      Filter.encode(v!, writer.uint32(18).fork()).join();
+    for (const v of message.outdatedFilters) {
+      writer.uint32(18).bytes(v!);
+    }
+    if (message.filter !== undefined) {
+      ImageFilter.encode(message.filter, writer.uint32(282).fork()).join();
     }
     if (message.sizes !== false) {
       writer.uint32(24).bool(message.sizes);
@@ -2809,7 +2944,15 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
               break;
             }
 
-            message.filters.push(Filter.decode(reader, reader.uint32()));
+            message.outdatedFilters.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.filter = ImageFilter.decode(reader, reader.uint32());
             continue;
           }
           case 3: {
@@ -2835,7 +2978,12 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
   fromJSON(object: any): ListImagesRequest {
     return {
       all: isSet(object.all) ? globalThis.Boolean(object.all) : false,
-      filters: globalThis.Array.isArray(object?.filters) ? object.filters.map((e: any) => Filter.fromJSON(e)) : [],
+      outdatedFilters: globalThis.Array.isArray(object?.outdatedFilters)
+        ? object.outdatedFilters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : globalThis.Array.isArray(object?.outdated_filters)
+        ? object.outdated_filters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : [],
+      filter: isSet(object.filter) ? ImageFilter.fromJSON(object.filter) : undefined,
       sizes: isSet(object.sizes) ? globalThis.Boolean(object.sizes) : false,
     };
   },
@@ -2845,8 +2993,11 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
     if (message.all !== false) {
       obj.all = message.all;
     }
-    if (message.filters?.length) {
-      obj.filters = message.filters.map((e) => Filter.toJSON(e));
+    if (message.outdatedFilters?.length) {
+      obj.outdatedFilters = message.outdatedFilters.map((e) => base64FromBytes(e));
+    }
+    if (message.filter !== undefined) {
+      obj.filter = ImageFilter.toJSON(message.filter);
     }
     if (message.sizes !== false) {
       obj.sizes = message.sizes;
@@ -2860,28 +3011,54 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
   fromPartial(object: DeepPartial<ListImagesRequest>): ListImagesRequest {
     const message = createBaseListImagesRequest();
     message.all = object.all ?? false;
-    message.filters = object.filters?.map((e) => Filter.fromPartial(e)) || [];
+    message.outdatedFilters = object.outdatedFilters?.map((e) => e) || [];
+    message.filter = (object.filter !== undefined && object.filter !== null)
+      ? ImageFilter.fromPartial(object.filter)
+      : undefined;
     message.sizes = object.sizes ?? false;
     return message;
   },
 };
 
-function createBaseFilter(): Filter {
-  return { key: "", values: [] };
+function createBaseImageFilter(): ImageFilter {
+  return {
+    references: [],
+    dangling: undefined,
+    labels: [],
+    withoutLabels: [],
+    before: [],
+    since: [],
+    untilSeconds: undefined,
+  };
 }
 
-export const Filter: MessageFns<Filter> = {
-  encode(message: Filter, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.key !== "") {
-      writer.uint32(10).string(message.key);
+export const ImageFilter: MessageFns<ImageFilter> = {
+  encode(message: ImageFilter, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.references) {
+      writer.uint32(10).string(v!);
     }
-    for (const v of message.values) {
-      writer.uint32(18).string(v!);
+    if (message.dangling !== undefined) {
+      writer.uint32(16).bool(message.dangling);
+    }
+    for (const v of message.labels) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.withoutLabels) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.before) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.since) {
+      writer.uint32(50).string(v!);
+    }
+    if (message.untilSeconds !== undefined) {
+      writer.uint32(56).int64(message.untilSeconds);
     }
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): Filter {
+  decode(input: BinaryReader | Uint8Array, length?: number): ImageFilter {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -2890,7 +3067,7 @@ export const Filter: MessageFns<Filter> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseFilter();
+      const message = createBaseImageFilter();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -2899,15 +3076,55 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.key = reader.string();
+            message.references.push(reader.string());
             continue;
           }
           case 2: {
-            if (tag !== 18) {
+            if (tag !== 16) {
               break;
             }
 
-            message.values.push(reader.string());
+            message.dangling = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.labels.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.withoutLabels.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.before.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.since.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.untilSeconds = longToNumber(reader.int64());
             continue;
           }
         }
@@ -2922,31 +3139,66 @@ export const Filter: MessageFns<Filter> = {
     }
   },
 
-  fromJSON(object: any): Filter {
+  fromJSON(object: any): ImageFilter {
     return {
-      key: isSet(object.key) ? globalThis.String(object.key) : "",
-      values: globalThis.Array.isArray(object?.values) ? object.values.map((e: any) => globalThis.String(e)) : [],
+      references: globalThis.Array.isArray(object?.references)
+        ? object.references.map((e: any) => globalThis.String(e))
+        : [],
+      dangling: isSet(object.dangling) ? globalThis.Boolean(object.dangling) : undefined,
+      labels: globalThis.Array.isArray(object?.labels) ? object.labels.map((e: any) => globalThis.String(e)) : [],
+      withoutLabels: globalThis.Array.isArray(object?.withoutLabels)
+        ? object.withoutLabels.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.without_labels)
+        ? object.without_labels.map((e: any) => globalThis.String(e))
+        : [],
+      before: globalThis.Array.isArray(object?.before) ? object.before.map((e: any) => globalThis.String(e)) : [],
+      since: globalThis.Array.isArray(object?.since) ? object.since.map((e: any) => globalThis.String(e)) : [],
+      untilSeconds: isSet(object.untilSeconds)
+        ? globalThis.Number(object.untilSeconds)
+        : isSet(object.until_seconds)
+        ? globalThis.Number(object.until_seconds)
+        : undefined,
     };
   },
 
-  toJSON(message: Filter): unknown {
+  toJSON(message: ImageFilter): unknown {
     const obj: any = {};
-    if (message.key !== "") {
-      obj.key = message.key;
+    if (message.references?.length) {
+      obj.references = message.references;
     }
-    if (message.values?.length) {
-      obj.values = message.values;
+    if (message.dangling !== undefined) {
+      obj.dangling = message.dangling;
+    }
+    if (message.labels?.length) {
+      obj.labels = message.labels;
+    }
+    if (message.withoutLabels?.length) {
+      obj.withoutLabels = message.withoutLabels;
+    }
+    if (message.before?.length) {
+      obj.before = message.before;
+    }
+    if (message.since?.length) {
+      obj.since = message.since;
+    }
+    if (message.untilSeconds !== undefined) {
+      obj.untilSeconds = Math.round(message.untilSeconds);
     }
     return obj;
   },
 
-  create(base?: DeepPartial<Filter>): Filter {
-    return Filter.fromPartial(base ?? {});
+  create(base?: DeepPartial<ImageFilter>): ImageFilter {
+    return ImageFilter.fromPartial(base ?? {});
   },
-  fromPartial(object: DeepPartial<Filter>): Filter {
-    const message = createBaseFilter();
-    message.key = object.key ?? "";
-    message.values = object.values?.map((e) => e) || [];
+  fromPartial(object: DeepPartial<ImageFilter>): ImageFilter {
+    const message = createBaseImageFilter();
+    message.references = object.references?.map((e) => e) || [];
+    message.dangling = object.dangling ?? undefined;
+    message.labels = object.labels?.map((e) => e) || [];
+    message.withoutLabels = object.withoutLabels?.map((e) => e) || [];
+    message.before = object.before?.map((e) => e) || [];
+    message.since = object.since?.map((e) => e) || [];
+    message.untilSeconds = object.untilSeconds ?? undefined;
     return message;
   },
 };
@@ -4736,7 +4988,7 @@ export const RemoveImageReply: MessageFns<RemoveImageReply> = {
 };
 
 function createBasePruneImagesRequest(): PruneImagesRequest {
-  return { all: false, filters: [] };
+  return { all: false, outdatedFilters: [], filter: undefined };
 }
 
 export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
@@ -4744,8 +4996,11 @@ export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
     if (message.all !== false) {
       writer.uint32(8).bool(message.all);
     }
-    for (const v of message.filters) {
-      Filter.encode(v!, writer.uint32(18).fork()).join();
+    for (const v of message.outdatedFilters) {
+      writer.uint32(18).bytes(v!);
+    }
+    if (message.filter !== undefined) {
+      ImageFilter.encode(message.filter, writer.uint32(282).fork()).join();
     }
     return writer;
   },
@@ -4776,7 +5031,15 @@ export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
               break;
             }
 
-            message.filters.push(Filter.decode(reader, reader.uint32()));
+            message.outdatedFilters.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.filter = ImageFilter.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -4794,7 +5057,12 @@ export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
   fromJSON(object: any): PruneImagesRequest {
     return {
       all: isSet(object.all) ? globalThis.Boolean(object.all) : false,
-      filters: globalThis.Array.isArray(object?.filters) ? object.filters.map((e: any) => Filter.fromJSON(e)) : [],
+      outdatedFilters: globalThis.Array.isArray(object?.outdatedFilters)
+        ? object.outdatedFilters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : globalThis.Array.isArray(object?.outdated_filters)
+        ? object.outdated_filters.map((e: any) => Buffer.from(bytesFromBase64(e)))
+        : [],
+      filter: isSet(object.filter) ? ImageFilter.fromJSON(object.filter) : undefined,
     };
   },
 
@@ -4803,8 +5071,11 @@ export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
     if (message.all !== false) {
       obj.all = message.all;
     }
-    if (message.filters?.length) {
-      obj.filters = message.filters.map((e) => Filter.toJSON(e));
+    if (message.outdatedFilters?.length) {
+      obj.outdatedFilters = message.outdatedFilters.map((e) => base64FromBytes(e));
+    }
+    if (message.filter !== undefined) {
+      obj.filter = ImageFilter.toJSON(message.filter);
     }
     return obj;
   },
@@ -4815,7 +5086,10 @@ export const PruneImagesRequest: MessageFns<PruneImagesRequest> = {
   fromPartial(object: DeepPartial<PruneImagesRequest>): PruneImagesRequest {
     const message = createBasePruneImagesRequest();
     message.all = object.all ?? false;
-    message.filters = object.filters?.map((e) => Filter.fromPartial(e)) || [];
+    message.outdatedFilters = object.outdatedFilters?.map((e) => e) || [];
+    message.filter = (object.filter !== undefined && object.filter !== null)
+      ? ImageFilter.fromPartial(object.filter)
+      : undefined;
     return message;
   },
 };
@@ -8021,6 +8295,16 @@ export const EngineService = {
     responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
     responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
   },
+  /** Who has connected to one of the caller's UNIX sockets. */
+  peerOf: {
+    path: "/creel.engine.v1.Engine/PeerOf" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ClientSocket): Buffer => Buffer.from(ClientSocket.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ClientSocket => ClientSocket.decode(value),
+    responseSerialize: (value: SocketPeer): Buffer => Buffer.from(SocketPeer.encode(value).finish()),
+    responseDeserialize: (value: Buffer): SocketPeer => SocketPeer.decode(value),
+  },
 } as const;
 
 export interface EngineServer extends UntypedServiceImplementation {
@@ -8033,6 +8317,8 @@ export interface EngineServer extends UntypedServiceImplementation {
   setLogLevel: handleUnaryCall<SetLogLevelRequest, Empty>;
   /** Returns when the peer of one of the caller's UNIX sockets has read all that was sent to it, or at the time limit. */
   waitUntilRead: handleUnaryCall<WaitUntilReadRequest, Empty>;
+  /** Who has connected to one of the caller's UNIX sockets. */
+  peerOf: handleUnaryCall<ClientSocket, SocketPeer>;
 }
 
 export interface EngineClient extends Client {
@@ -8098,6 +8384,19 @@ export interface EngineClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  /** Who has connected to one of the caller's UNIX sockets. */
+  peerOf(request: ClientSocket, callback: (error: ServiceError | null, response: SocketPeer) => void): ClientUnaryCall;
+  peerOf(
+    request: ClientSocket,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: SocketPeer) => void,
+  ): ClientUnaryCall;
+  peerOf(
+    request: ClientSocket,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: SocketPeer) => void,
   ): ClientUnaryCall;
 }
 

@@ -10,7 +10,7 @@ use crate::ids;
 
 /// The containers of the node and the names in use.
 #[derive(Default)]
-pub struct Registry {
+pub struct ContainerIndex {
     inner: RwLock<Inner>,
 }
 
@@ -20,7 +20,7 @@ struct Inner {
     names: HashMap<String, String>,
 }
 
-impl Registry {
+impl ContainerIndex {
     /// Reserves `name` for the container `id`. An empty name stands for a random one.
     pub fn reserve(&self, name: &str, id: &str) -> Result<String> {
         let mut inner = self.inner.write().expect("no panic while locked");

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use crate::clock::now_nanos;
+use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 use crate::ids::random_hex;
-use crate::volume::storage_error;
 use crate::write_file::write_file;
 
 const RECORD: &str = "record.json";
@@ -50,7 +50,7 @@ impl Sharing {
 
 /// What is recorded of a directory.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct KeptRecord {
+pub(super) struct DirectoryRecord {
     /// Who asks for the same key gets the same files.
     pub key: String,
     pub kind: String,
@@ -61,27 +61,27 @@ pub(super) struct KeptRecord {
 }
 
 struct Entry {
-    record: KeptRecord,
+    record: DirectoryRecord,
     users: usize,
     sharing: Sharing,
 }
 
 /// All directories of one kind.
-pub(super) struct KeptDirectories {
+pub(super) struct CacheDirectories {
     root: PathBuf,
     entries: Mutex<BTreeMap<String, Entry>>,
     released: Notify,
 }
 
 /// A directory in use, until this is dropped.
-pub(super) struct KeptDirectory {
-    owner: Arc<KeptDirectories>,
+pub(super) struct CacheDirectory {
+    owner: Arc<CacheDirectories>,
     id: String,
     /// Whether it has just been created.
     pub(super) is_new: bool,
 }
 
-impl KeptDirectories {
+impl CacheDirectories {
     /// Opens the directories below `root`. Incomplete ones are deleted.
     pub(super) fn open(root: &Path) -> Result<Self> {
         let failed = |e| EngineError::io(format_args!("prepare {}", root.display()), e);
@@ -120,7 +120,7 @@ impl KeptDirectories {
         sharing: Sharing,
         kind: &str,
         description: &str,
-    ) -> Result<KeptDirectory> {
+    ) -> Result<CacheDirectory> {
         loop {
             let mut released = std::pin::pin!(self.released.notified());
             released.as_mut().enable();
@@ -137,7 +137,7 @@ impl KeptDirectories {
         sharing: Sharing,
         kind: &str,
         description: &str,
-    ) -> Result<Option<KeptDirectory>> {
+    ) -> Result<Option<CacheDirectory>> {
         let mut entries = self.lock();
         let with_key = |entry: &Entry| entry.record.key == key;
         let free = |entry: &Entry| {
@@ -150,7 +150,7 @@ impl KeptDirectories {
             entry.sharing = sharing;
             entry.record.uses += 1;
             entry.record.last_used_nanos = now_nanos();
-            return Ok(Some(KeptDirectory {
+            return Ok(Some(CacheDirectory {
                 owner: self.clone(),
                 id: id.clone(),
                 is_new: false,
@@ -167,7 +167,7 @@ impl KeptDirectories {
         }
         let id = random_hex(13)[..25].to_owned();
         let now = now_nanos();
-        let record = KeptRecord {
+        let record = DirectoryRecord {
             key: key.to_owned(),
             kind: kind.to_owned(),
             description: description.to_owned(),
@@ -185,21 +185,21 @@ impl KeptDirectories {
             sharing,
         };
         entries.insert(id.clone(), entry);
-        Ok(Some(KeptDirectory {
+        Ok(Some(CacheDirectory {
             owner: self.clone(),
             id,
             is_new: true,
         }))
     }
 
-    fn save(&self, id: &str, record: &KeptRecord) -> Result<()> {
+    fn save(&self, id: &str, record: &DirectoryRecord) -> Result<()> {
         let json =
             serde_json::to_vec(record).map_err(|e| EngineError::internal(format!("encode {RECORD}: {e}")))?;
         write_file(&self.root.join(id).join(RECORD), &json, false)
     }
 
     /// All directories with their ids, records, sizes in bytes, and whether they are in use. Blocks.
-    pub(super) fn list(&self) -> Vec<(String, KeptRecord, u64, bool)> {
+    pub(super) fn list(&self) -> Vec<(String, DirectoryRecord, u64, bool)> {
         let entries = self.lock();
         let known: Vec<_> = (entries.iter())
             .map(|(id, entry)| (id.clone(), entry.record.clone(), entry.users > 0))
@@ -238,7 +238,7 @@ impl KeptDirectories {
     }
 }
 
-impl KeptDirectory {
+impl CacheDirectory {
     /// The directory with the files.
     pub(super) fn path(&self) -> PathBuf {
         self.owner.root.join(&self.id).join(DATA)
@@ -254,7 +254,7 @@ impl KeptDirectory {
     }
 }
 
-impl Drop for KeptDirectory {
+impl Drop for CacheDirectory {
     fn drop(&mut self) {
         let mut entries = self.owner.lock();
         if let Some(entry) = entries.get_mut(&self.id) {
@@ -278,7 +278,7 @@ mod tests {
     #[tokio::test]
     async fn sharing_decides_who_gets_which_directory() {
         let root = tempfile::tempdir().unwrap();
-        let kept = Arc::new(KeptDirectories::open(root.path()).unwrap());
+        let kept = Arc::new(CacheDirectories::open(root.path()).unwrap());
         let take = |key: &'static str, sharing| kept.acquire(key, sharing, "exec.cachemount", "");
         let (one, two) = (
             take("a", Sharing::Shared).await.unwrap(),
@@ -301,7 +301,7 @@ mod tests {
         let id = next.id.clone();
         assert!(!kept.remove(&id).unwrap(), "one in use stays");
         drop(next);
-        let reopened = KeptDirectories::open(root.path()).unwrap();
+        let reopened = CacheDirectories::open(root.path()).unwrap();
         assert_eq!(reopened.list().len(), 3);
         assert!(kept.remove(&id).unwrap());
         assert_eq!(kept.list().len(), 2);

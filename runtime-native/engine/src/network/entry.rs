@@ -1,0 +1,49 @@
+//! One network in memory.
+
+use std::sync::{Arc, Mutex};
+
+use super::drivers::{Connection, NetworkDriver};
+use super::ipam::AddressPool;
+use crate::proto::Network;
+
+/// One network.
+pub struct Entry {
+    pub record: Network,
+    pub(super) driver: Arc<dyn NetworkDriver>,
+    /// The addresses that this node gives to containers; the managers allocate those of overlay networks.
+    pub(super) pool: Option<Mutex<AddressPool>>,
+    pub(super) pool6: Option<Mutex<AddressPool>>,
+}
+
+impl Entry {
+    /// Whether container names resolve on this network.
+    pub fn has_names(&self) -> bool {
+        self.driver.has_names(&self.record)
+    }
+
+    /// Whether containers get an interface on this network. Otherwise it is their only one.
+    pub fn has_interface(&self) -> bool {
+        !matches!(self.driver.connection(), Connection::Host | Connection::Nothing)
+    }
+
+    /// Whether containers on this network share the host's.
+    pub fn is_host(&self) -> bool {
+        self.driver.connection() == Connection::Host
+    }
+
+    /// Whether the host is the gateway.
+    pub fn is_bridge(&self) -> bool {
+        self.driver.is_bridge()
+    }
+
+    /// Whether the network has an IPv4 gateway to the outside.
+    pub(super) fn is_outward(&self) -> bool {
+        self.driver.has_gateway() && !self.record.internal && !self.record.no_ipv4
+    }
+
+    /// Whether containers are to reach the outside, although the network has no gateway. The ingress network only brings in
+    /// requests to published ports.
+    pub(super) fn needs_gateway_bridge(&self) -> bool {
+        self.has_interface() && !self.driver.has_gateway() && !self.record.internal && !self.record.ingress
+    }
+}

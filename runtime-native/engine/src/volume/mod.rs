@@ -1,0 +1,134 @@
+//! Named volumes of the node, whatever their driver.
+
+mod driver;
+mod local;
+mod mounts;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::error::{EngineError, ErrorCode, Result};
+use crate::events::Events;
+use crate::ids;
+use crate::name_locks::NameLocks;
+use crate::proto::{ListVolumesReply, ListVolumesRequest, Volume};
+
+use driver::VolumeDriver;
+use local::Local;
+
+/// Docker's label for anonymous volumes. `docker volume prune` removes them.
+pub const ANONYMOUS: &str = "com.docker.volume.anonymous";
+
+/// The containers that use volumes.
+pub trait VolumeUsers: Send + Sync {
+    /// The ids of those that mount a volume.
+    fn users(&self, volume: &str) -> Vec<String>;
+}
+
+/// The volumes of the node.
+pub struct Volumes {
+    local: Arc<Local>,
+    users: Arc<dyn VolumeUsers>,
+    events: Arc<Events>,
+    /// Volumes of containers that are being created, and are not among `users` yet.
+    claimed: Mutex<Vec<String>>,
+    /// Held while a volume is created or removed.
+    changing: NameLocks,
+}
+
+impl Volumes {
+    /// Opens the volumes below the data root.
+    pub fn open(data_root: &Path, users: Arc<dyn VolumeUsers>, events: Arc<Events>) -> Result<Self> {
+        Ok(Self {
+            local: Arc::new(Local::open(data_root)?),
+            users,
+            events,
+            claimed: Mutex::default(),
+            changing: NameLocks::default(),
+        })
+    }
+
+    /// The driver of an existing volume.
+    fn driver_of(&self, _volume: &str) -> Arc<dyn VolumeDriver> {
+        self.local.clone()
+    }
+
+    /// Creates a volume, or returns the existing one of that name.
+    pub async fn create(&self, mut wanted: Volume) -> Result<Volume> {
+        if wanted.name.is_empty() {
+            wanted.labels.insert(ANONYMOUS.into(), String::new());
+            wanted.name = ids::new_id();
+        }
+        let (volume, is_new) = self.ensure(wanted).await?;
+        if is_new {
+            self.emit("create", &volume.name, []);
+        }
+        Ok(volume)
+    }
+
+    /// The same without an event. Also returns whether the volume is new.
+    async fn ensure(&self, wanted: Volume) -> Result<(Volume, bool)> {
+        if !matches!(wanted.driver.as_str(), "" | local::NAME) {
+            let text = format!(
+                "error looking up volume plugin {}: plugin \"{0}\" not found",
+                wanted.driver
+            );
+            return Err(EngineError::new(ErrorCode::NoSuchVolume, text));
+        }
+        let _changing = self.changing.lock(&wanted.name).await;
+        let is_new = self.local.inspect(&wanted.name).await.is_err();
+        Ok((self.local.create(wanted).await?, is_new))
+    }
+
+    /// The volume of this name.
+    pub async fn inspect(&self, name: &str) -> Result<Volume> {
+        self.driver_of(name).inspect(name).await
+    }
+
+    /// All volumes, sorted by name.
+    pub async fn list(&self, request: ListVolumesRequest) -> Result<ListVolumesReply> {
+        Ok(ListVolumesReply {
+            volumes: self.local.list(request.sizes).await?,
+        })
+    }
+
+    /// Deletes a volume that no container uses. With `force` it is no error if there is none.
+    pub async fn remove(&self, name: &str, force: bool) -> Result<()> {
+        // A container that is created meanwhile waits, and creates the volume again.
+        let _changing = self.changing.lock(name).await;
+        let is_claimed = self.claimed().iter().any(|other| other == name);
+        let users = self.users.users(name);
+        if is_claimed || !users.is_empty() {
+            let text = format!("remove {name}: volume is in use - [{}]", users.join(", "));
+            return Err(EngineError::new(ErrorCode::VolumeInUse, text));
+        }
+        let driver = self.driver_of(name);
+        match driver.remove(name).await {
+            Err(error) if error.code == ErrorCode::NoSuchVolume && force => return Ok(()),
+            other => other?,
+        }
+        self.events.emit(
+            "volume",
+            "destroy",
+            name,
+            [("driver".to_owned(), driver.name().to_owned())],
+        );
+        Ok(())
+    }
+
+    /// Deletes a volume that was made for a container which is being removed.
+    pub async fn discard(&self, name: &str) -> Result<()> {
+        self.driver_of(name).remove(name).await
+    }
+
+    /// Emits an event about a volume that exists.
+    pub fn emit(&self, action: &str, name: &str, more: impl IntoIterator<Item = (String, String)>) {
+        let driver = ("driver".to_owned(), self.driver_of(name).name().to_owned());
+        self.events
+            .emit("volume", action, name, more.into_iter().chain([driver]));
+    }
+
+    fn claimed(&self) -> MutexGuard<'_, Vec<String>> {
+        self.claimed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
