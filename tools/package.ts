@@ -1,7 +1,9 @@
-// `npm run package`: an npm package and a Debian package of this build, for this machine's architecture.
+// `npm run package`: an npm package and a Debian package of this build for this machine's architecture, and
+// an npm package of the client for any system.
 import { mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
+import { packClient } from "./src/package/client.ts";
 import { packDebian } from "./src/package/debian.ts";
 import { packNpm } from "./src/package/npm.ts";
 import { writeTree } from "./src/package/tree.ts";
@@ -13,7 +15,7 @@ const level = (text: string) => {
 };
 
 new Command("npm run package --")
-  .description("make an npm package and a Debian package")
+  .description("make an npm package and a Debian package for nodes, and an npm package of the client")
   .option("--out <dir>", "directory for the packages", join(root, "build/packages"))
   .option("--compression <level>", "from 1 (fast) to 9 (small)", level, 6)
   .action((options: { out: string; compression: number }) => {
@@ -21,6 +23,7 @@ new Command("npm run package --")
     mkdirSync(out, { recursive: true });
     const tree = join(root, "build/package");
     writeTree(tree);
+    console.log(packClient(out));
     console.log(packNpm(tree, out, options.compression));
     console.log(packDebian(tree, out, options.compression));
   })

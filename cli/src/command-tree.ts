@@ -232,8 +232,18 @@ export const groups: CommandGroup[] = [
   },
   {
     name: "cluster",
-    summary: "rebalance, back up and restore the cluster; create test clusters (labs) on this machine",
+    summary: "create, upgrade, rebalance and back up clusters; make test clusters (labs)",
     commands: [
+      command(
+        "create",
+        "install Creel on machines over SSH, and make them a cluster",
+        async () => (await import("./commands/cluster/create.ts")).create,
+      ),
+      command(
+        "upgrade",
+        "install a newer package on the nodes, one by one",
+        async () => (await import("./commands/cluster/upgrade.ts")).upgrade,
+      ),
       command("up", "create a lab", async () => (await labs()).up),
       command("ls", "list labs and their nodes", async () => (await labs()).ls),
       command("down", "remove a lab", async () => (await labs()).down),
@@ -317,6 +327,11 @@ export const groups: CommandGroup[] = [
     name: "node",
     summary: "the cluster's nodes",
     commands: [
+      command(
+        "add",
+        "install Creel on machines over SSH, and join them",
+        async () => (await import("./commands/node/add.ts")).add,
+      ),
       command("demote", "change managers to workers", async () => (await nodes()).demote),
       command("inspect", "show all that is known of nodes", async () => (await nodes()).inspect),
       command("ls", "list nodes", async () => (await import("./commands/node/list.ts")).ls, "list"),

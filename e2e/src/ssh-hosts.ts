@@ -75,7 +75,7 @@ export class SshHosts {
     this.sh(
       node,
       `mkdir ${own}; mount -t tmpfs tmpfs ${own}
-      for dir in etc usr var; do
+      for dir in etc usr var opt; do
         mkdir ${own}/$dir ${own}/$dir.work
         mount -t overlay overlay -o lowerdir=/$dir,upperdir=${own}/$dir,workdir=${own}/$dir.work /$dir
       done

@@ -330,10 +330,10 @@ describe("creel on one node", function () {
     it("updates statistics in place until Ctrl-C", async () => {
       await cli.ok("run", "-d", "--name", "watched", "busybox", "sleep", "1000");
       terminal.type("clear; creel stats");
-      await terminal.shows(/^CONTAINER ID +NAME[\s\S]* watched +\d+\.\d\d%/m);
+      await terminal.shows(/NAME +CPU %[\s\S]*\bwatched +\d+\.\d\d%/m);
       await cli.ok("rename", "watched", "renamed");
-      const screen = await terminal.shows(/ renamed +\d+\.\d\d%/m);
-      assert.equal(screen.match(/CONTAINER ID/g)?.length, 1, screen);
+      const screen = await terminal.shows(/\brenamed +\d+\.\d\d%/m);
+      assert.equal(screen.match(/CPU %/g)?.length, 1, screen);
       terminal.press("C-c");
       await terminal.shows(/ready>$/);
       await cli.ok("rm", "-f", "renamed");

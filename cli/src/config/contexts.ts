@@ -94,6 +94,7 @@ export class ContextStore {
 
   remove(name: string): void {
     this.get(name);
+    if (this.#shared() === name) this.use(DEFAULT);
     rmSync(join(this.#dir, "contexts/meta", digest(name)), { recursive: true, force: true });
     rmSync(this.tlsPath(name), { recursive: true, force: true });
   }
@@ -112,11 +113,29 @@ export class ContextStore {
 
   /** The current context's name. */
   current(): string {
+    const own = readJson<{ name: string; insteadOf: string }>(this.#ownChoice);
+    const shared = this.#shared();
+    return own?.insteadOf === shared && this.find(own.name) ? own.name : shared;
+  }
+
+  /**
+   * Makes a context the current one for creel alone, until the user chooses another with creel or docker. A docker that served the
+   * laptop must not turn to a new cluster unasked.
+   */
+  useInCreel(name: string): void {
+    writeAtomically(this.#ownChoice, JSON.stringify({ name, insteadOf: this.#shared() }), 0o644);
+  }
+
+  #shared(): string {
     return readConfig(this.#dir).currentContext || DEFAULT;
+  }
+  get #ownChoice(): string {
+    return join(this.#dir, "contexts/creel.json");
   }
 
   use(name: string): void {
     if (name !== DEFAULT) this.get(name);
+    rmSync(this.#ownChoice, { force: true });
     const { currentContext: _, ...config } = readConfig(this.#dir);
     writeConfig(name === DEFAULT ? config : { ...config, currentContext: name }, this.#dir);
   }

@@ -21,6 +21,13 @@ const MAX_TEXT = 65_536;
 /** A jump host's ssh may keep the pipes open after this one has ended. */
 const LAST_OUTPUT_MS = 1000;
 
+/** The connection could not be made, or is lost. */
+export class SshError extends DaemonError {
+  constructor(message: string) {
+    super(0, message);
+  }
+}
+
 const running = new Set<ChildProcessWithoutNullStreams>();
 process.on("exit", () => {
   for (const child of running) child.kill();
@@ -38,7 +45,7 @@ export class SshProcess {
   readonly #target: SshTarget;
   #started = false;
   /** Resolves when ssh has ended, with the error for whatever still needed it. */
-  readonly ended: Promise<DaemonError>;
+  readonly ended: Promise<SshError>;
 
   constructor(target: SshTarget, command: string) {
     const child = spawnSsh(["-T", ...OPTIONS, ...targetArguments(target), command]);
@@ -52,7 +59,7 @@ export class SshProcess {
     this.ended = new Promise((resolve) => {
       const end = (status: number | null, text = stderr): void => {
         running.delete(child);
-        resolve(new DaemonError(0, explainSsh(target, status, text, this.#started)));
+        resolve(new SshError(explainSsh(target, status, text, this.#started)));
       };
       child.on("error", () => end(127, "ssh: not found"));
       child.on("close", (status) => end(status));
@@ -81,7 +88,7 @@ export class SshProcess {
     try {
       await new Promise<void>((resolve, reject) => {
         const silent = `${targetName(this.#target)} has not started the command: check that its login scripts do not wait for input`;
-        timer = setTimeout(() => reject(new DaemonError(0, silent)), GREETING_MS);
+        timer = setTimeout(() => reject(new SshError(silent)), GREETING_MS);
         void this.ended.then(reject);
         const read = (chunk: Buffer): void => {
           seen = Buffer.concat([seen.subarray(-MAX_TEXT), chunk]);

@@ -63,13 +63,13 @@ export function packDebian(tree: string, directory: string, level: number): stri
     execFileSync("cp", ["--archive", "--link", tree, join(stage, "usr/lib/creel")]);
     move("usr/lib/creel/share", "usr/share");
     execFileSync("gzip", ["-9nf", "--recursive", join(stage, "usr/share/man")]);
-    const units = "usr/lib/creel/systemd";
-    for (const unit of ["creeld.service", "creeld.socket", "creel-containers.service"])
-      move(`${units}/${unit}`, `usr/lib/systemd/system/${unit}`);
-    move(`${units}/creel.sysusers`, "usr/lib/sysusers.d/creel.conf");
-    move(`${units}/creel.tmpfiles`, "usr/lib/tmpfiles.d/creel.conf");
-    rmSync(join(stage, units), { recursive: true });
-    rmSync(join(stage, "usr/lib/creel/bin/creeld-setup"));
+    // The originals stay, with creeld-setup: `creel cluster create` copies this installation to other machines.
+    const unit = (name: string, to: string) =>
+      cpSync(join(tree, "systemd", name), join(stage, "usr/lib", to));
+    for (const name of ["creeld.service", "creeld.socket", "creel-containers.service"])
+      unit(name, `systemd/system/${name}`);
+    unit("creel.sysusers", "sysusers.d/creel.conf");
+    unit("creel.tmpfiles", "tmpfiles.d/creel.conf");
     move("usr/lib/creel/LICENSE", "usr/share/doc/creel/copyright");
     // For daemon.json.
     mkdirSync(join(stage, "etc/creel"), { recursive: true });

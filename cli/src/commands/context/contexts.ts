@@ -226,10 +226,8 @@ export function rm(command: Command, bind: Bind): void {
           const store = new ContextStore();
           if (name === DEFAULT) throw invalid(`context "${DEFAULT}" cannot be removed`);
           store.get(name);
-          if (store.current() === name) {
-            if (!o.force) throw invalid(`context "${name}" is in use: use another one first, or --force`);
-            store.use(DEFAULT);
-          }
+          if (store.current() === name && !o.force)
+            throw invalid(`context "${name}" is in use: use another one first, or --force`);
           store.remove(name);
           return name;
         }),

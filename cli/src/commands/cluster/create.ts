@@ -1,0 +1,189 @@
+import type { Node } from "@creel/shared/api/nodes";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { CLUSTER_PORT, isPrivate, parseSubnet, probe, sshAddress } from "../../machines/addresses.ts";
+import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
+import {
+  examine,
+  installAll,
+  isMember,
+  join,
+  type Newcomer,
+  type NewcomerOptions,
+  promote,
+  refuseStrangers,
+} from "../../machines/newcomer.ts";
+import { SSH_LABEL } from "../../machines/nodes.ts";
+import { packageOption } from "../../machines/package-sources.ts";
+import { MachineLines } from "../../machines/progress.ts";
+import { parseDuration, parseWholeNumber } from "../../options/values.ts";
+import { plural } from "../../output/format.ts";
+import { parseTarget, targetUrl } from "../../ssh/target.ts";
+
+/** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
+const CLUSTER_KEY = "creel.cluster";
+
+interface CreateOptions extends NewcomerOptions {
+  managers?: number;
+  dispatcherHeartbeat?: number;
+}
+
+/** `creel cluster create` */
+export function create(command: Command, bind: Bind): void {
+  packageOption(command.argument("<name>", "name of the cluster's context"))
+    .argument("<machine...>", "[USER@]HOST[:PORT], as root or a user who may use sudo without a password")
+    .option(
+      "--managers <n>",
+      "number of managers, which are the first machines (default: 3, or 1 of fewer machines)",
+      parseWholeNumber,
+    )
+    .option(
+      "--subnet <cidr>",
+      "network in which the nodes talk (default: one that works, private if possible)",
+      parseSubnet,
+    )
+    .option("--dispatcher-heartbeat <duration>", "time between two heartbeats of a node", parseDuration)
+    .action(
+      bind((context: Context, name: string, machines: string[], o: CreateOptions) => {
+        if (name.includes("@")) throw invalid(`name the cluster first: creel cluster create NAME ${name} …`);
+        checkName(name);
+        const managers = o.managers ?? (machines.length < 3 ? 1 : 3);
+        if (managers < 1 || managers > machines.length)
+          throw invalid(`--managers ${managers}: choose 1 to ${machines.length}, the number of machines`);
+        return withMachines(machines.map(parseTarget), (all) =>
+          createCluster(context, name, all, { ...o, managers }),
+        );
+      }),
+    );
+  examples(
+    command,
+    "creel cluster create prod root@a root@b root@c",
+    "creel cluster create prod admin@10.0.0.1 --package creel_0.3.0_arm64.deb",
+  );
+}
+
+async function createCluster(
+  { print, warn }: Context,
+  name: string,
+  machines: Machine[],
+  o: CreateOptions & { managers: number },
+): Promise<void> {
+  const lines = new MachineLines(machines.map((machine) => machine.name));
+  const all = await examine(machines, o, lines);
+  await findFounder(name, all);
+  await chooseAddresses(all);
+  const warnings = await installAll(all, lines);
+  // A machine may have kept its data from an earlier installation.
+  const founder = (await findFounder(name, all)) ?? all[0]!;
+  const cluster = founder.machine.client;
+  if (!isMember(founder))
+    await lines.on(founder.machine.name, async (report) => {
+      report("creating the cluster");
+      const Dispatcher =
+        o.dispatcherHeartbeat === undefined ? {} : { HeartbeatPeriod: o.dispatcherHeartbeat };
+      await cluster.call("POST /swarm/init", {
+        body: {
+          AdvertiseAddr: founder.candidates[0],
+          Spec: { Labels: { [CLUSTER_KEY]: name }, Dispatcher },
+        },
+      });
+      founder.info = await cluster.call("GET /info");
+    });
+  const ids = new Map<Newcomer, string>();
+  for (const each of new Set([founder, ...all]))
+    await lines.on(each.machine.name, async (report) => {
+      ids.set(each, await join(cluster, each, report));
+      report("joined");
+    });
+  const managers = async (): Promise<Node[]> =>
+    (await cluster.call("GET /nodes")).filter(({ Spec }) => Spec.Role === "manager");
+  for (const each of all)
+    await lines.on(each.machine.name, async (report) => {
+      const now = await managers();
+      const isManager = now.length < o.managers || now.some(({ ID }) => ID === ids.get(each));
+      if (isManager) await promote(cluster, ids.get(each)!, each.machine.name);
+      report(`${isManager ? "manager" : "worker"} at ${each.candidates[0]}`);
+    });
+  const hosts = (await managers()).flatMap(({ Spec }) => Spec.Labels[SSH_LABEL] ?? []);
+  saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(founder.machine.target), ...hosts]);
+  if (all.length > 1 && !all.every(({ candidates }) => isPrivate(candidates[0]!)))
+    warnings.push(
+      "the nodes talk on public addresses: open UDP port 4789 only to them, and use encrypted networks",
+    );
+  for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
+    if (process.env[key])
+      warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
+  for (const warning of warnings) warn(`Warning: ${warning}`);
+  print(
+    `\nThe cluster "${name}" is ready, with ${plural(all.length, "node")}, and creel now uses it. Deploy a compose file with creel up.`,
+  );
+}
+
+/** A manager of the cluster that an earlier run has begun. Throws if machines or the context belong to something else. */
+async function findFounder(name: string, all: Newcomer[]): Promise<Newcomer | undefined> {
+  const context = new ContextStore().find(name);
+  const known = context?.Metadata?.[CLUSTER_KEY];
+  for (const each of all.filter(({ info }) => info?.Swarm.ControlAvailable)) {
+    const { ID, Spec } = await each.machine.client.call("GET /swarm");
+    if (context ? ID !== known : Spec.Labels?.[CLUSTER_KEY] !== name) continue;
+    refuseStrangers(all, await each.machine.client.call("GET /nodes"));
+    return each;
+  }
+  if (context)
+    throw invalid(
+      `the context "${name}" exists, and none of these machines manages its cluster: use creel node add, another name, or creel context rm ${name}`,
+    );
+  refuseStrangers(all, []);
+  return undefined;
+}
+
+/** Leaves each machine with the one address at which all others reach it. */
+async function chooseAddresses(all: Newcomer[]): Promise<void> {
+  const [only] = all;
+  if (all.length === 1) {
+    const ssh = await sshAddress(only!.machine.target);
+    if (ssh && only!.facts.addresses.includes(ssh) && only!.candidates.includes(ssh))
+      only!.candidates = [ssh];
+    return;
+  }
+  const othersOf = (one: Newcomer): Newcomer[] => all.filter((each) => each !== one);
+  // An address that several have is that of a bridge, or behind NAT.
+  const unique = (one: Newcomer): string[] =>
+    one.candidates.filter((address) => !othersOf(one).some(({ facts }) => facts.addresses.includes(address)));
+  const endpoint = (address: string): string => `${address}:${CLUSTER_PORT}`;
+  const reached = await onAll(all, (each) =>
+    probe(each.machine, othersOf(each).flatMap(unique).map(endpoint)),
+  );
+  const cutOff = (one: Newcomer, address: string): Newcomer[] =>
+    all.filter((each, i) => each !== one && !reached[i]!.has(endpoint(address)));
+  throwAll(
+    all.flatMap((one) => {
+      const tried = unique(one);
+      const [best] = tried.toSorted((a, b) => cutOff(one, a).length - cutOff(one, b).length);
+      if (best === undefined)
+        return [
+          `${one.machine.name} has only addresses that other machines have, too: give it one of its own`,
+        ];
+      one.candidates = [best];
+      const names = cutOff(one, best).map(({ machine }) => machine.name);
+      if (names.length === 0) return [];
+      return [
+        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${CLUSTER_PORT}/tcp and 4789-4790/udp between the machines`,
+      ];
+    }),
+  );
+}
+
+function saveContext(name: string, clusterId: string, hosts: string[]): void {
+  const store = new ContextStore();
+  const Metadata = {
+    Description: "made by creel cluster create",
+    ...store.find(name)?.Metadata,
+    [CLUSTER_KEY]: clusterId,
+  };
+  store.save(withHosts({ Name: name, Metadata, Endpoints: {} }, hosts), {});
+  store.useInCreel(name);
+}

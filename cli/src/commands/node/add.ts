@@ -1,0 +1,94 @@
+import { type Command, Option } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { nearest, parseSubnet, probe } from "../../machines/addresses.ts";
+import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
+import {
+  examine,
+  installAll,
+  join,
+  managerAddresses,
+  type Newcomer,
+  type NewcomerOptions,
+  promote,
+  refuseStrangers,
+} from "../../machines/newcomer.ts";
+import { changeContextHosts } from "../../machines/nodes.ts";
+import { packageOption } from "../../machines/package-sources.ts";
+import { MachineLines } from "../../machines/progress.ts";
+import { parseTarget, targetUrl } from "../../ssh/target.ts";
+
+interface AddOptions extends NewcomerOptions {
+  role: "worker" | "manager";
+}
+
+/** `creel node add` */
+export function add(command: Command, bind: Bind): void {
+  packageOption(
+    command.argument(
+      "<machine...>",
+      "[USER@]HOST[:PORT], as root or a user who may use sudo without a password",
+    ),
+  )
+    .addOption(
+      new Option("--role <role>", "role of the new nodes").choices(["worker", "manager"]).default("worker"),
+    )
+    .option(
+      "--subnet <cidr>",
+      "network in which the nodes talk (default: the one nearest to the managers)",
+      parseSubnet,
+    )
+    .action(
+      bind(async (context: Context, machines: string[], o: AddOptions) => {
+        const targets = machines.map(parseTarget);
+        // Fails for a user who may not read the join token.
+        await context.client.call("GET /swarm");
+        await withMachines(targets, (all) => addNodes(context, all, o));
+      }),
+    );
+  examples(command, "creel node add root@d", "creel node add --role manager admin@10.0.0.5 admin@10.0.0.6");
+}
+
+async function addNodes(
+  { client, globalOptions, warn }: Context,
+  machines: Machine[],
+  o: AddOptions,
+): Promise<void> {
+  const lines = new MachineLines(machines.map((machine) => machine.name));
+  const nodes = await client.call("GET /nodes");
+  const all = await examine(machines, o, lines);
+  refuseStrangers(all, nodes);
+  await onAll(all, (each) => chooseAddress(each, managerAddresses(nodes)));
+  const warnings = await installAll(all, lines);
+  // A machine may have kept its data from an earlier installation.
+  refuseStrangers(all, nodes);
+  for (const each of all)
+    await lines.on(each.machine.name, async (report) => {
+      const id = await join(client, each, report);
+      if (o.role === "manager") {
+        await promote(client, id, each.machine.name);
+        changeContextHosts(globalOptions, (hosts) => [...hosts, targetUrl(each.machine.target)]);
+      }
+      report(
+        `${(await client.call("GET /nodes/:id", { params: { id } })).Spec.Role} at ${each.candidates[0]}`,
+      );
+    });
+  const now = await client.call("GET /nodes");
+  if (now.length >= 3 && now.filter(({ Spec }) => Spec.Role === "manager").length < 3)
+    warnings.push(
+      "the cluster does not survive the loss of a manager: make three with creel node add --role manager",
+    );
+  for (const warning of warnings) warn(`Warning: ${warning}`);
+}
+
+async function chooseAddress(newcomer: Newcomer, managers: string[]): Promise<void> {
+  const { machine, candidates } = newcomer;
+  const reached = await probe(machine, managers);
+  const closed = managers.filter((address) => reached.get(address) !== "open");
+  if (closed.length > 0)
+    throw invalid(
+      `${machine.name} does not reach the managers at ${closed.join(", ")}: open this TCP port and 4789-4790/udp between all nodes`,
+    );
+  newcomer.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
+}

@@ -1,0 +1,102 @@
+import { compareNatural } from "../output/natural-order.ts";
+import { FIND_ROOT, type Machine } from "./machine.ts";
+
+/** Held while a package is installed, which goes on if the connection is lost. */
+export const LOCK = "/run/creel-install.lock";
+/** The digest of the package that was installed last. */
+export const DIGEST_FILE = "/var/cache/creel/package.sha256";
+/** Includes the wait for the system's own package manager. */
+export const INSTALL_MS = 30 * 60_000;
+
+const OLDEST_KERNEL = "5.12";
+/** Certificates are valid from an hour before they are made. */
+const MAX_CLOCK_ERROR_MS = 30 * 60_000;
+const ARCHITECTURES: Record<string, string> = { x86_64: "amd64", aarch64: "arm64" };
+
+/** What a machine is, and what it has of Creel. */
+export interface Facts {
+  system: string;
+  /** In Debian's words: amd64, arm64. */
+  architecture: string;
+  kernel: string;
+  hostname: string;
+  /** Empty for another C library. */
+  glibc: string;
+  systemd: boolean;
+  apt: boolean;
+  /** The user who logged in, if sudo was needed. */
+  user: string;
+  clockErrorMs: number;
+  freeBytes: number;
+  /** IPv4, without loopback and link-local ones. */
+  addresses: string[];
+  /** How Creel is installed. An installation that was cut off counts as none. */
+  installed: "deb" | "tgz" | "checkout" | undefined;
+  root: string;
+  digest: string;
+}
+
+const SCRIPT = String.raw`
+  [ ! -e ${LOCK} ] || flock ${LOCK} true
+  ${FIND_ROOT}
+  echo "root=$root"
+  echo "system=$(uname -s)"; echo "machine=$(uname -m)"; echo "kernel=$(uname -r)"; echo "hostname=$(uname -n)"
+  echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
+  echo "user=$SUDO_USER"
+  echo "apt=$(command -v apt-get)"
+  echo "deb=$(dpkg-query --status creel 2>/dev/null | grep '^Status:')"
+  echo "digest=$(cat ${DIGEST_FILE} 2>/dev/null)"
+  [ ! -d /run/systemd/system ] || echo systemd=yes
+  [ ! -e "$root/tools/setup.mjs" ] || echo checkout=yes
+  for dir in /var/tmp /usr; do echo "free=$(stat -f -c '%a %S' $dir)"; done
+  grep -B1 '/32 host LOCAL' /proc/net/fib_trie | sed -n 's/.*-- \([0-9.]*\)$/address=\1/p'
+  echo "time=$(date +%s)"`;
+
+/** Looks at a machine without changing it. Waits for an installation that is under way. */
+export async function factsOf(machine: Machine): Promise<Facts> {
+  const output = await machine.run("examine the system", SCRIPT, { timeoutMs: INSTALL_MS });
+  return parseFacts(output, Date.now());
+}
+
+function parseFacts(output: string, now: number): Facts {
+  const all = (key: string): string[] =>
+    output.split("\n").flatMap((line) => (line.startsWith(`${key}=`) ? [line.slice(key.length + 1)] : []));
+  const one = (key: string): string => all(key)[0] ?? "";
+  const free = all("free").map((text) =>
+    text.split(" ").reduce((bytes, factor) => bytes * Number(factor), 1),
+  );
+  const root = one("root");
+  const installed = (): Facts["installed"] => {
+    if (root === "/usr/lib/creel" && one("deb"))
+      return / ok (installed|triggers)/.test(one("deb")) ? "deb" : undefined;
+    return root === "" ? undefined : one("checkout") ? "checkout" : "tgz";
+  };
+  return {
+    system: one("system"),
+    architecture: ARCHITECTURES[one("machine")] ?? one("machine"),
+    kernel: one("kernel"),
+    hostname: one("hostname"),
+    glibc: one("glibc").replace("glibc ", ""),
+    systemd: one("systemd") !== "",
+    apt: one("apt") !== "",
+    user: one("user") === "root" ? "" : one("user"),
+    clockErrorMs: Number(one("time")) * 1000 - now,
+    freeBytes: Math.min(...free),
+    addresses: [...new Set(all("address"))].filter((address) => !/^(127|169\.254)\./.test(address)),
+    installed: installed(),
+    root,
+    digest: one("digest"),
+  };
+}
+
+/** Why a machine cannot be a node, whatever the package. */
+export function unfitness(name: string, facts: Facts): string | undefined {
+  if (facts.system !== "Linux") return `${name} runs ${facts.system}: nodes need Linux`;
+  if (compareNatural(facts.kernel, OLDEST_KERNEL) < 0)
+    return `${name} runs Linux ${facts.kernel}, and Creel needs ${OLDEST_KERNEL} or newer: boot a newer kernel`;
+  if (!facts.systemd)
+    return `${name} does not run systemd: use a system that does, such as Debian 12 or Ubuntu 22.04`;
+  if (Math.abs(facts.clockErrorMs) > MAX_CLOCK_ERROR_MS)
+    return `the clock of ${name} differs from this computer's by ${Math.round(Math.abs(facts.clockErrorMs) / 60_000)} minutes: set it, for example with timedatectl set-ntp true`;
+  return undefined;
+}

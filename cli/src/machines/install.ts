@@ -1,0 +1,79 @@
+import { quote } from "../ssh/target.ts";
+import { DIGEST_FILE, type Facts, INSTALL_MS, LOCK } from "./facts.ts";
+import type { Machine } from "./machine.ts";
+import type { Package } from "./package.ts";
+import type { Report } from "./progress.ts";
+
+/** Where the archive goes on a machine without Creel. */
+const ARCHIVE_ROOT = "/opt/creel";
+
+const LOCKED = `exec 9>${LOCK}; flock 9`;
+/** `add` installs packages with apt or dnf. It removes none, and restarts no other service. */
+const ADD = `
+  export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+  apt_install() { apt-get -qy -o DPkg::Lock::Timeout=600 -o Dpkg::Use-Pty=0 install --no-remove "$@"; }
+  add() {
+    if ! command -v apt-get >/dev/null; then dnf -qy install "$@"; return; fi
+    apt_install "$@" >/dev/null 2>&1 && return
+    # An earlier installation was cut off, or apt has no lists yet.
+    dpkg --configure --pending || true
+    apt-get -q -o Acquire::Retries=0 update >/dev/null 2>&1 || true
+    apt_install "$@"
+  }`;
+
+const INSTALL = {
+  deb: (): string => `add --reinstall --no-install-recommends "$dir/creel.deb"`,
+  tgz: (root: string): string => `
+    root=${quote(root || ARCHIVE_ROOT)}
+    rm -rf "$root.new" "$root.old"; mkdir -p "$root.new"
+    tar -xzf "$dir/creel.tgz" -C "$root.new" --strip-components=1 --no-same-owner
+    "$root.new/build/native/node" --version 2>/dev/null || add libatomic1 || add libatomic
+    "$root.new/build/native/node" --version
+    [ ! -e "$root" ] || mv "$root" "$root.old"
+    mv "$root.new" "$root"; rm -rf "$root.old"
+    "$root/bin/creeld-setup" install`,
+};
+
+/** Sends a package to a machine and installs it. Once it has arrived, the machine goes on without the client. */
+export async function install(machine: Machine, facts: Facts, pack: Package, report: Report): Promise<void> {
+  const script = `${ADD}
+    dir=$(mktemp -d /var/tmp/creel-package.XXXXXX); trap 'rm -rf "$dir"' EXIT; chmod 755 "$dir"
+    cat > "$dir/creel.${pack.kind}"
+    echo "${pack.digest}  $dir/creel.${pack.kind}" | sha256sum --check --quiet
+    ${LOCKED}
+    running() { systemctl show --property MainPID --value creeld.service 2>/dev/null || echo 0; }
+    before=$(running)
+    rm -f ${DIGEST_FILE}
+    ${INSTALL[pack.kind](facts.root)}
+    # A system may forbid packages to start services.
+    [ "$(running)" != "$before" ] || systemctl restart creeld.service
+    mkdir -p "$(dirname ${DIGEST_FILE})"; echo ${pack.digest} > ${DIGEST_FILE}`;
+  await machine.run("install Creel", script, {
+    input: pack.data,
+    timeoutMs: INSTALL_MS,
+    onSent: (share) =>
+      share < 1
+        ? report("sending the package", `${Math.floor(share * 100)}%`)
+        : report(`installing Creel ${pack.version}`),
+  });
+}
+
+/** Programs that features of Creel run, and what is lost without them. */
+const PROGRAMS = { restic: "backups", rsync: "moves of volumes" };
+
+/** Installs the programs that Creel recommends, and lets the user reach creeld. Returns warnings. */
+export async function prepareSystem(machine: Machine, { user }: Facts): Promise<string[]> {
+  const script = `${ADD}
+    ${LOCKED}
+    ${user ? `usermod --append --groups creel ${quote(user)}` : ""}
+    [ -e /etc/ssl/certs/ca-certificates.crt ] || [ -e /etc/pki/tls/cert.pem ] || add ca-certificates || true
+    for program in ${Object.keys(PROGRAMS).join(" ")}; do
+      command -v $program >/dev/null || add $program || echo "missing $program"
+    done`;
+  const lines = (await machine.run("prepare the system", script, { timeoutMs: INSTALL_MS })).split("\n");
+  return Object.entries(PROGRAMS)
+    .filter(([program]) => lines.includes(`missing ${program}`))
+    .map(
+      ([program, use]) => `${program} could not be installed on ${machine.name}: install it there for ${use}`,
+    );
+}

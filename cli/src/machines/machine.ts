@@ -1,0 +1,190 @@
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import { createInterface } from "node:readline";
+import { Duplex } from "node:stream";
+import { DaemonError } from "../error.ts";
+import { invalid } from "../invalid.ts";
+import { Client } from "../rest/client.ts";
+import { SshError, SshProcess } from "../ssh/process.ts";
+import { NODE_SOCKET, quote, type SshTarget, targetName } from "../ssh/target.ts";
+
+const GREETING = "creel shell 1";
+/** Reads a line with two lengths, a script and its input, and answers with a line: output and exit status in base64. */
+const LOOP = [
+  "cd /; umask 022; export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH",
+  `echo ${GREETING}`,
+  'while read -r a b; do script=$(head -c "$a")',
+  // The output is collected first, so that a script runs to its end if the connection is lost.
+  'out=$(head -c "$b" | { sh -ec "$script" 2>&1; printf %3d $?; cat >/dev/null; } | base64 | tr -d "[:space:]")',
+  'echo "$out"',
+  "done",
+].join("; ");
+const AS_ROOT = 'if [ "$(id -u)" = 0 ]; then exec sh -c "$0"; else LC_ALL=C exec sudo -n sh -c "$0"; fi';
+
+/** Sets `root` to the folder of the installed Creel, or to nothing. */
+export const FIND_ROOT = String.raw`
+  root=$(command -v creeld || sed -n 's/^ExecStart=\([^ ]*creeld\) .*/\1/p' /etc/systemd/system/creeld.service 2>/dev/null || true)
+  if [ -e "$root" ]; then root=$(dirname "$(dirname "$(readlink -f "$root")")"); else root=; fi`;
+/** Sends its input to creeld. Every release brings a Node, while older ones have no `system dial-stdio`. */
+const REQUEST = `${FIND_ROOT}
+  node=$root/build/native/node; [ -x "$node" ] || node=$root/node_modules/.bin/node
+  "$node" -e 'const socket = net.connect("${NODE_SOCKET}").setTimeout(120000, () => process.exit(1));
+    process.stdin.pipe(socket, { end: false }); socket.on("error", () => process.exit(1)).pipe(process.stdout)'`;
+
+const SCRIPT_MS = 180_000;
+const CHUNK = 1 << 20;
+
+interface RunOptions {
+  /** Standard input. Secrets go here, since other users of the machine can read command lines. */
+  input?: Buffer;
+  /** Receives the share of the input that has been sent, from 0 to 1. */
+  onSent?(share: number): void;
+  timeoutMs?: number;
+}
+
+/** A root shell on a machine, in one SSH connection. Errors name the machine. */
+export class Machine {
+  readonly target: SshTarget;
+  readonly name: string;
+  /** The machine's creeld, for requests with JSON. */
+  readonly client: Client;
+  readonly #ssh: SshProcess;
+  readonly #answers: AsyncIterator<string>;
+  /** Scripts run one after the other. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  private constructor(target: SshTarget, ssh: SshProcess) {
+    this.target = target;
+    this.name = targetName(target);
+    this.#ssh = ssh;
+    this.#answers = createInterface({ input: ssh.output })[Symbol.asyncIterator]();
+    this.client = new Client({ ssh: target }, {}, async () => this.#connection());
+  }
+
+  static async connect(target: SshTarget): Promise<Machine> {
+    const ssh = new SshProcess(target, `sh -c ${quote(AS_ROOT)} ${quote(LOOP)}`);
+    await ssh.greeted(`${GREETING}\n`);
+    return new Machine(target, ssh);
+  }
+
+  /** Runs a script, which ends at the first command that fails. */
+  attempt(script: string, o: RunOptions = {}): Promise<{ status: number; output: Buffer }> {
+    const result = this.#last.then(() => this.#exchange(script, o));
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  /** The output of a script that must succeed. `what` completes "cannot …". */
+  async run(what: string, script: string, o: RunOptions = {}): Promise<string> {
+    const { status, output } = await this.attempt(script, o);
+    const text = output.toString().trim();
+    if (status === 0) return text;
+    const end = text
+      .split("\n")
+      .slice(-8)
+      .map((line) => `\n    ${line.trimEnd()}`);
+    throw invalid(
+      `cannot ${what} on ${this.name}: correct what it reports, and run the command again:${end.join("")}`,
+    );
+  }
+
+  close(): void {
+    this.#ssh.close();
+  }
+
+  async #exchange(script: string, o: RunOptions): Promise<{ status: number; output: Buffer }> {
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<never>((_, reject) => {
+      timer = setTimeout(() => {
+        this.close();
+        reject(
+          new SshError(
+            `${this.name} has not finished a step in time: look at its load, and run the command again`,
+          ),
+        );
+      }, o.timeoutMs ?? SCRIPT_MS);
+    });
+    const lost = this.#ssh.ended.then((error) => Promise.reject(error));
+    try {
+      const line = await Promise.race([this.#send(script, o), late, lost]);
+      const answer = Buffer.from(line ?? (await lost), "base64");
+      return { status: Number(answer.subarray(-3)), output: answer.subarray(0, -3) };
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Returns the line of the answer; undefined if the connection has ended. */
+  async #send(script: string, { input = Buffer.alloc(0), onSent }: RunOptions): Promise<string | undefined> {
+    const pipe = this.#ssh.input;
+    // In braces, a script that arrives only in part does not run at all.
+    const whole = `{\n${script}\n}`;
+    try {
+      pipe.write(`${Buffer.byteLength(whole)} ${input.length}\n${whole}`);
+      for (let at = 0; at < input.length; at += CHUNK) {
+        if (!pipe.write(input.subarray(at, at + CHUNK))) await once(pipe, "drain");
+        onSent?.(Math.min(1, (at + CHUNK) / input.length));
+      }
+    } catch {
+      return undefined;
+    }
+    return (await this.#answers.next()).value;
+  }
+
+  /** A connection for one request: it is sent when it is complete. */
+  #connection(): Socket {
+    let request = Buffer.alloc(0);
+    const connection = new Duplex({
+      read: () => {},
+      write: (chunk: Buffer, _, done) => {
+        request = Buffer.concat([request, chunk]);
+        const head = request.indexOf("\r\n\r\n");
+        const length = /^content-length: (\d+)/im.exec(request.toString("latin1", 0, head))?.[1] ?? 0;
+        done();
+        if (head < 0 || chunk.length === 0 || request.length < head + 4 + Number(length)) return;
+        this.attempt(REQUEST, { input: request }).then(
+          ({ status, output }) => {
+            const away = `creeld does not answer on ${this.name}: see journalctl -u creeld there, and start it with systemctl start creeld`;
+            if (status !== 0 || output.length === 0) return void connection.destroy(new DaemonError(0, away));
+            connection.push(output);
+            connection.push(null);
+          },
+          (error: Error) => connection.destroy(error),
+        );
+      },
+    });
+    return connection as Socket;
+  }
+}
+
+/** One error with a line for each problem; nothing if there is none. */
+export function throwAll(problems: string[]): void {
+  if (problems.length > 0) throw invalid(problems.join("\ncreel: "));
+}
+
+/** Does the same with all items at once, and lets each finish. Throws the errors of all that failed. */
+export async function onAll<T, R>(items: T[], work: (item: T) => Promise<R>): Promise<R[]> {
+  const results = await Promise.allSettled(items.map(work));
+  throwAll(results.flatMap((each) => (each.status === "rejected" ? [(each.reason as Error).message] : [])));
+  return results.map((each) => (each as PromiseFulfilledResult<R>).value);
+}
+
+/** Connects to machines for the time of `work`: to one after the other, as ssh may ask a question for each. */
+export async function withMachines<T>(
+  targets: SshTarget[],
+  work: (machines: Machine[]) => Promise<T>,
+): Promise<T> {
+  const machines: Machine[] = [];
+  const problems: string[] = [];
+  try {
+    for (const target of targets)
+      await Machine.connect(target).then(
+        (machine) => machines.push(machine),
+        (error: Error) => problems.push(error.message),
+      );
+    throwAll(problems);
+    return await work(machines);
+  } finally {
+    for (const machine of machines) machine.close();
+  }
+}

@@ -1,0 +1,120 @@
+import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
+import { createGunzip } from "node:zlib";
+import { extract } from "tar-stream";
+import { invalid } from "../invalid.ts";
+import { binarySize } from "../output/format.ts";
+import { compareNatural } from "../output/natural-order.ts";
+import type { Facts } from "./facts.ts";
+
+/** A package of Creel for nodes: Debian's, or the archive for npm. */
+export interface Package {
+  /** The file or URL, for messages. */
+  source: string;
+  kind: "deb" | "tgz";
+  version: string;
+  architecture: string;
+  glibc: string;
+  /** The space that it takes on a machine while it is installed. */
+  neededBytes: number;
+  data: Buffer;
+  digest: string;
+}
+
+type Description = Omit<Package, "source" | "data" | "digest">;
+
+const GLIBC = "2.34";
+
+/** Reads what a package says about itself. */
+export async function readPackage(source: string, data: Buffer): Promise<Package> {
+  const isDeb = data.toString("latin1", 0, 8) === "!<arch>\n";
+  const found = await (isDeb ? describeDeb(data) : describeArchive(data)).catch(() => undefined);
+  if (found === undefined)
+    throw invalid(
+      `${source} is not a complete package of Creel for nodes: give creel_VERSION_ARCHITECTURE.deb or creel-VERSION.tgz, which npm run package makes`,
+    );
+  return { ...found, source, data, digest: createHash("sha256").update(data).digest("hex") };
+}
+
+async function describeDeb(data: Buffer): Promise<Description | undefined> {
+  let control = "";
+  let complete = false;
+  // A member of an ar archive has a header of 60 bytes, and is padded to an even length.
+  for (let at = 8; at + 60 <= data.length; ) {
+    const name = data.toString("latin1", at, at + 16);
+    const size = Number(/^\d+/.exec(data.toString("latin1", at + 48, at + 58))?.[0]);
+    const content = data.subarray(at + 60, at + 60 + size);
+    if (name.startsWith("control.tar")) control = (await readTar(content, "./control")).text;
+    if (name.startsWith("data.tar")) complete = content.length === size;
+    at += 60 + size + (size % 2);
+  }
+  const field = (name: string): string => new RegExp(`^${name}: (.*)`, "m").exec(control)?.[1] ?? "";
+  if (!complete || field("Package") !== "creel") return undefined;
+  return {
+    kind: "deb",
+    version: field("Version"),
+    architecture: field("Architecture"),
+    glibc: /libc6 \(>= ([\d.]+)/.exec(field("Depends"))?.[1] ?? GLIBC,
+    neededBytes: data.length + Number(field("Installed-Size")) * 1024,
+  };
+}
+
+async function describeArchive(data: Buffer): Promise<Description | undefined> {
+  const { text, bytes } = await readTar(data, "package/package.json");
+  const { name, version, cpu } = JSON.parse(text) as { name: string; version: string; cpu: string[] };
+  if (name !== "creel") return undefined;
+  const architecture = cpu[0] === "x64" ? "amd64" : cpu[0]!;
+  return { kind: "tgz", version, architecture, glibc: GLIBC, neededBytes: data.length + bytes };
+}
+
+/** The text of one file of a tar archive, and the size of all. */
+async function readTar(data: Buffer, name: string): Promise<{ text: string; bytes: number }> {
+  const entries = extract();
+  const unzip = data[0] === 0x1f ? [createGunzip({ chunkSize: 1 << 20 })] : [];
+  const ended = pipeline([Readable.from([data]), ...unzip, entries]);
+  ended.catch(() => {});
+  const found = { text: "", bytes: 0 };
+  for await (const entry of entries) {
+    found.bytes += entry.header.size ?? 0;
+    if (entry.header.name === name) found.text = await text(entry as AsyncIterable<Buffer>);
+    else entry.resume();
+  }
+  await ended;
+  return found;
+}
+
+/** The package to install on a machine. Throws if none fits. */
+export function packageFor(name: string, facts: Facts, packages: Package[]): Package {
+  const [any] = packages;
+  if (any === undefined)
+    throw invalid(
+      `this client has no package of Creel to install on ${name}: give one with --package FILE or URL`,
+    );
+  const fitting = packages.filter(({ architecture }) => architecture === facts.architecture);
+  if (fitting.length === 0)
+    throw invalid(
+      `${name} is an ${facts.architecture} machine, and ${any.source} is for ${any.architecture}: add a package for ${facts.architecture} with --package`,
+    );
+  if (facts.installed === "checkout")
+    throw invalid(
+      `${name} runs a checkout of Creel in ${facts.root}: upgrade it there, with git pull and npm run build`,
+    );
+  // An installation is replaced by one of its own kind.
+  const kinds = facts.installed ? [facts.installed] : facts.apt ? ["deb", "tgz"] : ["tgz"];
+  const [chosen] = kinds.flatMap((kind) => fitting.filter((each) => each.kind === kind));
+  if (chosen === undefined)
+    throw invalid(
+      `${name} ${facts.installed ? `has Creel from a .${facts.installed} file` : "has no apt"}: give the .${kinds[0]} package with --package`,
+    );
+  if (compareNatural(facts.glibc, chosen.glibc) < 0)
+    throw invalid(
+      `${name} has ${facts.glibc ? `glibc ${facts.glibc}` : "no glibc"}, and the package needs ${chosen.glibc}: use a newer system, such as Debian 12`,
+    );
+  if (facts.freeBytes < chosen.neededBytes)
+    throw invalid(
+      `${name} has ${binarySize(facts.freeBytes)} free in /usr or /var/tmp, and the installation takes ${binarySize(chosen.neededBytes)}: free some space`,
+    );
+  return chosen;
+}

@@ -1,0 +1,72 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { invalid } from "../invalid.ts";
+import { truncate } from "../output/text-width.ts";
+import { SshError } from "../ssh/process.ts";
+
+/** Shows the step that a machine is at. `detail` changes often, and is shown only on a terminal. */
+export type Report = (step: string, detail?: string) => void;
+
+/** A line for each machine. On a terminal the lines change in place; elsewhere each step prints a line. */
+export class MachineLines {
+  readonly #lines = new Map<string, string>();
+  readonly #live: boolean;
+  #drawn = 0;
+
+  constructor(names: string[]) {
+    for (const name of names) this.#lines.set(name, "");
+    const { isTTY, rows } = process.stdout;
+    this.#live = Boolean(isTTY) && process.env.TERM !== "dumb" && names.length < rows;
+  }
+
+  of(name: string): Report {
+    return (step, detail) => {
+      const text = this.#live && detail ? `${step}: ${detail}` : step;
+      if (this.#lines.get(name) === text) return;
+      this.#lines.set(name, text);
+      if (this.#live) this.#draw();
+      else process.stdout.write(`${name}: ${text}\n`);
+    };
+  }
+
+  /** Runs a machine's steps. If one fails, its line says so. */
+  async on<T>(name: string, work: (report: Report) => Promise<T>): Promise<T> {
+    try {
+      return await work(this.of(name));
+    } catch (error) {
+      this.of(name)("failed");
+      throw error;
+    }
+  }
+
+  #draw(): void {
+    const width = Math.max(...[...this.#lines.keys()].map((name) => name.length));
+    const lines = [...this.#lines].map(([name, text]) =>
+      truncate(`${name.padEnd(width)}  ${text}`, (process.stdout.columns || 80) - 1),
+    );
+    process.stdout.write(`${this.#drawn > 0 ? `\x1b[${this.#drawn}A` : ""}\r\x1b[J${lines.join("\n")}\n`);
+    this.#drawn = lines.length;
+  }
+}
+
+const POLL_MS = 500;
+
+/**
+ * Waits until `problem` finds none; throws the last one when the time is up. Errors count as problems, since managers restart and
+ * hold elections meanwhile, but a lost SSH connection ends the wait.
+ */
+export async function waitUntilWell(
+  timeoutMs: number,
+  problem: () => Promise<string | undefined>,
+  explain: (problem: string) => string,
+): Promise<void> {
+  const end = Date.now() + timeoutMs;
+  for (;;) {
+    const found = await problem().catch((error: Error) => {
+      if (error instanceof SshError) throw error;
+      return error.message;
+    });
+    if (found === undefined) return;
+    if (Date.now() > end) throw invalid(explain(found));
+    await delay(POLL_MS);
+  }
+}

@@ -1,0 +1,272 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createReadStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { whoamiImage } from "../../tools/src/image.ts";
+import { packDebian } from "../../tools/src/package/debian.ts";
+import { packNpm } from "../../tools/src/package/npm.ts";
+import { writeTree } from "../../tools/src/package/tree.ts";
+import { root } from "../../tools/src/root.ts";
+import { makeBare } from "../src/bare-hosts.ts";
+import { useLab } from "../src/fixture.ts";
+import { busyboxImage } from "../src/images.ts";
+import { SshHosts } from "../src/ssh-hosts.ts";
+import { until } from "../src/wait.ts";
+
+/** Declares a test of the long run. */
+const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
+
+describe("machines that become a cluster over SSH", function () {
+  this.timeout(900_000);
+  // node1 to node3 are the cluster, node4 comes and goes, and node5 stays bare.
+  const fixture = useLab({ nodes: 5, join: false, installation: root });
+  const MACHINES = ["root@node1", "admin@node2", "root@node3"];
+  let hosts: SshHosts;
+  let deb: string;
+  let tree: string;
+  /** What the interrupted and the complete run of `cluster create` have printed. */
+  let cut: string;
+  let created: string;
+
+  const run = (...args: string[]) => hosts.creel.run(args, { timeout: 800_000 });
+  const creel = async (...args: string[]) => {
+    const { code, stdout, stderr } = await run(...args);
+    assert.equal(code, 0, `creel ${args.join(" ")}: ${stdout}${stderr}`);
+    return stdout.trimEnd();
+  };
+  /** Runs a command that must fail with one sentence, and leave node5 as it is. */
+  const refusal = async (...args: string[]) => {
+    const { code, stderr } = await run(...args);
+    assert.equal(code, 1, stderr);
+    assert.equal(stderr.trimEnd().split("\n").length, 1, stderr);
+    assert.equal(
+      hosts.sh("node5", "ls -d /usr/lib/creel /opt/creel /var/tmp/creel-package.* 2>/dev/null || true"),
+      "",
+    );
+    return stderr;
+  };
+  const create = (...args: string[]) => refusal("cluster", "create", "other", "--package", deb, ...args);
+  const nodes = () => creel("node", "ls", "--format", "{{.Hostname}} {{.Status}} {{.Availability}}");
+  const THREE = "node1 Ready Active\nnode2 Ready Active\nnode3 Ready Active";
+  /** A package that differs from all others by its file `build`. */
+  const build = (name: string, pack: typeof packDebian = packDebian, level = 0) => {
+    writeFileSync(join(tree, "build/name"), name);
+    mkdirSync(join(hosts.dir, name));
+    return pack(tree, join(hosts.dir, name), level);
+  };
+  /** Changes a host for the time of `work`. */
+  const meanwhile = async (node: string, change: string, undo: string, work: () => Promise<void>) => {
+    hosts.sh(node, change);
+    await work().finally(() => hosts.sh(node, undo));
+  };
+  const withUname = (node: string, option: string, answer: string, work: () => Promise<void>) => {
+    const script = `#!/bin/sh\n[ "$1" = ${option} ] && echo ${answer} || /bin/uname "$@"`;
+    const path = "/usr/local/bin/uname";
+    return meanwhile(node, `echo '${script}' > ${path}; chmod +x ${path}`, `rm ${path}`, work);
+  };
+  const withClosedPort = (node: string, port: string, work: () => Promise<void>) => {
+    const table = `table ip closed { chain input { type filter hook input priority 0; ${port} drop; }; }`;
+    return meanwhile(node, `echo '${table}' | nft -f -`, "nft delete table ip closed", work);
+  };
+
+  before("creel cluster create, whose first run loses a connection during the installation", async () => {
+    hosts = new SshHosts(fixture.lab);
+    makeBare(fixture.lab, hosts);
+    tree = join(hosts.dir, "tree");
+    writeTree(tree);
+    deb = build("first");
+    // A network of its own, such as a cloud's floating address has, and a bridge that all machines have.
+    hosts.sh("node3", "ip address add 10.0.0.3/32 dev lo");
+    for (const node of ["node1", "node2", "node3"]) hosts.sh(node, "ip address add 10.0.1.1/32 dev lo");
+    hosts.sh("node3", "touch /run/hold");
+    const first = run("cluster", "create", "prod", ...MACHINES, "--package", deb);
+    let ended = false;
+    void first.then(() => (ended = true));
+    await until(
+      "dpkg starts creeld",
+      async () => ended || hosts.sh("node3", "ls /run").includes("held"),
+      600_000,
+    );
+    if (ended) assert.fail(JSON.stringify(await first));
+    hosts.dropSessions("node3");
+    cut = (await first).stderr;
+    hosts.sh("node3", "rm /run/hold");
+    created = await creel("cluster", "create", "prod", ...MACHINES, "--package", deb);
+    for (const image of [await whoamiImage(), await busyboxImage()])
+      assert.equal((await hosts.creel.run(["load"], { input: image })).code, 0);
+  });
+
+  it("goes on where it was, and makes three managers at addresses that they reach", async () => {
+    assert.match(cut, /^creel: the SSH connection to root@node3 was lost .*: run the command again/);
+    assert.doesNotMatch(created, /sending the package/);
+    for (const [i, machine] of MACHINES.entries())
+      assert.ok(created.includes(`${machine}: manager at ${fixture.lab.nodes[i]!.address}\n`), created);
+    assert.equal(await nodes(), THREE);
+    assert.equal(
+      hosts.sh("node3", "dpkg-query -W -f '${Status}' creel; ls /var/tmp | grep creel-package || true"),
+      "install ok installed",
+    );
+  });
+
+  it("changes nothing when it is run again, in one connection to each machine, without a token", async () => {
+    const versions = () =>
+      creel("node", "inspect", "-f", "{{.ID}} {{json .Spec}}", "node1", "node2", "node3");
+    const before = await versions();
+    const everything = hosts.calls().join() + created;
+    await creel("cluster", "create", "prod", ...MACHINES);
+    assert.equal(hosts.calls().filter((call) => !call.startsWith("-G")).length, 3);
+    assert.equal(await versions(), before);
+    const logs = ["node1", "node2"].map((node) =>
+      readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8"),
+    );
+    assert.doesNotMatch(everything + logs.join(), /SWMTKN/);
+  });
+
+  it("saves a context with all managers, which creel uses at once and docker on request", async () => {
+    assert.equal(await creel("context", "show"), "prod");
+    assert.equal(await hosts.docker.ok("context", "show"), "default");
+    const listed = await creel("context", "inspect", "-f", '{{index .Metadata "creel.hosts"}}', "prod");
+    assert.deepEqual(listed.split(",").sort(), MACHINES.map((machine) => `ssh://${machine}`).sort());
+    assert.match(await hosts.docker.ok("-c", "prod", "node", "ls"), /node3/);
+    assert.equal(await hosts.docker.ok("-H", "ssh://admin@node2", "info", "-f", "{{.Name}}"), "node2");
+  });
+
+  it("checks all machines before it changes one", async () => {
+    assert.match(
+      await create("root@node5", "root@node4:2222"),
+      /root@node4:2222 does not answer on its SSH port/,
+    );
+    assert.match(
+      await create("root@node5", "careful@node4"),
+      /sudo on careful@node4 wants a password: log in as root/,
+    );
+    assert.match(
+      await create("root@node5", "admin@node5"),
+      /root@node5 and admin@node5 are the same machine/,
+    );
+    assert.match(await create("root@node5", "root@node1"), /root@node1 belongs to another cluster/);
+    assert.match(
+      await refusal("cluster", "create", "prod", "root@node5", "--package", deb),
+      /the context "prod" exists/,
+    );
+    await withUname("node4", "-r", "5.4.0-generic", async () =>
+      assert.match(
+        await create("root@node5", "root@node4"),
+        /root@node4 runs Linux 5.4.0-generic, and Creel needs 5.12/,
+      ),
+    );
+    await withUname("node5", "-m", "s390x", async () =>
+      assert.match(await create("root@node5"), /root@node5 is an s390x machine, .*: add a package for s390x/),
+    );
+    await withClosedPort("node5", 'iif != "lo" tcp dport 2377', async () =>
+      assert.match(
+        await create("root@node5", "root@node4"),
+        /root@node5 cannot be reached from root@node4 at 10\.213.*: open 2377\/tcp/,
+      ),
+    );
+    hosts.trust("other-key");
+    const changed = await create("root@node5").finally(() => hosts.trust("host-key"));
+    assert.match(changed, /the host key of root@node5 has changed/);
+    const half = join(hosts.dir, "half.deb");
+    writeFileSync(half, readFileSync(deb).subarray(0, 1 << 20));
+    assert.match(
+      await refusal("node", "add", "root@node5", "--package", half),
+      /half\.deb is not a complete package/,
+    );
+  });
+
+  it("upgrades node by node while containers run on, and not twice", async () => {
+    await creel("service", "create", "-q", "--name", "web", "--mode", "global", "whoami");
+    const tasks = () => creel("service", "ps", "web", "--format", "{{.ID}} {{.DesiredState}}");
+    const before = await tasks();
+    const second = build("second");
+    const output = await creel("cluster", "upgrade", "--package", second);
+    assert.match(output, /(?:(\S+): sending the package\n(?:\1: .*\n)+?\1: runs \S+\n){3}\nUpgraded 3 nodes/);
+    for (const node of ["node1", "node2", "node3"]) {
+      assert.equal(hosts.sh(node, "cat /usr/lib/creel/build/name"), "second");
+      assert.equal(
+        hosts.sh(node, "readlink /proc/$(cat /run/creeld.pid)/exe"),
+        "/usr/lib/creel/build/native/node",
+      );
+    }
+    assert.equal(await tasks(), before);
+    assert.match(await creel("cluster", "upgrade", "--package", second), /Upgraded 0 nodes/);
+    await creel("service", "rm", "web");
+  });
+
+  //RETIRE
+
+  long("takes a machine out again that the overlay networks do not reach", async () => {
+    await withClosedPort("node4", "udp dport 4789", async () =>
+      assert.match(
+        await refusal("node", "add", "root@node4", "--package", deb),
+        /root@node4 has not joined, because .*:4789\/udp: open this UDP port/,
+      ),
+    );
+    assert.equal(await nodes(), THREE);
+    assert.equal(
+      await creel("-H", "ssh://root@node4", "info", "-f", "{{.Swarm.LocalNodeState}}"),
+      "inactive",
+    );
+  });
+
+  long("stops an upgrade at the first node that does not come back", async () => {
+    const start = join(tree, "bin/creeld");
+    const good = readFileSync(start);
+    writeFileSync(start, "#!/bin/sh\nsleep 1; exit 1\n");
+    const broken = build("broken");
+    writeFileSync(start, good);
+    const stopped = await refusal("cluster", "upgrade", "--package", broken, "--timeout", "10s");
+    const [, node] =
+      /the upgrade stops at \w+@(node\d), and leaves the remaining nodes/.exec(stopped) ??
+      assert.fail(stopped);
+    const names = ["node1", "node2", "node3"];
+    assert.deepEqual(
+      names.filter((name) => hosts.sh(name, "cat /usr/lib/creel/build/name") === "broken"),
+      [node],
+    );
+    await creel("cluster", "upgrade", "--package", build("mended"));
+    assert.equal(await nodes(), THREE);
+  });
+
+  long(
+    "installs and upgrades the archive from a URL, and copies an installation to another machine",
+    async () => {
+      const archive = build("archive", packNpm, 1);
+      const server = createServer((_, response) => createReadStream(archive).pipe(response)).listen(
+        0,
+        "127.0.0.1",
+      );
+      await once(server, "listening");
+      const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/creel.tgz`;
+      const lone = (...args: string[]) => creel("-c", "lone", ...args);
+      try {
+        await creel("cluster", "create", "lone", "admin@node5", "--package", url);
+        assert.equal(await hosts.docker.ok("-c", "lone", "node", "ls", "--format", "{{.Hostname}}"), "node5");
+        assert.match(
+          (await run("cluster", "upgrade", "--package", deb)).stderr,
+          /has Creel from a \.tgz file/,
+        );
+        await lone("swarm", "update", "--autolock");
+        // Without --package, an installed client sends its own files.
+        const env = `PATH=${hosts.dir}/bin:$PATH DOCKER_CONFIG=${hosts.dir}/docker`;
+        hosts.sh("node1", `${env} creel -c lone cluster upgrade`);
+        assert.equal(
+          hosts.sh("node5", "cat /opt/creel/build/name"),
+          hosts.sh("node1", "cat /usr/lib/creel/build/name"),
+        );
+        assert.equal(await lone("node", "ls", "--format", "{{.Status}}"), "Ready");
+      } finally {
+        server.close();
+        await run("-c", "lone", "swarm", "leave", "--force");
+        hosts.sh(
+          "node5",
+          "rm -rf /run/creeld.started /opt/creel; kill $(cat /run/creeld.pid); rm /run/creeld.pid",
+        );
+        await creel("context", "use", "prod");
+      }
+    },
+  );
+});
