@@ -4,6 +4,7 @@ import type { DefineCommand } from "./command.ts";
 export interface CommandEntry {
   name: string;
   summary: string;
+  /** Other names, separated by spaces. */
   alias?: string;
   hidden?: boolean;
   load(): Promise<DefineCommand>;
@@ -265,8 +266,8 @@ export const groups: CommandGroup[] = [
     name: "container",
     summary: "containers on one node",
     commands: [
-      ...containerCommands,
-      command("ls", "list containers", async () => (await container.list()).ls, "ps"),
+      ...containerCommands.map((entry) => (entry.name === "rm" ? { ...entry, alias: "remove" } : entry)),
+      command("ls", "list containers", async () => (await container.list()).ls, "ps list"),
       command(
         "inspect",
         "show all that is known of containers",
@@ -418,7 +419,12 @@ export const groups: CommandGroup[] = [
       ),
       command("ls", "list stacks", async () => (await stacks()).ls, "list"),
       command("ps", "list the tasks of a stack", async () => (await stacks()).ps),
-      command("rm", "remove stacks", async () => (await import("./commands/stack/remove.ts")).rm, "remove"),
+      command(
+        "rm",
+        "remove stacks",
+        async () => (await import("./commands/stack/remove.ts")).rm,
+        "remove down",
+      ),
       command("services", "list the services of a stack", async () => (await stacks()).services),
     ],
   },

@@ -1,18 +1,36 @@
 import { VERSION } from "@creel/shared/version";
-import { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type Bind, fullName, loadCommand, loadLater } from "./command.ts";
 import { type CommandEntry, type CommandGroup, groups, topLevelCommands } from "./command-tree.ts";
+import { enableDebugging } from "./debug.ts";
 import type { GlobalOptions } from "./global-options.ts";
+import { addForeignOptions } from "./options/foreign.ts";
+import { DockerCommand } from "./options/switches.ts";
 
 /**
  * The whole command line, in Docker's grammar. A command's file is loaded when the command is used or its help is shown.
  * Errors are thrown; nothing here ends the process.
  */
 export function makeProgram(): Command {
-  const program = new Command("creel")
+  const program: Command = new DockerCommand("creel")
     .description("run containers and services on one machine or a cluster")
     .option("-H, --host <address>", "address of the daemon: ssh://USER@HOST, unix://PATH or tcp://HOST:PORT")
     .option("-c, --context <name>", "context to use (see creel context)")
+    .option("--config <dir>", "folder of contexts, credentials and config.json (default: ~/.docker)")
+    .option("-D, --debug", "print each request and each call of ssh")
+    .addOption(
+      new Option("-l, --log-level <level>", "debug is the same as --debug").choices([
+        "debug",
+        "info",
+        "warn",
+        "error",
+        "fatal",
+      ]),
+    )
+    // Credential helpers inherit the variable.
+    .on("option:config", (dir: string) => (process.env.DOCKER_CONFIG = dir))
+    .on("option:debug", enableDebugging)
+    .on("option:log-level", (level: string) => level === "debug" && enableDebugging())
     .option("--tls", "use TLS without verifying the daemon's certificate")
     .option("--tlsverify", "use TLS and verify the daemon's certificate")
     .option("--tlscacert <file>", "CA certificate that signed the daemon's certificate")
@@ -54,10 +72,11 @@ function addCommand(parent: Command, entry: CommandEntry, bind: Bind): Command {
     parent.command(entry.name, { hidden: entry.hidden ?? false }).summary(entry.summary),
   );
   command.description(entry.summary);
-  if (entry.alias !== undefined) command.alias(entry.alias);
+  if (entry.alias !== undefined) command.aliases(entry.alias.split(" "));
   loadLater(command, async () => {
     const define = await entry.load();
     define(command, bind);
+    addForeignOptions(command);
     // commander sets these defaults before it calls the hook that loads the command
     for (const option of command.options)
       if (

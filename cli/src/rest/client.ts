@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import type { LineOf, RouteKey } from "@creel/shared/api/routes";
 import { API_VERSION } from "@creel/shared/api/system";
+import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
 import { type CallArguments, type ResultOf, resolveCall } from "./calls.ts";
@@ -152,6 +153,7 @@ export class Client {
     headers: Record<string, string | number>,
     signal?: AbortSignal,
   ): ClientRequest {
+    debug(`${method} ${requestTarget(path, query)}`);
     if (this.#connect) return this.#forwarded(method, path, query, headers, signal);
     const { tls, ...address } = this.host;
     const options: RequestOptions = {

@@ -1,5 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import type { Socket } from "node:net";
+import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
 import { explainSsh } from "./failure.ts";
 import { type SshTarget, targetArguments, targetName } from "./target.ts";
@@ -34,6 +35,7 @@ process.on("exit", () => {
 });
 
 function spawnSsh(args: string[]): ChildProcessWithoutNullStreams {
+  debug(`ssh ${args.join(" ")}`);
   if (process.platform === "win32") return spawn("ssh", args);
   // Ctrl-C goes to all processes of the terminal. The connection must survive it, to pass the signal on to a container.
   return spawn("/bin/sh", ["-c", `trap '' INT QUIT; exec ssh "$@"`, "sh", ...args]);

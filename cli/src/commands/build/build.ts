@@ -1,4 +1,6 @@
 import { rmSync, writeFileSync } from "node:fs";
+import { pipeline } from "node:stream";
+import { createGzip } from "node:zlib";
 import { sourceLines } from "@creel/shared/source-lines";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -34,6 +36,7 @@ interface BuildOptions {
   platform?: string;
   quiet?: boolean;
   progress: "auto" | "plain" | "tty";
+  compress?: boolean;
   iidfile?: string;
   network?: string;
   addHost?: string[];
@@ -75,6 +78,7 @@ export function build(command: Command, bind: Bind): void {
         .choices(["auto", "plain", "tty"])
         .default("auto"),
     )
+    .option("--compress", "compress a directory with gzip to send it")
     .option("--iidfile <file>", "write the id of the image to this file")
     .option("--network <network>", "network of RUN commands: NAME, host or none")
     .option("--add-host <name:address>", "additional line in /etc/hosts of RUN commands", collect);
@@ -111,6 +115,8 @@ function limits(command: Command): void {
 async function run(context: Context, where: string, o: BuildOptions): Promise<void> {
   if (o.iidfile !== undefined) rmSync(o.iidfile, { force: true });
   const source = await openContext(where, o.file);
+  // An error destroys the last stream, whose reader reports it.
+  if (o.compress && source.source) source.body = pipeline(source.body!, createGzip(), () => {});
   const live = !o.quiet && isLive(o.progress);
   const image = await send(context, source, o, live);
   if (o.iidfile !== undefined) writeFileSync(o.iidfile, image);

@@ -86,6 +86,7 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): HostConf
       UsernsMode: o.userns,
       CgroupnsMode: o.cgroupns,
       CgroupParent: o.cgroupParent,
+      Isolation: o.isolation,
       Runtime: o.runtime,
       LogConfig:
         o.logDriver || o.logOpt ? { Type: o.logDriver ?? "", Config: keyValues(o.logOpt) } : undefined,
@@ -99,6 +100,7 @@ function limits(o: RunOptions): HostConfig {
     Memory: o.memory,
     MemoryReservation: o.memoryReservation,
     MemorySwap: o.memorySwap,
+    KernelMemory: o.kernelMemory,
     MemorySwappiness: o.memorySwappiness,
     OomKillDisable: o.oomKillDisable,
     OomScoreAdj: o.oomScoreAdj,

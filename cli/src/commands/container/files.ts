@@ -41,7 +41,7 @@ interface CommitOptions {
   author?: string;
   change?: string[];
   message?: string;
-  pause: boolean;
+  pause?: boolean;
 }
 
 /** `creel commit` */
@@ -52,11 +52,12 @@ export function commit(command: Command, bind: Bind): void {
     .option("-a, --author <name>", "author of the image")
     .option("-c, --change <instruction>", "Dockerfile instruction to apply to the configuration", collect)
     .option("-m, --message <text>", "message for the history of the image")
-    .option("--no-pause", "do not pause the container while its files are read")
+    .option("-p, --pause", "pause the container while its files are read (the default)")
+    .option("--no-pause", "the same as --pause=false")
     .action(
       bind(
         async ({ client, print }: Context, container: string, name: string | undefined, o: CommitOptions) => {
-          const { change: changes, author, message: comment, pause } = o;
+          const { change: changes, author, message: comment, pause = true } = o;
           const query = { container, ...(name && splitTag(name)), changes, author, comment, pause };
           print((await client.call("POST /commit", { query })).Id);
         },

@@ -1,7 +1,7 @@
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { parseWholeNumber } from "../../options/values.ts";
+import { parseInteger } from "../../options/values.ts";
 import { definePrune } from "../prune.ts";
 
 const containerArguments = (command: Command) => command.argument("<container...>");
@@ -29,8 +29,8 @@ function defineAction(
 
 function stopOptions(command: Command): Command {
   return command
-    .option("-t, --time <seconds>", "time between the stop signal and SIGKILL", parseWholeNumber)
-    .addOption(new Option("--timeout <seconds>").argParser(parseWholeNumber).hideHelp())
+    .option("-t, --timeout <seconds>", "time between the stop signal and SIGKILL; -1: no limit", parseInteger)
+    .option("--time <seconds>", "the same", parseInteger)
     .option("-s, --signal <signal>", "instead of the container's own stop signal");
 }
 
@@ -67,12 +67,13 @@ export function rm(command: Command, bind: Bind): void {
   containerArguments(command)
     .option("-f, --force", "kill running containers first")
     .option("-v, --volumes", "also remove anonymous volumes")
+    .option("-l, --link", "remove the link with this name, such as /web/db, and no container")
     .action(
-      bind((context: Context, names: string[], o: { force?: boolean; volumes?: boolean }) =>
+      bind((context: Context, names: string[], o: { force?: boolean; volumes?: boolean; link?: boolean }) =>
         forEachName(context, names, async (name) => {
           await context.client.call("DELETE /containers/:id", {
             params: { id: name },
-            query: { force: o.force, v: o.volumes },
+            query: { force: o.force, v: o.volumes, link: o.link },
           });
           return name;
         }),

@@ -73,10 +73,12 @@ export interface RunOptions extends HealthcheckOptions {
   userns?: string;
   cgroupns?: string;
   cgroupParent?: string;
+  isolation?: string;
   runtime?: string;
   memory?: number;
   memoryReservation?: number;
   memorySwap?: number;
+  kernelMemory?: number;
   memorySwappiness?: number;
   oomKillDisable?: boolean;
   oomScoreAdj?: number;
@@ -208,6 +210,7 @@ function confinement(command: Command): void {
     .option("--userns <mode>", "user namespace: host")
     .option("--cgroupns <mode>", "cgroup namespace: host or private")
     .option("--cgroup-parent <cgroup>", "parent cgroup of the container")
+    .option("--isolation <kind>", "Linux has only default")
     .option("--runtime <name>", "OCI runtime");
 }
 
@@ -223,6 +226,11 @@ function limits(command: Command): void {
       "--memory-swap <bytes>",
       "limit of memory and swap together; -1: unlimited swap",
       parseSizeOrUnlimited,
+    )
+    .option(
+      "--kernel-memory <bytes>",
+      "limit of kernel memory, which today's kernels do not apply",
+      parseSize,
     )
     .option("--memory-swappiness <n>", "tendency to swap out memory, 0 to 100", parseInteger)
     .option("--oom-kill-disable", "pause processes at the memory limit instead of killing one")

@@ -149,20 +149,28 @@ export function attach(command: Command, bind: Bind): void {
   command
     .argument("<container>")
     .option("--no-stdin", "do not forward standard input")
+    .option("--sig-proxy", "forward signals to the container unless it has a terminal (the default)")
     .option("--detach-keys <keys>", "keys for detaching (default: ctrl-p,ctrl-q)")
     .action(
-      bind(async (context: Context, name: string, o: { stdin: boolean; detachKeys?: string }) => {
-        const { Config, HostConfig, State } = await inspectContainer(context, name);
-        if (!State.Running) throw invalid("you cannot attach to a stopped container, start it first");
-        const stdin = o.stdin && Config.OpenStdin;
-        await foreground(context, name, {
-          stdin,
-          tty: Config.Tty,
-          autoRemove: HostConfig.AutoRemove,
-          start: false,
-          ...(o.detachKeys && { detachKeys: o.detachKeys }),
-        });
-      }),
+      bind(
+        async (
+          context: Context,
+          name: string,
+          o: { stdin: boolean; sigProxy?: boolean; detachKeys?: string },
+        ) => {
+          const { Config, HostConfig, State } = await inspectContainer(context, name);
+          if (!State.Running) throw invalid("you cannot attach to a stopped container, start it first");
+          const stdin = o.stdin && Config.OpenStdin;
+          await foreground(context, name, {
+            stdin,
+            tty: Config.Tty,
+            autoRemove: HostConfig.AutoRemove,
+            start: false,
+            sigProxy: o.sigProxy ?? true,
+            ...(o.detachKeys && { detachKeys: o.detachKeys }),
+          });
+        },
+      ),
     );
   examples(command, "creel attach shell", "creel attach --no-stdin web");
 }

@@ -16,6 +16,8 @@ interface UpdateOptions {
   blkioWeight?: number;
   cpuPeriod?: number;
   cpuQuota?: number;
+  cpuRtPeriod?: number;
+  cpuRtRuntime?: number;
   cpuShares?: number;
   cpus?: number;
   cpusetCpus?: string;
@@ -34,6 +36,8 @@ export function update(command: Command, bind: Bind): void {
     .option("--blkio-weight <n>", "block I/O weight, 10 to 1000", parseWholeNumber)
     .option("--cpu-period <µs>", "length of a CPU period", parseWholeNumber)
     .option("--cpu-quota <µs>", "CPU time that can be used in a period; -1: unlimited", parseInteger)
+    .option("--cpu-rt-period <µs>", "length of a real-time CPU period", parseWholeNumber)
+    .option("--cpu-rt-runtime <µs>", "real-time CPU time that can be used in a period", parseWholeNumber)
     .option("-c, --cpu-shares <n>", "relative CPU weight", parseWholeNumber)
     .option("--cpus <cores>", "CPU limit, such as 1.5", parseCpus)
     .option("--cpuset-cpus <cpus>", "CPUs that can be used, such as 0-3,5")
@@ -77,6 +81,8 @@ function body(o: UpdateOptions): BodyOf<"POST /containers/:id/update"> {
     BlkioWeight: o.blkioWeight,
     CpuPeriod: o.cpuPeriod,
     CpuQuota: o.cpuQuota,
+    CpuRealtimePeriod: o.cpuRtPeriod,
+    CpuRealtimeRuntime: o.cpuRtRuntime,
     CpuShares: o.cpuShares,
     NanoCpus: o.cpus,
     CpusetCpus: o.cpusetCpus,

@@ -12,15 +12,16 @@ import { splitTag } from "./name.ts";
 export function load(command: Command, bind: Bind): void {
   command
     .option("-i, --input <file>", "file to read (default: standard input)")
+    .option("--platform <platform>", "platform to load, which must be the node's: OS/ARCH[/VARIANT]")
     .option("-q, --quiet", "do not show the progress")
     .action(
-      bind(async (context: Context, o: { input?: string; quiet?: boolean }) => {
+      bind(async (context: Context, o: { input?: string; quiet?: boolean; platform?: string }) => {
         if (o.input === undefined && process.stdin.isTTY)
           throw invalid(
             "requested load from stdin, but stdin is a terminal: name an archive with -i, or use `<`",
           );
         const body = o.input === undefined ? process.stdin : createReadStream(o.input);
-        const query = { quiet: o.quiet ?? false };
+        const query = { quiet: o.quiet ?? false, platform: o.platform };
         await printProgress(context, context.client.lines("POST /images/load", { query, body }));
       }),
     );
@@ -31,12 +32,13 @@ export function load(command: Command, bind: Bind): void {
 export function save(command: Command, bind: Bind): void {
   command
     .argument("<image...>")
+    .option("--platform <platform>", "fail unless the image is for this platform: OS/ARCH[/VARIANT]")
     .option("-o, --output <file>", "file to write (default: standard output)")
     .action(
-      bind(async ({ client }: Context, names: string[], o: { output?: string }) => {
+      bind(async ({ client }: Context, names: string[], o: { output?: string; platform?: string }) => {
         if (o.output === undefined && process.stdout.isTTY)
           throw invalid("refusing to write an archive to a terminal: use -o, or `>`");
-        const archive = await client.open("GET /images/get", { query: { names } });
+        const archive = await client.open("GET /images/get", { query: { names, platform: o.platform } });
         if (o.output !== undefined) return pipeline(archive, createWriteStream(o.output));
         await pipeline(archive, process.stdout, { end: false });
       }),

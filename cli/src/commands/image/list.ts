@@ -89,31 +89,44 @@ function view(o: LsOptions): ListView<Row> {
 
 /** `creel history` */
 export function history(command: Command, bind: Bind): void {
-  listOptions(command.argument("<image>")).action(
-    bind(async ({ client, print }: Context, name: string, o: ListOptions) => {
-      const layers = await client.call("GET /images/*name/history", { params: { name } });
-      const id = (text: string) => (o.trunc === false ? text : shortId(text));
-      const view: ListView<HistoryEntry> = {
-        fields: {
-          ID: (image) => id(image.Id),
-          CreatedSince: (image) => ago(image.Created),
-          CreatedAt: (image) => new Date(image.Created * 1000).toISOString(),
-          CreatedBy: (image) => shorten(image.CreatedBy.replaceAll("\t", " "), 45, o),
-          Size: (image) => humanSize(image.Size),
-          Comment: (image) => image.Comment,
+  listOptions(command.argument("<image>"))
+    .option("-H, --human", "print sizes and dates in words (the default)")
+    .option("--platform <platform>", "fail unless the image is for this platform: OS/ARCH[/VARIANT]")
+    .action(
+      bind(
+        async (
+          { client, print }: Context,
+          name: string,
+          o: ListOptions & { human?: boolean; platform?: string },
+        ) => {
+          const layers = await client.call("GET /images/*name/history", {
+            params: { name },
+            query: { platform: o.platform },
+          });
+          const id = (text: string) => (o.trunc === false ? text : shortId(text));
+          const time = (image: HistoryEntry) => new Date(image.Created * 1000).toISOString();
+          const view: ListView<HistoryEntry> = {
+            fields: {
+              ID: (image) => id(image.Id),
+              CreatedSince: (image) => (o.human === false ? time(image) : ago(image.Created)),
+              CreatedAt: time,
+              CreatedBy: (image) => shorten(image.CreatedBy.replaceAll("\t", " "), 45, o),
+              Size: (image) => (o.human === false ? String(image.Size) : humanSize(image.Size)),
+              Comment: (image) => image.Comment,
+            },
+            headings: {
+              ID: "IMAGE",
+              CreatedSince: "CREATED",
+              CreatedAt: "CREATED AT",
+              CreatedBy: "CREATED BY",
+              Size: "SIZE",
+              Comment: "COMMENT",
+            },
+            columns: ["ID", "CreatedSince", "CreatedBy", "Size", "Comment"],
+          };
+          for (const line of await formatList(layers, view, o)) print(line);
         },
-        headings: {
-          ID: "IMAGE",
-          CreatedSince: "CREATED",
-          CreatedAt: "CREATED AT",
-          CreatedBy: "CREATED BY",
-          Size: "SIZE",
-          Comment: "COMMENT",
-        },
-        columns: ["ID", "CreatedSince", "CreatedBy", "Size", "Comment"],
-      };
-      for (const line of await formatList(layers, view, o)) print(line);
-    }),
-  );
+      ),
+    );
   examples(command, "creel history --no-trunc whoami");
 }

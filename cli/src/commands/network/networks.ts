@@ -1,9 +1,10 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
+import type { DaemonError } from "../../error.ts";
 import { type AddressOptions, requestedAddresses } from "../../options/addresses.ts";
 import { keyValues } from "../../options/key-values.ts";
-import { booleanOptions, collect } from "../../options/values.ts";
+import { booleanOptions, collect, parseInteger } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { definePrune } from "../prune.ts";
 
@@ -13,7 +14,11 @@ interface CreateOptions {
   gateway?: string[];
   ipRange?: string[];
   auxAddress?: string[];
+  ipamDriver: string;
   ipamOpt?: string[];
+  scope?: string;
+  configOnly?: boolean;
+  configFrom?: string;
   label?: string[];
   opt?: string[];
   attachable?: boolean;
@@ -31,6 +36,10 @@ export function create(command: Command, bind: Bind): void {
     .option("--gateway <address>", "address of the gateway", collect)
     .option("--ip-range <cidr>", "range of addresses for containers", collect)
     .option("--aux-address <name=address>", "address that no container gets", collect)
+    .option("--scope <scope>", "local or swarm")
+    .option("--config-only", "not supported by creeld")
+    .option("--config-from <network>", "not supported by creeld")
+    .option("--ipam-driver <driver>", "what allocates the addresses", "default")
     .option("--ipam-opt <key=value>", "option for the allocation of addresses", collect)
     .option("--label <key=value>", "label", collect)
     .option("-o, --opt <key=value>", "option of the driver", collect)
@@ -69,11 +78,14 @@ async function createNetwork(
       Attachable: o.attachable ?? false,
       Internal: o.internal ?? false,
       Ingress: o.ingress ?? false,
+      Scope: o.scope,
+      ConfigOnly: o.configOnly,
+      ConfigFrom: o.configFrom === undefined ? undefined : { Network: o.configFrom },
       EnableIPv4: o.ipv4,
       EnableIPv6: o.ipv6,
       Labels: keyValues(o.label),
       Options: keyValues(o.opt),
-      IPAM: { Driver: "default", Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },
+      IPAM: { Driver: o.ipamDriver, Config: config, ...(o.ipamOpt && { Options: keyValues(o.ipamOpt) }) },
     },
   });
   if (Warning) warn(`WARNING: ${Warning}`);
@@ -98,14 +110,22 @@ export function inspect(command: Command, bind: Bind): void {
 }
 
 export function rm(command: Command, bind: Bind): void {
-  command.argument("<network...>").action(
-    bind((context: Context, names: string[]) =>
-      forEachName(context, names, async (name) => {
-        await context.client.call("DELETE /networks/:id", { params: { id: name } });
-        return name;
-      }),
-    ),
-  );
+  command
+    .argument("<network...>")
+    .option("-f, --force", "no error if the network does not exist")
+    .action(
+      bind((context: Context, names: string[], o: { force?: boolean }) =>
+        forEachName(context, names, async (name) => {
+          try {
+            await context.client.call("DELETE /networks/:id", { params: { id: name } });
+            return name;
+          } catch (error) {
+            if (!o.force || (error as DaemonError).status !== 404) throw error;
+            return undefined;
+          }
+        }),
+      ),
+    );
   examples(command, "creel network rm app");
 }
 
@@ -117,6 +137,8 @@ export function connect(command: Command, bind: Bind): void {
     .option("--link <container[:alias]>", "make another container known by a name", collect)
     .option("--ip <address>", "IPv4 address on the network")
     .option("--ip6 <address>", "IPv6 address on the network")
+    .option("--driver-opt <key=value>", "option of the driver for this container", collect)
+    .option("--gw-priority <n>", "the network with the highest one gives the default route", parseInteger)
     .option("--link-local-ip <address>", "link-local address on the network", collect)
     .action(
       bind(
@@ -124,7 +146,12 @@ export function connect(command: Command, bind: Bind): void {
           { client }: Context,
           network: string,
           container: string,
-          o: AddressOptions & { alias?: string[]; link?: string[] },
+          o: AddressOptions & {
+            alias?: string[];
+            link?: string[];
+            driverOpt?: string[];
+            gwPriority?: number;
+          },
         ) => {
           await client.call("POST /networks/:id/connect", {
             params: { id: network },
@@ -133,6 +160,8 @@ export function connect(command: Command, bind: Bind): void {
               EndpointConfig: {
                 Aliases: o.alias ?? null,
                 Links: o.link,
+                DriverOpts: o.driverOpt && keyValues(o.driverOpt),
+                GwPriority: o.gwPriority,
                 IPAMConfig: requestedAddresses(o),
               },
             },

@@ -4,6 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
+import { detailLines } from "./df-details.ts";
 
 interface Row {
   type: string;
@@ -15,12 +16,17 @@ interface Row {
 
 /** `creel system df` */
 export function df(command: Command, bind: Bind): void {
-  command.option("--format <format>", "table, table TEMPLATE, json, or a Go template for each").action(
-    bind(async ({ client, print }: Context, o: ListOptions) => {
-      for (const line of await formatList(rows(await client.call("GET /system/df")), view, o)) print(line);
-    }),
-  );
-  examples(command, "creel system df");
+  command
+    .option("--format <format>", "table, table TEMPLATE, json, or a Go template for each")
+    .option("-v, --verbose", "list each image, container, volume and entry of the build cache")
+    .action(
+      bind(async ({ client, print }: Context, o: ListOptions & { verbose?: boolean }) => {
+        const usage = await client.call("GET /system/df");
+        for (const line of await (o.verbose ? detailLines(usage, o) : formatList(rows(usage), view, o)))
+          print(line);
+      }),
+    );
+  examples(command, "creel system df", "creel system df -v");
 }
 
 function rows(usage: DiskUsage): Row[] {
