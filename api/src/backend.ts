@@ -1,7 +1,12 @@
 import type { Duplex } from "node:stream";
 import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
+import type { AlertTest } from "@creel/shared/api/alerts";
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { ClusterStatus } from "@creel/shared/api/status";
 import type { SwarmInfo } from "@creel/shared/api/system";
+import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
+import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
@@ -174,6 +179,10 @@ export interface ClusterBackend {
   ): AsyncIterable<ImageDistributionProgress>;
   /** Why a service cannot converge without intervention; empty while it can. */
   stuck(serviceId: string): string;
+  /** Managers only. */
+  monitor(): Promise<MonitorBackend>;
+  /** Sends a test message to each of these receivers of alerts. */
+  testReceivers(receivers: AlertReceiver[]): Promise<AlertTest[]>;
   /** Explains the state of a service, task or node. */
   why(kind: Why["kind"], id: string): Promise<Why>;
   /**
@@ -188,6 +197,17 @@ export interface ClusterBackend {
   /** Has each node try its paths to the others. */
   tryPaths(): Promise<NodeCheck[]>;
   onEvent(listener: (event: ClusterEvent) => void): () => void;
+}
+
+/** How the cluster is, as this manager sees it, also without a leader. */
+export interface MonitorBackend {
+  status(): Promise<ClusterStatus>;
+  /** The state and its changes, until `signal` aborts. */
+  watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
+  /** The containers of all nodes, or the tasks of some services. */
+  stats(serviceIds: string[]): Promise<ClusterStats>;
+  /** The sum of some series of the nodes' histories; an empty `nodeId` stands for all nodes. */
+  history(query: { series: string[]; nodeId: string; minutes: number }): Promise<UsageHistory>;
 }
 
 /** The copy of the cluster that a plan changes. */

@@ -68,6 +68,8 @@ export const noCluster: ClusterBackend = {
   control: () => Promise.reject(new CreelError("not_a_manager")),
   plan: () => Promise.reject(new CreelError("not_a_manager")),
   stuck: () => "",
+  monitor: () => Promise.reject(new CreelError("not_a_manager")),
+  testReceivers: () => Promise.reject(new CreelError("not_a_manager")),
   findImages: async () => ({ found: [], silent: [] }),
   // biome-ignore lint/correctness/useYield: it ends before the first node
   async *distributeImage() {

@@ -66,6 +66,7 @@ const swarmSettings = () => import("./commands/swarm/settings.ts");
 const planning = () => import("./commands/plan/planned.ts");
 const users = () => import("./commands/user/users.ts");
 const why = () => import("./commands/why/why.ts");
+const alerts = () => import("./commands/alert/alerts.ts");
 const contexts = () => import("./commands/context/contexts.ts");
 const contextFiles = () => import("./commands/context/transfer.ts");
 const stacks = () => import("./commands/stack/stacks.ts");
@@ -135,7 +136,11 @@ const containerCommands: CommandEntry[] = [
     "stop containers with their stop signal, then with SIGKILL",
     async () => (await container.lifecycle()).stop,
   ),
-  command("top", "list the processes of a container", async () => (await container.top()).top),
+  command(
+    "top",
+    "list the processes of a container, or watch the whole cluster",
+    async () => (await container.top()).top,
+  ),
   command("unpause", "resume paused containers", async () => (await container.lifecycle()).unpause),
   command(
     "update",
@@ -188,6 +193,11 @@ export const topLevelCommands: CommandEntry[] = [
   info,
   events,
   command("audit", "show who has changed what", async () => (await import("./commands/user/audit.ts")).audit),
+  command(
+    "status",
+    "tell whether all is well in the cluster, and what is not",
+    async () => (await import("./commands/status/status.ts")).status,
+  ),
   command("login", "log in to a registry", async () => (await login()).login),
   command("logout", "remove the credentials for a registry", async () => (await login()).logout),
   command(
@@ -222,6 +232,17 @@ export const topLevelCommands: CommandEntry[] = [
 
 /** Management commands, by the kind of object. */
 export const groups: CommandGroup[] = [
+  {
+    name: "alert",
+    summary: "be told when the cluster is in trouble",
+    commands: [
+      command("add", "send alerts to a webhook", async () => (await alerts()).add),
+      command("ls", "list receivers, silences and current alerts", async () => (await alerts()).ls, "list"),
+      command("rm", "remove receivers", async () => (await alerts()).rm, "remove"),
+      command("silence", "hold new alerts back for a time", async () => (await alerts()).silence),
+      command("test", "send a test message", async () => (await alerts()).test),
+    ],
+  },
   {
     name: "builder",
     summary: "image builds and the build cache",
@@ -403,6 +424,11 @@ export const groups: CommandGroup[] = [
       command("rm", "remove services", async () => (await services()).rm, "remove"),
       command("rollback", "restore the previous spec", async () => (await services()).rollback),
       command("scale", "set the number of replicas of services", async () => (await services()).scale),
+      command(
+        "stats",
+        "show the resource usage of services",
+        async () => (await import("./commands/service/stats.ts")).stats,
+      ),
       command("update", "change a service", async () => (await services()).update),
     ],
   },

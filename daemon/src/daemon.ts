@@ -26,8 +26,8 @@ import { EngineSupervisor } from "./engine-supervisor.ts";
 import { startImageGc } from "./image-gc.ts";
 import { creelCommit, creelVersion, engineId } from "./installation.ts";
 import { checkHosts, listenAll } from "./listen.ts";
-import { Metrics } from "./metrics.ts";
-import { serveMetrics } from "./metrics-server.ts";
+import { Metrics } from "./metrics/metrics.ts";
+import { serveMetrics } from "./metrics/server.ts";
 import { writePidfile } from "./pidfile.ts";
 import { UserPort } from "./users/port.ts";
 import { createUsers } from "./users/users.ts";
@@ -109,6 +109,8 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       engine,
       manager: () => cluster.manager,
       inSwarm: () => cluster.localState() !== "inactive",
+      hostname,
+      dataRoot: config.dataRoot,
       version: facts.version,
       commit: facts.commit,
     });

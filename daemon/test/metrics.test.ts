@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { CreelError } from "@creel/shared";
 import type { EngineClient } from "@creel/worker";
-import { Metrics } from "../src/metrics.ts";
+import { Metrics } from "../src/metrics/metrics.ts";
 
 describe("a node's metrics", () => {
   const engine = (list: () => Promise<unknown>) =>
@@ -14,6 +14,8 @@ describe("a node's metrics", () => {
       engine: client,
       manager: () => undefined,
       inSwarm: () => true,
+      hostname: () => "node1",
+      dataRoot: "/",
       version: "1.2.3",
       commit: "abc",
     });

@@ -24,6 +24,7 @@ const CLUSTER_PAGES = [
   "containers.md",
   "volumes.md",
   "why.md",
+  "monitoring.md",
   "plan.md",
   "cli.md",
   "api.md",

@@ -6,6 +6,7 @@ import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { CertificateAuthority } from "./ca/service.ts";
 import { Control } from "./control/control.ts";
+import { DirectAlerts } from "./controllers/alerts/direct.ts";
 import { createControllers } from "./controllers/mod.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
@@ -28,6 +29,7 @@ import type { ManagerOptions } from "./startup/options.ts";
 import { newMember, readMember } from "./startup/raft-member.ts";
 import { openRaftServer } from "./startup/raft-server.ts";
 import { Startup } from "./startup/startup.ts";
+import { Monitor } from "./status/monitor.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./store/mod.ts";
 import { stuckText } from "./why/stuck.ts";
 import { why } from "./why/why.ts";
@@ -65,6 +67,10 @@ export async function startManager(options: ManagerOptions): Promise<Manager> {
 export class Manager {
   /** Resolves when the manager has stopped: with the error that stopped it, if any. */
   readonly closed: Promise<CreelError | undefined>;
+  /** Tells how the cluster is. */
+  readonly monitor: Monitor;
+  /** Sends the alerts that need no leader. */
+  readonly alerts: DirectAlerts;
   readonly #options: ManagerOptions;
   readonly #raft: RaftServer;
   readonly #replica: Replica;
@@ -100,12 +106,14 @@ export class Manager {
     const common = { replica, clock, random, logger, identityOf: server.identityOf.bind(server) };
     const membership = new Membership({ ...common, raft });
     this.#replica = replica;
+    this.monitor = new Monitor({ replica, peers, clock });
+    this.alerts = new DirectAlerts({ ...common, ...dependencies, raftFacts: () => this.monitor.raftFacts() });
     this.#control = new Control({ ...common, peers });
     this.#dispatcher = new Dispatcher(common);
     this.#orchestrator = new Orchestrator({
       ...common,
       control: this.#control,
-      createControllers: () => createControllers(dependencies),
+      createControllers: () => createControllers(dependencies, this.monitor),
     });
     this.#membershipReconciler = new MembershipReconciler({ replica, raft, membership, clock, logger });
     this.#startup = new Startup(options, { raft, replica, membership, dispatcher: this.#dispatcher });
@@ -134,9 +142,13 @@ export class Manager {
     this.#replica.onLeadership((leading) => this.#setLeading(leading));
     this.#unsubscribe = this.#raft.onStatus((status) => {
       this.#membershipReconciler.wake();
+      this.monitor.raftChanged(status);
+      this.alerts.raftChanged(status);
       if (status.role !== "leader" && status.leader !== 0) this.#hadLeader = true;
       if (status.removed) this.#close();
     });
+    this.monitor.raftChanged(this.#raft.status());
+    this.alerts.raftChanged(this.#raft.status());
     void this.#raft.closed.then((error) => this.#close(error));
     this.#replica.start((error) => {
       const message = messageOf(error);
@@ -282,6 +294,8 @@ export class Manager {
     this.#unsubscribe();
     this.#startup.cancel();
     this.#removalCheck.stop();
+    this.monitor.stop();
+    this.alerts.stop();
     if (this.#replica.leading) {
       // Saves the others an election. If it fails, they hold one.
       const transfer = transferLeadership(this.#raft);

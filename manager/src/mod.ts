@@ -15,6 +15,8 @@ export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";
 export { type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
+export type { Monitor } from "./status/monitor.ts";
+export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
 export { withoutUser, withUser } from "./users/directory.ts";

@@ -21,6 +21,7 @@ export type WhyCode =
   | "update-paused"
   | "node-state"
   | "availability"
+  | "disk-full"
   | "resources"
   | "avoided"
   | "port-taken"

@@ -124,6 +124,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.volumes,
       node.volumesCreatedAt,
       node.routedSubnets,
+      node.fullDisk,
       node.engineLabels,
       node.resources,
     ];

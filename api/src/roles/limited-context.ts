@@ -9,6 +9,7 @@ import { findService, findTask } from "../map/find.ts";
 import { onlyMethods, override } from "../override.ts";
 import { checkChange } from "./changes.ts";
 import { limitedEngine } from "./limited-engine.ts";
+import { limitedMonitor } from "./limited-monitor.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
@@ -58,6 +59,7 @@ function limitedCluster(
       remoteManagers: () => cluster.remoteManagers(),
       managerStatus: (id) => cluster.managerStatus(id),
       stuck: (id) => cluster.stuck(id),
+      monitor: async () => limitedMonitor(await cluster.monitor(), () => scopeOf(cluster)),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       plan: (change) => cluster.plan((planned) => change(limited(planned))),

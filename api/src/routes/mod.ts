@@ -3,6 +3,7 @@ import { Sessions } from "../buildkit/sessions.ts";
 import type { ApiContext } from "../context.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { RecentLookups } from "../recent-lookups.ts";
+import { alertRoutes } from "./alerts.ts";
 import { attachRoutes } from "./attach.ts";
 import { backupRoutes } from "./backup.ts";
 import { buildRoutes } from "./build.ts";
@@ -24,6 +25,7 @@ import { registryRoutes } from "./registry.ts";
 import { secretAndConfigRoutes } from "./secrets-and-configs.ts";
 import { serviceLogRoutes } from "./service-logs.ts";
 import { serviceRoutes } from "./services.ts";
+import { statusRoutes } from "./status.ts";
 import { stubRoutes } from "./stubs.ts";
 import { swarmRoutes } from "./swarm.ts";
 import { systemRoutes } from "./system.ts";
@@ -65,6 +67,8 @@ export function registerRoutes(routes: RouteTable, context: ApiContext): void {
   rebalanceRoutes(routes, context);
   secretAndConfigRoutes(routes, context);
   stubRoutes(routes);
+  statusRoutes(routes, context);
+  alertRoutes(routes, context);
   whyRoutes(routes, context);
   debugRoutes(routes, context);
 }

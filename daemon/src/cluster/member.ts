@@ -21,6 +21,7 @@ import {
   workerEngine,
 } from "@creel/worker";
 import { serveAudit } from "../audit/nodes.ts";
+import { UsageMeter } from "../usage/meter.ts";
 import { isLocal } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
@@ -241,6 +242,9 @@ export class Member {
       { logs: [NodeRole.NODE_ROLE_MANAGER], api: [NodeRole.NODE_ROLE_MANAGER] },
     );
     serveAudit(this.#server, this.#dependencies.auditLog);
+    const { dataRoot } = this.#dependencies;
+    const meter = new UsageMeter({ engine: engine.containers, dataRoot, clock, logger });
+    meter.serve(this.#server, this.#stopping.signal);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock);
   }
 

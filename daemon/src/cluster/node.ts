@@ -24,7 +24,9 @@ import {
   type Timer,
   type Why,
 } from "@creel/shared";
+import type { AlertTest } from "@creel/shared/api/alerts";
 import type { Audit } from "@creel/shared/api/users";
+import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -281,6 +283,14 @@ export class ClusterNode implements ClusterBackend {
 
   async why(kind: Why["kind"], id: string): Promise<Why> {
     return await (await this.#requireManager()).why(kind, id);
+  }
+
+  async monitor(): Promise<Manager["monitor"]> {
+    return (await this.#requireManager()).monitor;
+  }
+
+  async testReceivers(receivers: AlertReceiver[]): Promise<AlertTest[]> {
+    return await (await this.#requireManager()).alerts.test(receivers);
   }
 
   stuck(serviceId: string): string {

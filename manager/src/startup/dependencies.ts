@@ -1,12 +1,14 @@
 import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
 import { issueCertificate } from "../ca/certificates.ts";
+import { type CallWebhook, callWebhook } from "../webhook.ts";
 import { diskFiles, type Files } from "./files.ts";
 
 /** What a manager uses of the outside world, besides its node's port; a simulation replaces it. */
 export interface ManagerDependencies {
   peers: NodeConnector;
   files: Files;
+  callWebhook: CallWebhook;
   /** Signs a node's certificate request with the cluster's root. */
   issueCertificate: typeof issueCertificate;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
@@ -21,5 +23,11 @@ export function dependenciesOf({
   identity: IdentitySource;
   dependencies?: Partial<ManagerDependencies>;
 }): ManagerDependencies {
-  return { peers: tlsNodeConnector(identity), files: diskFiles, issueCertificate, ...dependencies };
+  return {
+    peers: tlsNodeConnector(identity),
+    files: diskFiles,
+    callWebhook,
+    issueCertificate,
+    ...dependencies,
+  };
 }

@@ -1,6 +1,6 @@
 import type { Millis, Why, WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
-import { Availability, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -15,6 +15,7 @@ export function whyNode(view: StoreView, node: Node, now: Millis): Why {
   const live = tasks.filter(isLive);
   const causes = [
     ...stateCauses(node),
+    ...diskCauses(node),
     ...availabilityCauses(view, node, live),
     ...movedTasks(view, node),
     ...failures(view, tasks, now),
@@ -38,6 +39,16 @@ function stateCauses({ status, meta }: Node): WhyCause[] {
     default:
       return [newCause("node-state", since, `its agent has not connected yet${message}`)];
   }
+}
+
+function diskCauses({ description }: Node): WhyCause[] {
+  const disk = description?.fullDisk;
+  return disk ? [newCause("disk-full", disk.since, fullDiskText(disk))] : [];
+}
+
+export function fullDiskText({ path, percent, inodes }: FullDisk): string {
+  const what = `${inodes ? "the inodes of " : ""}the file system of ${path}`;
+  return `${percent} % of ${what} ${inodes ? "are" : "is"} used: see 'creel system df' on the node`;
 }
 
 function availabilityCauses(view: StoreView, node: Node, live: TaskRecord[]): WhyCause[] {

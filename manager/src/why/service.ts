@@ -131,7 +131,8 @@ function updateCauses(view: StoreView, service: Service): WhyCause[] {
   if (!status || status.state === "") return [];
   const id = /task (\S+)$/.exec(status.message)?.[1];
   const failed = id === undefined ? undefined : view.record(id);
-  const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : "";
+  const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
+  const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
   const code = status.state.endsWith("paused") ? "update-paused" : "update";
   return [newCause(code, status.completedAt || status.startedAt, `${status.message}${cause}`)];
 }

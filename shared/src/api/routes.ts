@@ -1,14 +1,18 @@
+import type { AlertRoutes } from "./alerts.ts";
 import type { ContainerRoutes } from "./containers.ts";
 import type { ImageRoutes } from "./images.ts";
 import type { NetworkRoutes } from "./networks.ts";
 import type { NodeRoutes } from "./nodes.ts";
+import type { OverviewRoutes } from "./overview.ts";
 import type { PlanRoutes } from "./plan.ts";
 import type { PluginRoutes } from "./plugins.ts";
 import type { SecretRoutes } from "./secrets.ts";
 import type { ServiceRoutes } from "./services.ts";
+import type { StatusRoutes } from "./status.ts";
 import type { SwarmRoutes } from "./swarm.ts";
 import type { SystemRoutes } from "./system.ts";
 import type { TaskRoutes } from "./tasks.ts";
+import type { UsageRoutes } from "./usage.ts";
 import type { UserRoutes } from "./users.ts";
 import type { VolumeRoutes } from "./volumes.ts";
 import type { WhyRoutes } from "./why.ts";
@@ -22,18 +26,22 @@ import type { WhyRoutes } from "./why.ts";
  * - `status`: that of success, unless it is 200
  */
 export interface Routes
-  extends ContainerRoutes,
+  extends AlertRoutes,
+    ContainerRoutes,
     ImageRoutes,
     NetworkRoutes,
     NodeRoutes,
+    OverviewRoutes,
     PlanRoutes,
     PluginRoutes,
     SecretRoutes,
     ServiceRoutes,
+    StatusRoutes,
     SwarmRoutes,
     SystemRoutes,
     TaskRoutes,
     UserRoutes,
+    UsageRoutes,
     VolumeRoutes,
     WhyRoutes {}
 

@@ -91,6 +91,7 @@ export const ERRORS = {
   no_such_network: { status: 404, grpc: NOT_FOUND, text: "network {id} not found" },
   no_such_plugin: { status: 404, grpc: NOT_FOUND, text: 'plugin "{name}" not found' },
   no_such_secret: { status: 404, grpc: NOT_FOUND, text: "secret {id} not found" },
+  no_such_receiver: { status: 404, grpc: NOT_FOUND, text: "receiver {name} not found" },
   no_such_config: { status: 404, grpc: NOT_FOUND, text: "config {id} not found" },
   no_such_volume: { status: 404, grpc: NOT_FOUND, text: "get {name}: no such volume" },
   ambiguous_id: { status: 400, grpc: INVALID, text: "multiple IDs found with provided prefix: {id}" },

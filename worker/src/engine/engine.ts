@@ -8,6 +8,7 @@ import { nodeTlsInfo } from "@creel/shared/tls";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
+import { DiskWatch } from "./full-disk.ts";
 
 /** The part of a node's description that does not come from the engine. */
 export interface NodeFacts {
@@ -39,6 +40,7 @@ export function workerEngine(
   logger: Logger,
 ): Engine {
   const { engine, containers, networks } = client;
+  const disk = new DiskWatch();
   return {
     async describe() {
       const limit = { timeoutMs: 10_000 };
@@ -65,6 +67,7 @@ export function workerEngine(
         certificate: new X509Certificate(facts.identity().certificate).raw,
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,
+        fullDisk: disk.check(info.dataRoot, clock.now()),
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: named.map(({ name }) => name),
         volumesCreatedAt: named.map(createdAt),

@@ -1,11 +1,15 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Stats } from "@creel/shared/api/containers";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { printClusterStats } from "../../live/cluster-stats.ts";
+import { printRepeatedly } from "../../live/repeat.ts";
 import { formatList, type ListOptions } from "../../output/listing.ts";
-import { type ContainerUsage, usageBetween, view } from "./usage.ts";
+import { compareNatural } from "../../output/natural-order.ts";
+import { paint } from "../../output/style.ts";
+import { type ContainerUsage, clusterView, fromCluster, usageBetween, view } from "./usage.ts";
 
 const INTERVAL_MS = 1000;
 /** Limit on concurrent requests. */
@@ -13,6 +17,7 @@ const MAX_REQUESTS = 50;
 
 interface StatsOptions extends ListOptions {
   all?: boolean;
+  cluster?: boolean;
   stream: boolean;
 }
 
@@ -23,21 +28,23 @@ export function stats(command: Command, bind: Bind): void {
     .option("--format <format>", "table, table TEMPLATE, json, or a Go template for each")
     .option("--no-trunc", "do not shorten ids and texts")
     .option("-a, --all", "also show stopped containers")
+    .option("--cluster", "show the containers of all nodes")
     .option("--no-stream", "show the usage once, and exit")
     .action(bind(showStats));
   examples(
     command,
     "creel stats",
     "creel stats --no-stream web db",
+    "creel stats --cluster --no-stream",
     "creel stats --no-stream --format '{{.Name}}: {{.CPUPerc}} {{.MemUsage}}'",
   );
 }
 
 async function showStats(context: Context, names: string[], o: StatsOptions): Promise<void> {
-  const inPlace = Boolean(process.stdout.isTTY) && o.stream;
+  if (o.cluster) return await showCluster(context, names, o);
   const samples = new Map<string, Stats>();
-  for (;;) {
-    const startedAt = Date.now();
+  const note = names.length === 0 && process.stdout.isTTY && !o.format ? await otherNodes(context) : [];
+  const read = async () => {
     const targets = names.length > 0 ? names : await listContainers(context, o.all ?? false);
     const found: ContainerUsage[] = [];
     for (let i = 0; i < targets.length; i += MAX_REQUESTS) {
@@ -47,15 +54,27 @@ async function showStats(context: Context, names: string[], o: StatsOptions): Pr
       found.push(...(await Promise.all(batch)).filter((each) => each !== undefined));
     }
     if (names.length > 0 && found.length === 0) throw new Exit(1);
-    const lines = await formatList(found, view(o), o);
-    // clears the rest of each line, and the lines below the last one
-    const shown = inPlace
-      ? `\x1b[H${lines.map((line) => `${line}\x1b[K\n`).join("")}\x1b[J`
-      : `${lines.join("\n")}\n`;
-    if (lines.length > 0) process.stdout.write(shown);
-    if (!o.stream) break;
-    await delay(Math.max(0, startedAt + INTERVAL_MS - Date.now()));
-  }
+    return [...(await formatList(found, view(o), o)), ...note];
+  };
+  await printRepeatedly(read, o.stream, INTERVAL_MS);
+}
+
+/** A line about the containers that are not shown, if the cluster has other nodes. */
+async function otherNodes({ client }: Context): Promise<string[]> {
+  const swarm = (await client.call("GET /info").catch(() => undefined))?.Swarm;
+  if (swarm?.LocalNodeState !== "active" || swarm.Nodes === 1) return [];
+  return [paint("dim", "Only this node's containers. For all nodes, on a manager: creel stats --cluster")];
+}
+
+function showCluster(context: Context, names: string[], o: StatsOptions): Promise<void> {
+  if (names.length > 0 || o.all)
+    throw invalid(
+      "--cluster shows all running containers; for some services, use creel service stats --tasks",
+    );
+  return printClusterStats(context, [], o.stream, ({ Containers }) => {
+    Containers.sort((a, b) => compareNatural(a.Name, b.Name) || compareNatural(a.Node, b.Node));
+    return formatList(Containers.map(fromCluster), clusterView(o), o);
+  });
 }
 
 async function listContainers({ client }: Context, all: boolean): Promise<string[]> {

@@ -1,4 +1,5 @@
 import type { CpuStats, Stats } from "@creel/shared/api/containers";
+import type { ContainerUsage as Measured } from "@creel/shared/api/usage";
 import { binarySize, humanSize, shortId } from "../../output/format.ts";
 import type { ListOptions, ListView } from "../../output/listing.ts";
 
@@ -81,5 +82,36 @@ export function view(o: ListOptions): ListView<ContainerUsage> {
       PIDs: "PIDS",
     },
     columns: ["ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"],
+  };
+}
+
+/** A container of any node. */
+type PlacedUsage = ContainerUsage & Pick<Measured, "Node" | "Service">;
+
+export function fromCluster({ ID, Name, Node, Service, Totals, ...used }: Measured): PlacedUsage {
+  return {
+    Node,
+    Service,
+    container: ID,
+    id: ID,
+    name: Name,
+    cpuPercent: used.CPU * 100,
+    memory: used.Memory,
+    memoryLimit: used.MemoryLimit,
+    received: Totals.NetworkIn,
+    sent: Totals.NetworkOut,
+    read: Totals.DiskRead,
+    written: Totals.DiskWrite,
+    pids: used.PIDs,
+  };
+}
+
+/** The columns of `stats --cluster`. */
+export function clusterView(o: ListOptions): ListView<PlacedUsage> {
+  const { fields, headings, columns } = view(o);
+  return {
+    fields: { ...fields, Node: ({ Node }) => Node, Service: ({ Service }) => Service ?? "" },
+    headings: { ...headings, Node: "NODE", Service: "SERVICE" },
+    columns: ["Name", "Node", ...columns.slice(2)],
   };
 }

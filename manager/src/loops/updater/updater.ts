@@ -1,4 +1,5 @@
 import { append, type Millis, maxOf, minOf } from "@creel/shared";
+import { nodesWithout, STORED_KINDS } from "@creel/shared/features";
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
 import {
   CauseKind,
@@ -57,7 +58,7 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   const settings = updateSettings(service);
   const failed = slots.filter((s) => hasFailedUpdate(s, settings.monitor));
   if (settings.failureAction !== "continue" && failed.length / slots.length > settings.maxFailureRatio) {
-    return { actions: pauseOrRollBack(service, settings, failed[0]!.ended!) };
+    return { actions: pauseOrRollBack(view, service, settings, failed[0]!.ended!) };
   }
   if (outdated.length === 0 && slots.every((s) => s.old.length === 0))
     return finish(service, settings, slots, context.now);
@@ -122,7 +123,12 @@ function finish(service: Service, settings: UpdateSettings, slots: SlotState[], 
   };
 }
 
-function pauseOrRollBack(service: Service, settings: UpdateSettings, failed: TaskRecord): Action[] {
+function pauseOrRollBack(
+  view: StoreView,
+  service: Service,
+  settings: UpdateSettings,
+  failed: TaskRecord,
+): Action[] {
   const reason = `due to failure or early termination of task ${failed.id}`;
   const status = service.updateStatus!;
   if (settings.failureAction !== "rollback" || !service.previousSpec) {
@@ -135,9 +141,10 @@ function pauseOrRollBack(service: Service, settings: UpdateSettings, failed: Tas
       }),
     ];
   }
-  return [
-    rollBack(service, { ...status, state: "rollback_started", message: `update rolled back ${reason}` }),
-  ];
+  const started = { ...status, state: "rollback_started", message: `update rolled back ${reason}` };
+  // an older manager would drop the field
+  const isKept = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
+  return [rollBack(service, isKept ? { ...started, failure: failed.err || "its task ended" } : started)];
 }
 
 function setStatus(service: Service, status: UpdateStatus): Action {

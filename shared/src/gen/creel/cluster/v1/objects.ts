@@ -638,6 +638,10 @@ export interface NodeDescription {
   tls:
     | NodeTls
     | undefined;
+  /** only while the file system of its data root is nearly full */
+  fullDisk?:
+    | FullDisk
+    | undefined;
   /** ports that programs of the host have */
   listeners: HostListener[];
   /** its named volumes; of too many, those of tasks and the newest */
@@ -659,6 +663,14 @@ export interface NodeDescription {
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface FullDisk {
+  path: string;
+  /** of its bytes, or of its inodes */
+  percent: number;
+  inodes: boolean;
+  since: number;
 }
 
 export interface NodeTls {
@@ -811,6 +823,8 @@ export interface UpdateStatus {
   startedAt: number;
   completedAt: number;
   message: string;
+  /** the error of the task for which the update was rolled back */
+  failure?: string | undefined;
 }
 
 export interface JobStatus {
@@ -3864,6 +3878,7 @@ function createBaseNodeDescription(): NodeDescription {
     certificate: Buffer.alloc(0),
     port: 0,
     tls: undefined,
+    fullDisk: undefined,
     listeners: [],
     volumes: [],
     tunnelKey: Buffer.alloc(0),
@@ -3903,6 +3918,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.tls !== undefined) {
       NodeTls.encode(message.tls, writer.uint32(74).fork()).join();
+    }
+    if (message.fullDisk !== undefined) {
+      FullDisk.encode(message.fullDisk, writer.uint32(762).fork()).join();
     }
     for (const v of message.listeners) {
       HostListener.encode(v!, writer.uint32(82).fork()).join();
@@ -4021,6 +4039,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             }
 
             message.tls = NodeTls.decode(reader, reader.uint32());
+            continue;
+          }
+          case 95: {
+            if (tag !== 762) {
+              break;
+            }
+
+            message.fullDisk = FullDisk.decode(reader, reader.uint32());
             continue;
           }
           case 10: {
@@ -4150,10 +4176,17 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       certificate: isSet(object.certificate) ? Buffer.from(bytesFromBase64(object.certificate)) : Buffer.alloc(0),
       port: isSet(object.port) ? globalThis.Number(object.port) : 0,
       tls: isSet(object.tls) ? NodeTls.fromJSON(object.tls) : undefined,
+      fullDisk: isSet(object.fullDisk)
+        ? FullDisk.fromJSON(object.fullDisk)
+        : isSet(object.full_disk)
+        ? FullDisk.fromJSON(object.full_disk)
+        : undefined,
       listeners: globalThis.Array.isArray(object?.listeners)
         ? object.listeners.map((e: any) => HostListener.fromJSON(e))
         : [],
-      volumes: globalThis.Array.isArray(object?.volumes) ? object.volumes.map((e: any) => globalThis.String(e)) : [],
+      volumes: globalThis.Array.isArray(object?.volumes)
+        ? object.volumes.map((e: any) => globalThis.String(e))
+        : [],
       tunnelKey: isSet(object.tunnelKey)
         ? Buffer.from(bytesFromBase64(object.tunnelKey))
         : isSet(object.tunnel_key)
@@ -4218,6 +4251,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.tls !== undefined) {
       obj.tls = NodeTls.toJSON(message.tls);
     }
+    if (message.fullDisk !== undefined) {
+      obj.fullDisk = FullDisk.toJSON(message.fullDisk);
+    }
     if (message.listeners?.length) {
       obj.listeners = message.listeners.map((e) => HostListener.toJSON(e));
     }
@@ -4271,6 +4307,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.certificate = object.certificate ?? Buffer.alloc(0);
     message.port = object.port ?? 0;
     message.tls = (object.tls !== undefined && object.tls !== null) ? NodeTls.fromPartial(object.tls) : undefined;
+    message.fullDisk = (object.fullDisk !== undefined && object.fullDisk !== null)
+      ? FullDisk.fromPartial(object.fullDisk)
+      : undefined;
     message.listeners = object.listeners?.map((e) => HostListener.fromPartial(e)) || [];
     message.volumes = object.volumes?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
@@ -4364,6 +4403,123 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseFullDisk(): FullDisk {
+  return { path: "", percent: 0, inodes: false, since: 0 };
+}
+
+export const FullDisk: MessageFns<FullDisk> = {
+  encode(message: FullDisk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.path !== "") {
+      writer.uint32(10).string(message.path);
+    }
+    if (message.percent !== 0) {
+      writer.uint32(16).uint32(message.percent);
+    }
+    if (message.inodes !== false) {
+      writer.uint32(24).bool(message.inodes);
+    }
+    if (message.since !== 0) {
+      writer.uint32(32).int64(message.since);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FullDisk {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFullDisk();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.percent = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.inodes = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): FullDisk {
+    return {
+      path: isSet(object.path) ? globalThis.String(object.path) : "",
+      percent: isSet(object.percent) ? globalThis.Number(object.percent) : 0,
+      inodes: isSet(object.inodes) ? globalThis.Boolean(object.inodes) : false,
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+    };
+  },
+
+  toJSON(message: FullDisk): unknown {
+    const obj: any = {};
+    if (message.path !== "") {
+      obj.path = message.path;
+    }
+    if (message.percent !== 0) {
+      obj.percent = Math.round(message.percent);
+    }
+    if (message.inodes !== false) {
+      obj.inodes = message.inodes;
+    }
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<FullDisk>): FullDisk {
+    return FullDisk.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FullDisk>): FullDisk {
+    const message = createBaseFullDisk();
+    message.path = object.path ?? "";
+    message.percent = object.percent ?? 0;
+    message.inodes = object.inodes ?? false;
+    message.since = object.since ?? 0;
     return message;
   },
 };
@@ -6353,7 +6509,7 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
 };
 
 function createBaseUpdateStatus(): UpdateStatus {
-  return { state: "", startedAt: 0, completedAt: 0, message: "" };
+  return { state: "", startedAt: 0, completedAt: 0, message: "", failure: undefined };
 }
 
 export const UpdateStatus: MessageFns<UpdateStatus> = {
@@ -6369,6 +6525,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.message !== "") {
       writer.uint32(34).string(message.message);
+    }
+    if (message.failure !== undefined) {
+      writer.uint32(762).string(message.failure);
     }
     return writer;
   },
@@ -6418,6 +6577,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.message = reader.string();
             continue;
           }
+          case 95: {
+            if (tag !== 762) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6444,6 +6611,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
         ? globalThis.Number(object.completed_at)
         : 0,
       message: isSet(object.message) ? globalThis.String(object.message) : "",
+      failure: isSet(object.failure) ? globalThis.String(object.failure) : undefined,
     };
   },
 
@@ -6461,6 +6629,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     if (message.message !== "") {
       obj.message = message.message;
     }
+    if (message.failure !== undefined) {
+      obj.failure = message.failure;
+    }
     return obj;
   },
 
@@ -6473,6 +6644,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.startedAt = object.startedAt ?? 0;
     message.completedAt = object.completedAt ?? 0;
     message.message = object.message ?? "";
+    message.failure = object.failure ?? undefined;
     return message;
   },
 };

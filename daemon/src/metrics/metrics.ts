@@ -5,6 +5,9 @@ import { CreelError, messageOf } from "@creel/shared";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { EngineClient } from "@creel/worker";
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import { addClusterMetrics } from "./cluster.ts";
+import { Scrape } from "./scrape.ts";
+import { addUsageMetrics } from "./usage.ts";
 
 const SCRAPE_MS = 5_000;
 const LAG_PRECISION_MS = 10;
@@ -16,6 +19,8 @@ export interface MetricsSources {
   /** This node's manager; undefined if the node is not a manager. */
   manager(): Manager | undefined;
   inSwarm(): boolean;
+  hostname(): string;
+  dataRoot: string;
   version: string;
   commit: string;
 }
@@ -66,7 +71,10 @@ export class Metrics implements MetricsBackend {
     this.#process ??= this.#startProcessMetrics();
     await this.#process;
     try {
-      return { contentType: this.#registry.contentType, text: await this.#registry.metrics() };
+      const [lasting, scraped] = await Promise.all([this.#registry.metrics(), this.#scrape()]);
+      // dockerd and prom-client have gauges with the ending of counters, which only untyped metrics may have too
+      const text = lasting.replace(/^(# TYPE \w+_total) gauge$/gm, "$1 untyped") + scraped;
+      return { contentType: this.#registry.contentType, text };
     } catch (error) {
       throw new CreelError(
         "internal",
@@ -74,6 +82,16 @@ export class Metrics implements MetricsBackend {
         { cause: error },
       );
     }
+  }
+
+  /** The metrics of objects that come and go. */
+  async #scrape(): Promise<string> {
+    const { engine, hostname, dataRoot } = this.#sources;
+    const scrape = new Scrape();
+    const manager = this.#sources.manager();
+    if (manager) addClusterMetrics(scrape, manager.monitor);
+    await addUsageMetrics(scrape, engine.containers, hostname(), dataRoot);
+    return await scrape.text();
   }
 
   /** Started by the first request: measuring the event loop's lag needs a timer, which costs an idle node CPU time. */

@@ -1,0 +1,44 @@
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
+import type { MonitorBackend } from "../backend.ts";
+import type { Scope } from "./scope.ts";
+
+/** A deployer sees that other stacks have problems, but not their causes, as with `why`. */
+export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Promise<Scope>): MonitorBackend {
+  return {
+    stats: (serviceIds) => monitor.stats(serviceIds),
+    history: (query) => monitor.history(query),
+    status: async () => limitedStatus(await monitor.status(), await currentScope()),
+    async *watch(signal) {
+      for await (const changes of monitor.watch(signal)) yield limitedChanges(changes, await currentScope());
+    },
+  };
+}
+
+export function limitedProblem<T extends Problem>(problem: T, scope: Scope): T {
+  return mayLookInto(problem.Subject, scope) ? problem : { ...problem, Causes: [] };
+}
+
+function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
+  if (scope.user.role !== "deployer") return true;
+  if (Kind === "stack") return scope.user.stacks.includes(Name);
+  return Kind !== "service" || scope.owns(scope.view.service(ID)?.spec);
+}
+
+function limitedStatus(status: ClusterStatus, scope: Scope): ClusterStatus {
+  return { ...status, Problems: status.Problems.map((problem) => limitedProblem(problem, scope)) };
+}
+
+function limitedChanges(changes: OverviewChanges, scope: Scope): OverviewChanges {
+  const { Status, Tasks, Activity } = changes;
+  const tasks = Object.entries(Tasks ?? {}).map(([id, task]) => {
+    const isHidden = task?.Error && !mayLookInto({ Kind: "service", ID: task.ServiceID, Name: "" }, scope);
+    return [id, isHidden ? { ...task, Error: undefined } : task];
+  });
+  return {
+    ...changes,
+    Status: Status && limitedStatus(Status, scope),
+    Tasks: Tasks && Object.fromEntries(tasks),
+    Activity: Activity?.filter(({ Failure, Subject }) => !Failure || mayLookInto(Subject, scope)),
+  };
+}

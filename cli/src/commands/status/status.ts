@@ -1,0 +1,73 @@
+import type { ClusterStatus, Problem, Severity, Tally } from "@creel/shared/api/status";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { plural } from "../../output/format.ts";
+import { printable } from "../../output/printable.ts";
+import { paint } from "../../output/style.ts";
+
+/** Further problems are only counted, unless `--all` is given. */
+const MAX_SHOWN = 10;
+
+/** The sign and the colour of a problem. */
+export const MARKS: Record<Severity, [string, "red" | "yellow" | "dim"]> = {
+  critical: ["✗", "red"],
+  warning: ["!", "yellow"],
+  pending: ["…", "dim"],
+};
+
+/** `creel status` */
+export function status(command: Command, bind: Bind): void {
+  command
+    .option("-a, --all", `show more than the first ${MAX_SHOWN} problems`)
+    .option("--json", "print the status as JSON")
+    .addHelpText("after", "\nThe exit status is 0 if all is well, and 1 if not.")
+    .action(
+      bind(async ({ client, print }: Context, o: { all?: boolean; json?: boolean }) => {
+        const found = await client.call("GET /creel/status");
+        if (o.json) print(JSON.stringify(found, undefined, 2));
+        else for (const line of statusLines(found, o.all ? Number.POSITIVE_INFINITY : MAX_SHOWN)) print(line);
+        if (!found.Healthy) throw new Exit(1);
+      }),
+    );
+  examples(command, "creel status", "creel status --json");
+}
+
+function statusLines(found: ClusterStatus, most: number): string[] {
+  const { Problems } = found;
+  const more = Problems.length > most ? [`and ${Problems.length - most} more: see creel status --all`] : [];
+  return [
+    `${paint(found.Healthy ? "green" : "red", verdict(found))}: ${tallies(found)}`,
+    ...Problems.slice(0, most).flatMap(problemLines),
+    ...more,
+  ];
+}
+
+/** "All is well", or "2 problems". */
+export function verdict({ Healthy, Problems }: ClusterStatus): string {
+  return Healthy
+    ? "All is well"
+    : plural(Problems.filter(({ Severity }) => Severity !== "pending").length, "problem");
+}
+
+/** "3 nodes, 2 of 3 managers, …" */
+export function tallies({ Nodes, Managers, Services, Tasks }: ClusterStatus): string {
+  const text = ({ Well, Total }: Tally, noun: string) =>
+    `${Well === Total ? "" : `${Well} of `}${plural(Total, noun)}`;
+  return [
+    text(Nodes, "node"),
+    text(Managers, "manager"),
+    text(Services, "service"),
+    text(Tasks, "task"),
+  ].join(", ");
+}
+
+function problemLines({ Severity, Summary, Causes }: Problem): string[] {
+  const [mark, colour] = MARKS[Severity];
+  const causes = Severity === "pending" ? [] : Causes;
+  return [
+    `${paint(colour, mark)} ${printable(Summary)}`,
+    ...causes.map((cause) => `    ${printable(cause)}`),
+  ];
+}

@@ -1,0 +1,73 @@
+import { followLog } from "../../live/logs.ts";
+import { printable } from "../../output/printable.ts";
+import type { Client } from "../../rest/client.ts";
+import { whyLines } from "../why/why.ts";
+import type { Pane } from "./model.ts";
+import type { Row } from "./tables.ts";
+
+const MAX_LOG_LINES = 2_000;
+const WHY_INTERVAL_MS = 2_000;
+
+/** The log of a service or task; `service` is the service's name. */
+export function logPane(client: Client, { kind, id, name }: Row, service: string, redraw: () => void): Pane {
+  const closed = new AbortController();
+  const pane: Pane = {
+    title: `Log of ${name}`,
+    lines: [],
+    follows: true,
+    offset: 0,
+    close: () => closed.abort(),
+  };
+  const add = (lines: string[]) => {
+    pane.lines = pane.lines.concat(lines).slice(-MAX_LOG_LINES);
+    // what a reader has scrolled to stays in its place
+    if (pane.offset > 0) pane.offset += lines.length;
+    redraw();
+  };
+  const follow = async () => {
+    const query = { kind: kind === "task" ? kind : ("service" as const), id, service, search: "" };
+    for await (const { Skipped, Lines } of followLog(client, query, closed.signal)) {
+      const lines = Lines.map(({ Source, Text }) => (kind === "task" ? Text : `${Source} | ${Text}`));
+      add(Skipped > 0 ? [`[${Skipped} lines are left out]`, ...lines] : lines);
+    }
+    add(["[the log has ended]"]);
+  };
+  follow().catch((error: Error) => add([`[${printable(error.message)}]`]));
+  return pane;
+}
+
+export function whyPane(client: Client, { kind, id, name }: Row, redraw: () => void): Pane {
+  let timer: NodeJS.Timeout | undefined;
+  let isClosed = false;
+  const close = () => {
+    isClosed = true;
+    clearTimeout(timer);
+  };
+  const pane: Pane = { title: `creel why ${kind} ${name}`, lines: [], follows: false, offset: 0, close };
+  const ask = async () => {
+    const answer = client.call("GET /creel/why", { query: { [kind]: id } });
+    pane.lines = (await answer.then(whyLines, (error: Error) => [error.message])).map(printable);
+    if (isClosed) return;
+    timer = setTimeout(ask, WHY_INTERVAL_MS);
+    redraw();
+  };
+  void ask();
+  return pane;
+}
+
+export function keysPane(): Pane {
+  const lines = [
+    "Tab, 1, 2, 3     go to the nodes, the services, the tasks",
+    "↑ ↓ j k          select; PgUp, PgDn, Home and End go further",
+    "Enter            list only the tasks of the selected node or service",
+    "l                follow the log of the selected service or task",
+    "w                why it is as it is",
+    "/                filter by words of the name, state, role, mode or node",
+    "s n c m t d      sort by state, name, processor, memory, traffic, disk",
+    "Esc              go back; drop the filter",
+    "q                quit",
+    "",
+    "CPU: 100% is one core. A node's CPU and MEMORY are those of the machine.",
+  ];
+  return { title: "Keys", lines, follows: false, offset: 0, close: () => {} };
+}

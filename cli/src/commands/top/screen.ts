@@ -1,0 +1,138 @@
+import { missingTexts } from "@creel/shared/overview";
+import { printable } from "../../output/printable.ts";
+import { paint } from "../../output/style.ts";
+import { truncate, truncateMiddle, visibleWidth } from "../../output/text-width.ts";
+import { MARKS, tallies, verdict } from "../status/status.ts";
+import type { Model, Pane } from "./model.ts";
+import { HEADINGS, KINDS, type Kind, type Row, SORTS, USAGE_HEADINGS, usageCells } from "./tables.ts";
+
+const MAX_PROBLEMS = 3;
+/** The widths of the columns after the name; a narrow terminal loses the last ones. */
+const WIDTHS = [9, 10, 9, 6, 8, 6, 6];
+const MIN_NAME = 16;
+const MAX_NAME = 48;
+const KEYS = "Tab table  Enter tasks  l logs  w why  / filter  c m n s sort  ? keys  q quit";
+
+/** The lines of the whole screen, none wider than `width`. With an infinite `height` they are for a file. */
+export function screenLines(model: Model, width: number, height: number): string[] {
+  const head = headLines(model, width);
+  if (!Number.isFinite(height)) return [...head, ...tableLines(model, width, height)];
+  const room = Math.max(0, height - head.length - 1);
+  const body = (model.pane ? paneLines(model.pane, width, room) : tableLines(model, width, room)).slice(
+    0,
+    room,
+  );
+  const blank = Array<string>(room - body.length).fill("");
+  return [...head, ...body, ...blank, footLine(model, width)].slice(0, height);
+}
+
+function headLines({ overview, lost, pane }: Model, width: number): string[] {
+  const { status, missing } = overview;
+  const line = (colour: Parameters<typeof paint>[0], text: string) =>
+    paint(colour, truncate(printable(text), width));
+  if (!status) return ["Connecting…"];
+  if (lost !== "")
+    return [line("red", "Connection lost, trying again; this is the last known state"), line("dim", lost)];
+  const first = line(status.Healthy ? "green" : "red", `${verdict(status)}: ${tallies(status)}`);
+  if (pane) return [first];
+  const problems = status.Problems.slice(0, MAX_PROBLEMS).map(({ Severity, Summary }) => {
+    const [mark, colour] = MARKS[Severity];
+    return line(colour, `${mark} ${Summary}`);
+  });
+  return [
+    first,
+    ...problems,
+    ...missingTexts(missing)
+      .slice(0, 2)
+      .map((text) => line("dim", text)),
+  ];
+}
+
+function footLine({ pane, isTyping, filter, notice }: Model, width: number): string {
+  if (isTyping) return truncate(`filter: ${filter}▏  Enter keeps it, Esc drops it`, width);
+  const keys = pane ? "↑ ↓ PgUp PgDn Home End scroll  Esc back" : KEYS;
+  return paint(notice ? "yellow" : "dim", truncate(printable(notice) || keys, width));
+}
+
+function tableLines(model: Model, width: number, room: number): string[] {
+  const tables = KINDS.map((kind) => ({ kind, rows: model.rows(kind) }));
+  // each table has a heading, and a line before it
+  const heights = shareOut(
+    tables.map(({ rows }) => rows.length),
+    room - 2 * tables.length,
+    KINDS.indexOf(model.focus),
+  );
+  const columns = WIDTHS.filter((_, i) => MIN_NAME + 2 + spanOf(WIDTHS.slice(0, i + 1)) <= width);
+  const nameWidth = Math.max(1, Math.min(width - 2 - spanOf(columns), MAX_NAME));
+  const isLive = Number.isFinite(room);
+  return tables.flatMap(({ kind, rows }, t) => {
+    const height = heights[t]!;
+    const index = model.indexIn(kind, rows);
+    const first = Math.max(0, Math.min(index - Math.floor(height / 2), rows.length - height));
+    const hasFocus = isLive && kind === model.focus;
+    const [name, ...details] = HEADINGS[kind];
+    const count = height < rows.length ? ` ${first + 1}-${first + height}/${rows.length}` : "";
+    const heading = align([name + count, "STATE", ...details, ...USAGE_HEADINGS], nameWidth, columns);
+    const lines = rows.slice(first, first + height).map((row, i) => {
+      const cells = [row.name, row.state, ...row.details, ...usageCells(row.usage)];
+      return rowLine(row, align(cells, nameWidth, columns), hasFocus && first + i === index);
+    });
+    const note = isLive ? truncate(printable(noteOf(model, kind)), width) : "";
+    return [paint("dim", note), paint(hasFocus ? "bold" : "dim", `  ${heading}`), ...lines];
+  });
+}
+
+function noteOf({ sort, filter, owner }: Model, kind: Kind): string {
+  if (kind === "task") return owner ? `  tasks of ${owner.name} (Esc: all)` : "";
+  return kind === "node" ? `  sorted by ${SORTS[sort][0]}${filter && `, filter: ${filter}`}` : "";
+}
+
+function spanOf(widths: number[]): number {
+  return widths.reduce((sum, each) => sum + each + 1, 0);
+}
+
+/** The three texts to the left, the numbers to the right. */
+function align([name = "", ...cells]: string[], nameWidth: number, widths: number[]): string {
+  const fit = (text: string, width: number, left: boolean) => {
+    const shown = truncateMiddle(printable(text), width);
+    const space = " ".repeat(Math.max(0, width - visibleWidth(shown)));
+    return left ? shown + space : space + shown;
+  };
+  return [fit(name, nameWidth, true), ...widths.map((width, i) => fit(cells[i]!, width, i < 2))].join(" ");
+}
+
+function rowLine({ trouble }: Row, text: string, isSelected: boolean): string {
+  const line = `${isSelected ? ">" : " "} ${text}`;
+  const coloured = trouble === 0 ? line : paint(trouble === 2 ? "red" : "yellow", line);
+  return isSelected ? paint("inverse", coloured) : coloured;
+}
+
+/** Gives the lines in turn to the tables that want more, two at a time to the favoured one. */
+function shareOut(wanted: number[], room: number, favoured: number): number[] {
+  if (!Number.isFinite(room)) return wanted;
+  const given = wanted.map(() => 0);
+  const turns = [favoured, ...wanted.keys()];
+  for (let left = room, before = -1; left !== before; ) {
+    before = left;
+    for (const i of turns) {
+      if (left <= 0 || given[i]! >= wanted[i]!) continue;
+      given[i]!++;
+      left--;
+    }
+  }
+  return given;
+}
+
+function paneLines(pane: Pane, width: number, room: number): string[] {
+  const lines = pane.lines.flatMap((line) => fold(line, width));
+  const height = Math.max(0, room - 1);
+  const hidden = Math.max(0, lines.length - height);
+  pane.offset = Math.max(0, Math.min(pane.offset, hidden));
+  const first = pane.follows ? hidden - pane.offset : pane.offset;
+  return [paint("bold", truncate(printable(pane.title), width)), ...lines.slice(first, first + height)];
+}
+
+function fold(line: string, width: number): string[] {
+  if (line.length <= width) return [line];
+  return line.match(new RegExp(`.{1,${Math.max(1, width)}}`, "gsu")) ?? [];
+}

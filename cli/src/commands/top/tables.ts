@@ -1,0 +1,106 @@
+import type { Usage } from "@creel/shared/api/usage";
+import type { Overview } from "@creel/shared/overview";
+import { binarySize, humanSize } from "../../output/format.ts";
+
+export const KINDS = ["node", "service", "task"] as const;
+export type Kind = (typeof KINDS)[number];
+
+/** A node, service or task as `creel top` lists it. */
+export interface Row {
+  kind: Kind;
+  id: string;
+  name: string;
+  state: string;
+  /** 0: well; 1: worth a look; 2: in trouble. */
+  trouble: number;
+  /** The columns between the state and the usage. */
+  details: [string, string];
+  usage: Usage | undefined;
+  /** The ids of a task's node and service. */
+  owners: string[];
+}
+
+export const HEADINGS: Record<Kind, [name: string, ...details: [string, string]]> = {
+  node: ["NODE", "ROLE", "TASKS"],
+  service: ["SERVICE", "MODE", "REPLICAS"],
+  task: ["TASK", "NODE", "RESTARTS"],
+};
+
+const WELL = new Set(["ready", "running", "completed", "complete", "stopped"]);
+const IN_TROUBLE = new Set(["down", "failed", "rejected", "unhealthy", "degraded"]);
+
+function troubleOf(state: string): number {
+  return IN_TROUBLE.has(state) ? 2 : WELL.has(state) ? 0 : 1;
+}
+
+export function rowsOf(overview: Overview, kind: Kind): Row[] {
+  const row = (
+    { ID, Name }: { ID: string; Name: string },
+    state: string,
+    details: Row["details"],
+    usage: Map<string, Usage>,
+    owners: string[] = [],
+  ): Row => ({
+    kind,
+    id: ID,
+    name: Name,
+    state,
+    trouble: troubleOf(state),
+    details,
+    usage: usage.get(ID),
+    owners,
+  });
+  if (kind === "node") {
+    return [...overview.nodes.values()].map((node) => {
+      const state = node.State === "ready" && node.Availability !== "active" ? node.Availability : node.State;
+      return row(node, state, [node.Role, String(node.Tasks)], overview.nodeUsage);
+    });
+  }
+  if (kind === "service") {
+    return [...overview.services.values()].map((service) => {
+      const mode = service.Mode.endsWith("-job") ? "job" : service.Mode;
+      return row(
+        service,
+        service.State,
+        [mode, `${service.Running}/${service.Desired}`],
+        overview.serviceUsage,
+      );
+    });
+  }
+  return [...overview.tasks.values()].map((task) => {
+    const details: Row["details"] = [overview.nodes.get(task.NodeID)?.Name ?? "", String(task.Restarts)];
+    // a task that is ready has not started
+    const state = task.State === "ready" ? "waiting" : task.State;
+    return row(task, state, details, overview.taskUsage, [task.NodeID, task.ServiceID]);
+  });
+}
+
+/** The keys that sort, each with its name and the number by which the largest comes first. */
+export const SORTS = {
+  s: ["state", (row: Row) => row.trouble],
+  n: ["name", () => 0],
+  c: ["processor", (row: Row) => row.usage?.CPU ?? -1],
+  m: ["memory", (row: Row) => row.usage?.Memory ?? -1],
+  t: ["traffic", ({ usage }: Row) => (usage ? usage.NetworkIn + usage.NetworkOut : -1)],
+  d: ["disk", ({ usage }: Row) => (usage ? usage.DiskRead + usage.DiskWrite : -1)],
+} as const;
+export type SortKey = keyof typeof SORTS;
+
+const names = new Intl.Collator("en", { numeric: true });
+
+export function sortRows(rows: Row[], key: SortKey): Row[] {
+  const value: (row: Row) => number = SORTS[key][1];
+  return rows.sort((a, b) => value(b) - value(a) || names.compare(a.name, b.name) || (a.id < b.id ? -1 : 1));
+}
+
+export const USAGE_HEADINGS = ["CPU", "MEMORY", "NET/s", "DISK/s"];
+
+export function usageCells(usage: Usage | undefined): string[] {
+  if (!usage) return ["-", "-", "-", "-"];
+  return [
+    `${(usage.CPU * 100).toFixed(usage.CPU < 10 ? 1 : 0)}%`,
+    binarySize(usage.Memory),
+    humanSize(usage.NetworkIn + usage.NetworkOut),
+    humanSize(usage.DiskRead + usage.DiskWrite),
+  ];
+}

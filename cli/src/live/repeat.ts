@@ -1,0 +1,21 @@
+import { setTimeout as delay } from "node:timers/promises";
+
+/** Prints what `read` returns: once, or again and again, on a terminal in the same place. */
+export async function printRepeatedly(
+  read: () => Promise<string[]>,
+  stream: boolean,
+  intervalMs: number,
+): Promise<void> {
+  const inPlace = Boolean(process.stdout.isTTY) && stream;
+  for (;;) {
+    const startedAt = Date.now();
+    const lines = await read();
+    // clears the rest of each line, and the lines below the last one
+    const shown = inPlace
+      ? `\x1b[H${lines.map((line) => `${line}\x1b[K\n`).join("")}\x1b[J`
+      : `${lines.join("\n")}\n`;
+    if (lines.length > 0) process.stdout.write(shown);
+    if (!stream) return;
+    await delay(Math.max(0, startedAt + intervalMs - Date.now()));
+  }
+}

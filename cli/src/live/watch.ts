@@ -1,0 +1,54 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import { DaemonError } from "../error.ts";
+import type { Client } from "../rest/client.ts";
+
+/** The manager sends a line every five seconds. */
+const SILENCE_MS = 15_000;
+const RETRY_MS = 1_000;
+
+/** The lines of one connection. Throws when it ends or falls silent, unless `signal` has aborted. */
+export async function* watchOnce(client: Client, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
+  const over = new AbortController();
+  const end = () => over.abort();
+  signal.addEventListener("abort", end);
+  const timer = setTimeout(end, SILENCE_MS);
+  try {
+    for await (const changes of client.lines("GET /creel/watch", { signal: over.signal })) {
+      timer.refresh();
+      yield changes;
+    }
+    throw new DaemonError(0, "the manager has ended the connection");
+  } catch (error) {
+    if (signal.aborted) return;
+    if (over.signal.aborted) throw new DaemonError(0, "the manager does not answer");
+    throw error instanceof DaemonError ? error : new DaemonError(0, "the connection to the manager broke");
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener("abort", end);
+    end();
+  }
+}
+
+/**
+ * The lines of one connection after the other, with an error for each that fails. A connection's first line has `Caller`.
+ * Throws if the first one cannot be made.
+ */
+export async function* watchForever(
+  client: Client,
+  signal: AbortSignal,
+): AsyncGenerator<OverviewChanges | Error> {
+  let hasConnected = false;
+  while (!signal.aborted) {
+    try {
+      for await (const changes of watchOnce(client, signal)) {
+        hasConnected = true;
+        yield changes;
+      }
+    } catch (error) {
+      if (!hasConnected) throw error;
+      yield error as Error;
+      await delay(RETRY_MS, undefined, { signal }).catch(() => {});
+    }
+  }
+}

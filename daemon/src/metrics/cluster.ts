@@ -1,0 +1,52 @@
+import { type Monitor, summariesOf } from "@creel/manager";
+import type { ServiceSummary } from "@creel/shared/api/overview";
+import type { Sample, Scrape } from "./scrape.ts";
+
+/** The state of the whole cluster, which each manager reports. */
+export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
+  const health = monitor.health();
+  const { nodes, services, tasks } = summariesOf(health);
+  const all = [...services.values()];
+  const lasting = all.filter(({ Mode }) => !Mode.endsWith("-job"));
+  const each = (of: ServiceSummary[], value: (service: ServiceSummary) => number) =>
+    of.map((service): Sample => [{ stack: service.Stack, service: service.Name }, value(service)]);
+  scrape.gauge(
+    "creel_service_desired_replicas",
+    "Replicas that a service should have",
+    each(lasting, ({ Desired }) => Desired),
+  );
+  scrape.gauge(
+    "creel_service_running_replicas",
+    "Replicas that run and are healthy",
+    each(lasting, ({ Running }) => Running),
+  );
+  scrape.counter(
+    "creel_service_restarts_total",
+    "Tasks of a service that were replaced because they had ended",
+    each(all, ({ ID }) => monitor.restarts.get(ID) ?? 0),
+  );
+  scrape.gauge(
+    "creel_task_restarts",
+    "How often a task's slot was restarted in a row",
+    [...tasks.values()].map(({ ID, Name, ServiceID, Restarts }) => {
+      const service = services.get(ServiceID)!;
+      return [{ stack: service.Stack, service: service.Name, task: Name, id: ID.slice(0, 12) }, Restarts];
+    }),
+  );
+  // of nodes with the same name, such as a machine that has joined again, a ready one counts
+  const byState = [...nodes.values()].sort(
+    (a, b) => Number(a.State === "ready") - Number(b.State === "ready"),
+  );
+  scrape.gauge(
+    "creel_node_ready",
+    "Whether a node is connected to the managers",
+    byState.map(({ Name, State }) => [{ node: Name }, Number(State === "ready")]),
+  );
+  scrape.gauge(
+    "creel_problem",
+    "A problem that `creel status` shows",
+    health.findings
+      .filter(({ Severity }) => Severity !== "pending")
+      .map(({ Kind, Severity, Subject }) => [{ kind: Kind, severity: Severity, subject: Subject.Name }, 1]),
+  );
+}

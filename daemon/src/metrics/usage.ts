@@ -1,0 +1,49 @@
+import { TASK_LABEL } from "@creel/shared/task-template";
+import { type ContainerCounters, type CountingEngine, readCounters, readMachine } from "../usage/counters.ts";
+import type { Sample, Scrape } from "./scrape.ts";
+
+/** The name after `creel_task_`, the help, and the value. */
+const TASK_METRICS: [string, string, (task: ContainerCounters) => number][] = [
+  ["cpu_seconds_total", "Processor time of a task", (task) => task.cpuSeconds],
+  ["memory_bytes", "Memory of a task, without inactive page cache", (task) => task.memory],
+  ["memory_limit_bytes", "Its limit, or the machine's memory", (task) => task.memoryLimit],
+  ["processes", "Processes and threads of a task", (task) => task.pids],
+  ["network_receive_bytes_total", "Bytes that a task has received", (task) => task.traffic.networkIn],
+  ["network_transmit_bytes_total", "Bytes that a task has sent", (task) => task.traffic.networkOut],
+  ["disk_read_bytes_total", "Bytes that a task has read from disks", (task) => task.traffic.diskRead],
+  ["disk_written_bytes_total", "Bytes that a task has written to disks", (task) => task.traffic.diskWrite],
+];
+
+/** What this machine and its tasks use. The tasks are missing while the engine does not answer. */
+export async function addUsageMetrics(
+  scrape: Scrape,
+  engine: CountingEngine,
+  node: string,
+  dataRoot: string,
+): Promise<void> {
+  const machine = readMachine(dataRoot);
+  const own = (value: number): Sample[] => [[{ node }, value]];
+  scrape.counter("creel_node_cpu_seconds_total", "Busy time of all processors", own(machine.cpuSeconds));
+  scrape.gauge("creel_node_memory_used_bytes", "Memory that is not available", own(machine.memory));
+  scrape.gauge("creel_node_memory_size_bytes", "Memory of the machine", own(machine.memorySize));
+  scrape.gauge("creel_node_disk_used_bytes", "Used space of the data root's disk", own(machine.diskUsed));
+  scrape.gauge("creel_node_disk_size_bytes", "Size of the data root's disk", own(machine.diskSize));
+  const tasks = await readCounters(engine, false).catch(() => []);
+  for (const [name, help, read] of TASK_METRICS) {
+    const samples = tasks.map((task): Sample => [labelsOf(task, node), read(task)]);
+    scrape[name.endsWith("_total") ? "counter" : "gauge"](`creel_task_${name}`, help, samples);
+  }
+}
+
+function labelsOf({ labels }: ContainerCounters, node: string): Record<string, string> {
+  const service = labels["com.docker.swarm.service.name"] ?? "";
+  // SERVICE.SLOT.ID, or SERVICE.NODE-ID.ID
+  const slot = /\.(\d{1,9})\.\w+$/.exec(labels["com.docker.swarm.task.name"] ?? "")?.[1];
+  return {
+    stack: labels["com.docker.stack.namespace"] ?? "",
+    service,
+    task: `${service}.${slot ?? node}`,
+    id: labels[TASK_LABEL]?.slice(0, 12) ?? "",
+    node,
+  };
+}

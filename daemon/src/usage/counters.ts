@@ -1,0 +1,100 @@
+import { readFileSync, statfsSync } from "node:fs";
+import { freemem, totalmem } from "node:os";
+import { isCreelError, type Millis, Semaphore } from "@creel/shared";
+import type { Traffic } from "@creel/shared/gen/cluster/v1/usage.ts";
+import type { Container, ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
+import { TASK_LABEL } from "@creel/shared/task-template";
+import type { EngineClient } from "@creel/worker";
+
+const ENGINE_TIMEOUT_MS = 3_000;
+/** Leaves the engine's threads to the starts of containers. */
+const AT_ONCE = 4;
+/** The unit of /proc/stat on all architectures that Creel runs on. */
+const TICKS_PER_SECOND = 100;
+
+/** What the kernel has counted for a running container since its start. */
+export interface ContainerCounters {
+  id: string;
+  name: string;
+  labels: Record<string, string>;
+  startedAt: Millis;
+  readAt: Millis;
+  cpuSeconds: number;
+  /** Without inactive page cache, which the kernel can reclaim at any time. */
+  memory: number;
+  memoryLimit: number;
+  pids: number;
+  traffic: Traffic;
+}
+
+/** The calls of the engine that measuring needs. */
+export type CountingEngine = Pick<EngineClient["containers"], "list" | "stats">;
+
+/** Reads the counters of the running tasks, or of `all` running containers. */
+export async function readCounters(engine: CountingEngine, all: boolean): Promise<ContainerCounters[]> {
+  const limit = { timeoutMs: ENGINE_TIMEOUT_MS };
+  const { containers } = await engine.list({ all: false, labels: all ? {} : { [TASK_LABEL]: "" } }, limit);
+  const turns = new Semaphore(AT_ONCE);
+  const hung = new AbortController();
+  const read = async (container: Container) => {
+    try {
+      const stats = await turns.run(() => engine.stats({ id: container.id }, limit), hung.signal);
+      return stats.running ? [countersOf(container, stats)] : [];
+    } catch (error) {
+      // other errors are those of a container that has just ended
+      if (isCreelError(error, "timeout") || isCreelError(error, "engine_unresponsive")) hung.abort(error);
+      hung.signal.throwIfAborted();
+      return [];
+    }
+  };
+  return (await Promise.all(containers.map(read))).flat();
+}
+
+function countersOf({ id, name, spec, state }: Container, stats: ContainerStats): ContainerCounters {
+  const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
+  const io = (operation: string) =>
+    sum(stats.ioBytes.filter((each) => each.operation.toLowerCase() === operation).map(({ value }) => value));
+  const cache = stats.memoryDetails.total_inactive_file ?? stats.memoryDetails.inactive_file ?? 0;
+  return {
+    id,
+    name,
+    labels: spec?.labels ?? {},
+    startedAt: Number(state?.startedNanos ?? 0) / 1e6,
+    readAt: Number(stats.timeNanos) / 1e6,
+    cpuSeconds: stats.cpuTotal / 1e9,
+    memory: cache < stats.memory ? stats.memory - cache : stats.memory,
+    memoryLimit: stats.memoryLimit,
+    pids: stats.pids,
+    traffic: {
+      networkIn: sum(stats.interfaces.map(({ rxBytes }) => rxBytes)),
+      networkOut: sum(stats.interfaces.map(({ txBytes }) => txBytes)),
+      diskRead: io("read"),
+      diskWrite: io("write"),
+    },
+  };
+}
+
+/** The counters of the whole machine. */
+export interface MachineCounters {
+  cpuSeconds: number;
+  memory: number;
+  memorySize: number;
+  /** Bytes of the data root's file system. Its reserve for root counts for neither, as in `df`'s percentage. */
+  diskUsed: number;
+  diskSize: number;
+}
+
+export function readMachine(dataRoot: string): MachineCounters {
+  const [user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0] = readFileSync("/proc/stat", "latin1")
+    .split(/\s+/, 8)
+    .slice(1)
+    .map(Number);
+  const { blocks, bfree, bavail, bsize } = statfsSync(dataRoot);
+  return {
+    cpuSeconds: (user + nice + system + irq + softirq) / TICKS_PER_SECOND,
+    memory: totalmem() - freemem(),
+    memorySize: totalmem(),
+    diskUsed: (blocks - bfree) * bsize,
+    diskSize: (blocks - bfree + bavail) * bsize,
+  };
+}

@@ -1,0 +1,81 @@
+import type { Millis } from "@creel/shared";
+import type { PlottedUsage } from "@creel/shared/api/usage";
+import type { HistoryReply, HistoryRequest } from "@creel/shared/gen/cluster/v1/usage.ts";
+import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
+
+/** Each takes 24 KB. Beyond this number, the series that was written the longest ago is dropped. */
+const MAX_SERIES = 200;
+const WIDTH = PLOTTED.length;
+
+/** Mean values for steps of time, of which the last `count` are kept. */
+class Ring {
+  readonly #stepMs: number;
+  readonly #count: number;
+  /** For each slot: the number of its step since 1970, and the share of that step that was measured. */
+  readonly #steps: Uint32Array;
+  readonly #measured: Float32Array;
+  readonly #means: Float32Array;
+
+  constructor(step: number, count: number) {
+    this.#stepMs = step * 1000;
+    // one more for the step that is not complete
+    this.#count = count + 1;
+    this.#steps = new Uint32Array(this.#count);
+    this.#measured = new Float32Array(this.#count);
+    this.#means = new Float32Array(this.#count * WIDTH);
+  }
+
+  add(from: Millis, to: Millis, values: Partial<PlottedUsage>): void {
+    const last = Math.floor(to / this.#stepMs);
+    for (let step = Math.max(Math.floor(from / this.#stepMs), last - this.#count + 1); step <= last; step++) {
+      const share = Math.min(to / this.#stepMs, step + 1) - Math.max(from / this.#stepMs, step);
+      if (share <= 0) continue;
+      const slot = step % this.#count;
+      const before = this.#steps[slot] === step ? this.#measured[slot]! : 0;
+      this.#steps[slot] = step;
+      this.#measured[slot] = before + share;
+      for (const [column, name] of PLOTTED.entries()) {
+        const at = slot * WIDTH + column;
+        this.#means[at] = (this.#means[at]! * before + (values[name] ?? 0) * share) / (before + share);
+      }
+    }
+  }
+
+  at(step: number, column: number): number | undefined {
+    const slot = step % this.#count;
+    return this.#steps[slot] === step ? this.#means[slot * WIDTH + column] : undefined;
+  }
+}
+
+/** The usage of the last hours, in bounded memory. */
+export class UsageHistory {
+  /** The series that was written last comes last. */
+  readonly #series = new Map<string, Ring[]>();
+
+  /** Records the mean values of a span of time. */
+  add(series: string, from: Millis, to: Millis, values: Partial<PlottedUsage>): void {
+    const rings = this.#series.get(series) ?? RESOLUTIONS.map(({ step, count }) => new Ring(step, count));
+    this.#series.delete(series);
+    this.#series.set(series, rings);
+    if (this.#series.size > MAX_SERIES) this.#series.delete(this.#series.keys().next().value!);
+    for (const ring of rings) ring.add(from, to, values);
+  }
+
+  /** The sum of some series, up to the last complete step before `now`. */
+  read({ series, step, count }: HistoryRequest, now: Millis): HistoryReply {
+    const resolution = RESOLUTIONS.findIndex((each) => each.step === step);
+    const rings = series.flatMap((name) => this.#series.get(name)?.[resolution] ?? []);
+    if (rings.length === 0) return { columns: {} };
+    const length = Math.min(count, RESOLUTIONS[resolution]!.count);
+    const first = Math.floor(now / 1000 / step) - length;
+    const sumAt = (at: number, column: number) => {
+      const known = rings.flatMap((ring) => ring.at(at, column) ?? []);
+      return known.length === 0 ? Number.NaN : known.reduce((a, b) => a + b);
+    };
+    const columns = PLOTTED.map((name, column) => [
+      name,
+      { values: Array.from({ length }, (_, i) => sumAt(first + i, column)) },
+    ]);
+    return { columns: Object.fromEntries(columns) };
+  }
+}

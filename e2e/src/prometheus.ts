@@ -1,0 +1,10 @@
+import { join } from "node:path";
+import { unpackPackages } from "../../tools/src/debian-packages.ts";
+import { CACHE } from "./go.ts";
+
+/** The path of Debian's `prometheus` or `promtool`. The package is only unpacked: installing it would start a server. */
+export function prometheusProgram(name: "prometheus" | "promtool"): string {
+  const dir = join(CACHE, "debian-bookworm-prometheus");
+  unpackPackages(dir, "bookworm", ["prometheus"]);
+  return join(dir, "usr/bin", name);
+}

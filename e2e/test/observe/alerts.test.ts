@@ -1,0 +1,175 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { rmSync, statfsSync } from "node:fs";
+import { join } from "node:path";
+import { removeAll } from "../../src/cleanup.ts";
+import { creel } from "../../src/cli.ts";
+import { nodesReady, restartLostNodes } from "../../src/cluster-setup.ts";
+import { anotherLeader, leader, prepare } from "../../src/faults.ts";
+import { useLab } from "../../src/fixture.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { until } from "../../src/wait.ts";
+import { Webhooks } from "../../src/webhooks.ts";
+
+describe("creel status and alerts", function () {
+  this.timeout(360_000);
+  const fixture = useLab({ nodes: 3, disk: { kind: "ext4", megabytes: 1000 } });
+  let hooks: Webhooks;
+  const cli = (node = "node1") => creel(fixture.lab, node);
+  const add = (name: string, ...options: string[]) =>
+    cli().ok("alert", "add", "--name", name, ...options, hooks.url(`/${name}`));
+  const statusShows = (pattern: RegExp, code: number, node = "node1") =>
+    until(
+      `creel status shows ${pattern}`,
+      async () => {
+        const result = await cli(node).run(["status"]);
+        assert.match(result.stdout, pattern);
+        return result.code === code && result.stdout;
+      },
+      120_000,
+      500,
+    );
+  /** A message may come twice, with the same id, if a leader is lost just after sending it. */
+  const messages = (path: string, pattern: RegExp) => [
+    ...new Map(
+      hooks.accepted(path, pattern).map(({ body }) => [JSON.parse(body).ID, JSON.parse(body)]),
+    ).values(),
+  ];
+
+  before(async () => {
+    takeOffline(fixture.lab);
+    await prepare(fixture.lab);
+    hooks = await Webhooks.start(fixture.lab);
+  });
+  after(() => hooks.stop());
+  afterEach(async () => {
+    await restartLostNodes(fixture.lab);
+    takeOffline(fixture.lab);
+    await nodesReady(fixture.lab);
+    await removeAll(fixture.lab, "service");
+    await statusShows(/^All is well: 3 nodes, 3 managers, 0 services, 0 tasks\n$/, 0);
+    const { Receivers } = await fixture.lab
+      .rest("node1")
+      .get<{ Receivers: { Name: string }[] }>("/creel/alerts");
+    if (Receivers.length > 0) await cli().ok("alert", "rm", ...Receivers.map(({ Name }) => Name));
+  });
+
+  it("tests receivers, keeps their URLs secret, and refuses wrong ones", async () => {
+    assert.match((await cli().fails("alert", "test")).stderr, /there is no receiver/);
+    await add("chat", "--format", "slack");
+    await add("moved");
+    await add("pulse", "--heartbeat");
+    assert.equal((await hooks.receives("/pulse", /^$/)).method, "GET");
+    hooks.faults.set("/moved", 302);
+    const { stdout } = await cli("node2").fails("alert", "test");
+    assert.match(
+      stdout,
+      /^chat: delivered\nmoved: failed: it redirects \(status 302\).*\npulse: delivered\n$/,
+    );
+    assert.match(JSON.parse(hooks.accepted("/chat")[0]!.body).text, /This is a test/);
+    assert.deepEqual(hooks.accepted("/elsewhere"), []);
+    assert.doesNotMatch(await cli().ok("alert", "ls", "--json"), /\/chat/);
+    assert.match((await cli().fails("alert", "add", "chat.example")).stderr, /must begin with https/);
+    assert.match(
+      (await cli().fails("alert", "add", hooks.url("/chat"))).stderr,
+      /receiver chat has this URL/,
+    );
+    assert.match(
+      (await cli().fails("alert", "add", "--name", "chat", hooks.url("/x"))).stderr,
+      /exists already/,
+    );
+    assert.match((await cli().fails("alert", "rm", "none")).stderr, /receiver none not found/);
+  });
+
+  it("tells of a crash loop and a lost leader once when they begin and once when they end", async () => {
+    const { lab } = fixture;
+    hooks.faults.set("/hangs", "hang").set("/refuses", 503);
+    for (const name of ["ops", "hangs", "refuses"]) await add(name);
+    assert.match(
+      await cli().ok("alert", "silence", "--for", "10m", "quiet"),
+      /^No alerts begin for quiet until/,
+    );
+    for (const name of ["quiet", "crashes"])
+      await cli().ok(
+        "service",
+        "create",
+        "-d",
+        "--name",
+        name,
+        "--restart-delay",
+        "1s",
+        "busybox",
+        "sh",
+        "-c",
+        "exit 3",
+      );
+    const begin = JSON.parse((await hooks.receives("/ops", /crashes is in a crash loop/)).body);
+    assert.match(begin.Text, /^\[Creel\] crashes is in a crash loop: [01] of 1 task runs\n[\s\S]*exit 3/);
+    await statusShows(/quiet is in a crash loop.*\n[\s\S]*quiet\.1: .*exit 3/, 1);
+    assert.match(
+      await cli().ok("alert", "ls"),
+      /refuses .* waiting: it answers with status 503[\s\S]*crashes is in a/,
+    );
+
+    const lost = (await leader(lab, "node1"))!;
+    const other = lost === "node1" ? "node2" : "node1";
+    await cli().ok(
+      "service",
+      "create",
+      "-q",
+      "--name",
+      "pinned",
+      "--constraint",
+      `node.hostname==${lost}`,
+      "whoami",
+    );
+    await lab.kill(lost);
+    await anotherLeader(lab, other, lost);
+    const down = JSON.parse((await hooks.receives("/ops", new RegExp(`${lost} is down`))).body);
+    assert.match(down.Text, /one more lost manager would stop the cluster/);
+    assert.match(down.Text, /affected: pinned: 0 of 1 task runs/);
+    await statusShows(/2 of 3 nodes, 2 of 3 managers/, 1, other);
+    await cli(other).ok("service", "rm", "crashes", "pinned");
+    hooks.faults.delete("/refuses");
+    await lab.restart(lost);
+    for (const path of ["/ops", "/refuses"]) {
+      await hooks.receives(path, /Resolved: crashes/);
+      await hooks.receives(path, new RegExp(`Resolved: ${lost} is down`));
+      for (const about of [/crashes is in a crash loop/, new RegExp(`"Summary":"${lost} is down`)])
+        assert.equal(messages(path, about).length, 2, JSON.stringify(messages(path, about)));
+      assert.deepEqual(messages(path, /"Name":"(quiet|pinned)"/), []);
+    }
+  });
+
+  if (process.env.CREEL_TEST_LONG === undefined) return;
+
+  it("tells of a disk that is nearly full", async () => {
+    await add("disk", "--format", "ntfy");
+    const filler = join(fixture.lab.dir, "filler");
+    const { bavail, blocks, bsize } = statfsSync(fixture.lab.dir);
+    execFileSync("fallocate", ["-l", String(Math.floor(bavail - 0.07 * blocks) * bsize), filler]);
+    try {
+      assert.match(
+        String((await hooks.receives("/disk", /9\d % of the file system of/)).headers.title),
+        /is nearly full/,
+      );
+      await until("why says it", async () =>
+        /9\d % of the file/.test(await cli().ok("why", "node", "node2")),
+      );
+    } finally {
+      rmSync(filler);
+    }
+    await hooks.receives("/disk", /Resolved: the disk of node/);
+  });
+
+  it("tells that there is no leader", async () => {
+    await add("last");
+    await until("node1 knows the receiver", async () => /last/.test(await cli().ok("alert", "ls")));
+    for (const node of ["node2", "node3"]) await fixture.lab.kill(node);
+    await statusShows(/the cluster has no leader, as node1 sees it\n +2 of its 3 managers must run/, 1);
+    await hooks.receives("/last", /has no leader/);
+    await restartLostNodes(fixture.lab);
+    await hooks.receives("/last", /Resolved: the cluster has no leader/);
+    assert.equal(messages("/last", /has no leader/).length, 2);
+  });
+});

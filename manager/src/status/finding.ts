@@ -1,0 +1,35 @@
+import type { Millis, Why, WhyCause } from "@creel/shared";
+import type { Problem } from "@creel/shared/api/status";
+
+/** Of one problem. */
+const MAX_CAUSES = 4;
+const MAX_CAUSE_LENGTH = 500;
+
+/** A problem as a check finds it. */
+export interface Finding extends Omit<Problem, "Since" | "Causes"> {
+  since: Millis;
+  /** How long it has to last before it is worth an alert. */
+  patience: Millis;
+  /** Besides the subject's name, the names whose silence holds its alert back. */
+  silencedWith?: string[];
+  /** Computed on demand: explaining takes longer than finding. */
+  causes(): string[];
+}
+
+export function toProblem({ since, patience: _, silencedWith: __, causes, ...rest }: Finding): Problem {
+  const Causes = causes().map((text) =>
+    text.length > MAX_CAUSE_LENGTH ? `${text.slice(0, MAX_CAUSE_LENGTH).toWellFormed()}…` : text,
+  );
+  return { ...rest, Causes, Since: new Date(since).toISOString() };
+}
+
+/** The first lines of `creel why`, of the causes that are `relevant`. */
+export function causeLines({ causes }: Why, relevant: (cause: WhyCause) => boolean = () => true): string[] {
+  return causes
+    .filter(relevant)
+    .slice(0, MAX_CAUSES)
+    .map(({ tasks, count, text }) => {
+      const more = count > tasks.length ? ` and ${count - tasks.length} more` : "";
+      return tasks.length === 0 ? text : `${tasks.join(", ")}${more}: ${text}`;
+    });
+}

@@ -1,0 +1,138 @@
+import type { Clock, Millis } from "@creel/shared";
+import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { ClusterStatus } from "@creel/shared/api/status";
+import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { RaftStatus } from "node-raft-server";
+import type { Replica } from "../replica/replica.ts";
+import { withTimeout } from "../replica/with-timeout.ts";
+import { isReady } from "../store/mod.ts";
+import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
+import { LiveUsage } from "../usage/live-usage.ts";
+import { ActivityLog } from "./activity.ts";
+import { type Health, healthOf, statusOf } from "./health.ts";
+import type { RaftFacts } from "./nodes.ts";
+import { summariesOf } from "./summaries.ts";
+import { type Snapshot, watch } from "./watch.ts";
+
+/** How long a status waits for a leader: longer than an election takes. */
+const LEADER_WAIT_MS = 5_000;
+/** Watchers share a snapshot for so long, unless the state changes. */
+const SNAPSHOT_MS = 2_000;
+
+export interface MonitorOptions {
+  replica: Replica;
+  peers: NodeConnector;
+  clock: Clock;
+}
+
+/** Tells how the cluster is, from this manager's own copy of the state: so it also does without a leader. */
+export class Monitor {
+  readonly #options: MonitorOptions;
+  readonly #activity = new ActivityLog();
+  readonly #usage: ClusterUsage;
+  readonly #liveUsage: LiveUsage;
+  readonly #listeners = new Set<() => void>();
+  readonly #stopped = new AbortController();
+  #snapshot: { at: Millis; value: Snapshot } | undefined;
+  #leader = 0;
+  #leaderlessSince: Millis;
+
+  constructor(options: MonitorOptions) {
+    const { replica, peers, clock } = options;
+    this.#options = options;
+    this.#leaderlessSince = clock.now();
+    this.#usage = new ClusterUsage(peers, clock);
+    this.#liveUsage = new LiveUsage(this.#usage, () => replica.view(), clock);
+    replica.onChange((changes, view) => {
+      this.#activity.changed(changes, view);
+      this.#changed();
+    });
+  }
+
+  raftChanged({ leader }: RaftStatus): void {
+    if (leader === this.#leader) return;
+    if (leader === 0) this.#leaderlessSince = this.#options.clock.now();
+    this.#leader = leader;
+    this.#changed();
+  }
+
+  /** How often each service's tasks were restarted since this manager's start, by the services' ids. */
+  get restarts(): ReadonlyMap<string, number> {
+    return this.#activity.restarts;
+  }
+
+  raftFacts(): RaftFacts {
+    const { replica } = this.#options;
+    const view = replica.view();
+    const { id, leader, progress } = replica.status();
+    const nodeIdOf = (raftId: number) =>
+      view.nodes().find(({ manager }) => manager?.raftId === raftId)?.id ?? "";
+    return {
+      selfId: nodeIdOf(id),
+      leaderId: nodeIdOf(leader),
+      leaderlessSince: this.#leaderlessSince,
+      isReachable: (nodeId) => {
+        const node = view.node(nodeId);
+        const raftId = node?.manager?.raftId;
+        if (raftId === id || raftId === leader) return true;
+        // Only the leader has connections to all managers; a follower uses the state that the dispatcher recorded.
+        return leader !== 0 && (progress.find((peer) => peer.id === raftId)?.active ?? isReady(node));
+      },
+    };
+  }
+
+  health(): Health {
+    return healthOf(this.#options.replica.view(), this.raftFacts(), this.#options.clock.now());
+  }
+
+  /** With all changes that were acknowledged before the call, if there is a leader. */
+  async status(): Promise<ClusterStatus> {
+    const { replica, clock } = this.#options;
+    await withTimeout(clock, LEADER_WAIT_MS, "the leader", replica.linearizableView()).catch(() => {});
+    return statusOf(this.health());
+  }
+
+  /** The containers of all nodes, or the tasks of some services. */
+  stats(serviceIds: string[]): Promise<ClusterStats> {
+    return this.#usage.stats(this.#options.replica.view(), serviceIds);
+  }
+
+  history(query: HistoryQuery): Promise<UsageHistory> {
+    return this.#usage.history(this.#options.replica.view(), query);
+  }
+
+  /** The state and its changes, until `signal` aborts or the manager stops. */
+  watch(signal: AbortSignal): AsyncIterable<OverviewChanges> {
+    const onChange = (listener: () => void) => {
+      this.#listeners.add(listener);
+      return () => {
+        this.#listeners.delete(listener);
+        if (this.#listeners.size === 0) this.#snapshot = undefined;
+      };
+    };
+    const { clock } = this.#options;
+    const sources = { snapshot: () => this.#current(), onChange, usage: this.#liveUsage, clock };
+    return watch({ ...sources, activity: this.#activity }, AbortSignal.any([signal, this.#stopped.signal]));
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+    this.#usage.stop();
+  }
+
+  #current(): Snapshot {
+    const at = this.#options.clock.now();
+    if (!this.#snapshot || Math.abs(at - this.#snapshot.at) >= SNAPSHOT_MS) {
+      const health = this.health();
+      const value = { index: health.view.index, status: statusOf(health), ...summariesOf(health) };
+      this.#snapshot = { at, value };
+    }
+    return this.#snapshot.value;
+  }
+
+  #changed(): void {
+    this.#snapshot = undefined;
+    for (const listener of this.#listeners) listener();
+  }
+}

@@ -1,0 +1,139 @@
+import { loopFailureText, type Millis, maxOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { Subject, Tally } from "@creel/shared/api/status";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { hasLeft, isDown, isDrained, isReady, type StoreView } from "../store/mod.ts";
+import { nodeName } from "../why/format.ts";
+import { fullDiskText, whyNode } from "../why/node.ts";
+import { causeLines, type Finding } from "./finding.ts";
+
+/** Nodes that are lost together are found within this time, and make one message. */
+const PATIENCE_MS = 5_000;
+/** For a manager that Raft misses while its node is not down: it may be restarting. */
+const MANAGER_PATIENCE_MS = 60_000;
+
+/** What a manager knows of the Raft group besides the store. */
+export interface RaftFacts {
+  /** The node id of this manager. */
+  selfId: string;
+  /** The leader's node id; empty while there is none. */
+  leaderId: string;
+  /** Since when there is none. */
+  leaderlessSince: Millis;
+  isReachable(nodeId: string): boolean;
+}
+
+export function nodeDownId(nodeId: string): string {
+  return `node/${nodeId}`;
+}
+
+export function nodeSubject(node: Node): Subject {
+  return { Kind: "node", ID: node.id, Name: hostnameOf(node) };
+}
+
+function clusterSubject(view: StoreView): Subject {
+  const { id, spec } = view.cluster();
+  return { Kind: "cluster", ID: id, Name: spec?.name ?? "" };
+}
+
+/** Nodes that are down or whose disk is nearly full. One that has left, or was drained, may be switched off. */
+export function nodeFindings(view: StoreView, now: Millis): Finding[] {
+  return view.nodes().flatMap((node): Finding[] => {
+    if (hasLeft(node) || (isDrained(node) && !isReady(node))) return [];
+    const Subject = nodeSubject(node);
+    const findings: Finding[] = [];
+    if (!isReady(node)) {
+      findings.push({
+        ID: nodeDownId(node.id),
+        Kind: "node-down",
+        Severity: isDown(node) ? "critical" : "pending",
+        Subject,
+        Summary: `${Subject.Name} ${isDown(node) ? "is down" : "has not connected yet"}`,
+        since: node.status?.since || (node.meta?.createdAt ?? now),
+        patience: PATIENCE_MS,
+        causes: () =>
+          causeLines(whyNode(view, node, now), ({ code }) => code === "node-state" || code === "moved"),
+      });
+    }
+    const disk = node.description?.fullDisk;
+    if (disk) {
+      findings.push({
+        ID: `disk/${node.id}`,
+        Kind: "disk-full",
+        Severity: disk.percent >= 98 ? "critical" : "warning",
+        Subject,
+        Summary: `the disk of ${Subject.Name} is nearly full`,
+        since: disk.since,
+        patience: 0,
+        causes: () => [fullDiskText(disk)],
+        ...(isDown(node) && { CausedBy: nodeDownId(node.id) }),
+      });
+    }
+    return findings;
+  });
+}
+
+/** The managers, and those of them that take part. */
+export function managerTally(view: StoreView, raft: RaftFacts): Tally & { lost: Node[] } {
+  const managers = view.nodes().filter((node) => node.manager);
+  const lost = managers.filter((node) => !raft.isReachable(node.id));
+  return { Well: managers.length - lost.length, Total: managers.length, lost };
+}
+
+/** Problems of the managers as a group. */
+export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): Finding[] {
+  const Subject = clusterSubject(view);
+  const findings = view.cluster().failingLoops.map(
+    (failure): Finding => ({
+      ID: `loop/${failure.loop}`,
+      Kind: "loop-failed",
+      Severity: "critical",
+      Subject,
+      Summary: `the leader's ${failure.loop} loop fails`,
+      since: failure.since,
+      patience: 0,
+      causes: () => [loopFailureText(failure)],
+    }),
+  );
+  if (raft.leaderId === "") return [noLeaderFinding(view, raft), ...findings];
+  const { Well, Total, lost } = managerTally(view, raft);
+  if (lost.length === 0 || Well > quorumOf(Total)) return findings;
+  const down = lost.filter(isDown);
+  const names = lost.map(hostnameOf).join(", ");
+  findings.push({
+    ID: "quorum",
+    Kind: "quorum-at-risk",
+    Severity: "warning",
+    Subject,
+    Summary: "one more lost manager would stop the cluster",
+    silencedWith: lost.map(hostnameOf),
+    since: down.length > 0 ? maxOf(down.map(({ status }) => status?.since ?? 0)) : now,
+    patience: down.length === lost.length ? PATIENCE_MS : MANAGER_PATIENCE_MS,
+    causes: () => [
+      `${Well} of ${Total} managers take part, and ${quorumOf(Total)} are needed; missing: ${names}`,
+    ],
+  });
+  return findings;
+}
+
+export function noLeaderFinding(view: StoreView, { selfId, leaderlessSince }: RaftFacts): Finding {
+  const total = view.nodes().filter((node) => node.manager).length;
+  return {
+    ID: "no-leader",
+    Kind: "no-leader",
+    Severity: "critical",
+    Subject: clusterSubject(view),
+    Summary: `the cluster has no leader, as ${nodeName(view, selfId)} sees it`,
+    since: leaderlessSince,
+    patience: 0,
+    causes: () => [
+      `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
+      "tasks go on running, but none is replaced and nothing can be changed",
+    ],
+  };
+}
+
+function quorumOf(managers: number): number {
+  return Math.floor(managers / 2) + 1;
+}

@@ -1,0 +1,115 @@
+import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
+import { CauseKind, type Node, TaskState, taskStateToJSON } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import {
+  isDown,
+  isFinished,
+  isJob,
+  isReady,
+  isWanted,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
+import { failureText, taskName } from "../why/format.ts";
+import type { Health } from "./health.ts";
+import type { ServiceHealth } from "./services.ts";
+
+/** In the order of the enum Availability. */
+const AVAILABILITIES = ["active", "pause", "drain"] as const;
+const MODES = {
+  replicated: "replicated",
+  global: "global",
+  replicatedJob: "replicated-job",
+  globalJob: "global-job",
+} as const;
+
+/** Nodes, services and tasks by their ids. */
+export interface Summaries {
+  nodes: Map<string, NodeSummary>;
+  services: Map<string, ServiceSummary>;
+  tasks: Map<string, TaskSummary>;
+}
+
+/** What lists show of the cluster. */
+export function summariesOf({ view, raft, services }: Health): Summaries {
+  const byId = <T extends { ID: string }>(all: T[]) => new Map(all.map((each) => [each.ID, each]));
+  return {
+    nodes: byId(view.nodes().map((node) => nodeSummary(view, node, raft.leaderId))),
+    services: byId(services.map(serviceSummary)),
+    tasks: byId(services.flatMap(({ replicas }) => replicas.tasks.map((task) => taskSummary(view, task)))),
+  };
+}
+
+function nodeSummary(view: StoreView, node: Node, leaderId: string): NodeSummary {
+  const { id, description, spec } = node;
+  const running = view.recordsOnNode(id).filter(({ state }) => state === TaskState.TASK_STATE_RUNNING);
+  return {
+    ID: id,
+    Name: hostnameOf(node),
+    Role: id === leaderId ? "leader" : node.manager ? "manager" : "worker",
+    State: isReady(node) ? "ready" : isDown(node) ? "down" : "unknown",
+    Availability: AVAILABILITIES[spec?.availability as 0 | 1 | 2] ?? "active",
+    Addr: node.status?.addr ?? "",
+    Version: description?.engineVersion ?? "",
+    CPUs: (description?.resources?.nanoCpus ?? 0) / 1e9,
+    MemoryBytes: description?.resources?.memoryBytes ?? 0,
+    Labels: spec?.labels ?? {},
+    Tasks: isReady(node) ? running.length : 0,
+  };
+}
+
+function serviceSummary({ service, replicas, state }: ServiceHealth): ServiceSummary {
+  const { id, spec, ports, meta } = service;
+  return {
+    ID: id,
+    Name: spec?.name ?? id,
+    Stack: stackOf(service) ?? "",
+    Mode: MODES[spec?.mode?.$case ?? "replicated"],
+    Image: (spec?.task?.container?.image ?? "").replace(/@sha256:[0-9a-f]+$/, ""),
+    State: state,
+    Desired: replicas.desired,
+    Running: isJob(service) ? replicas.completed : replicas.running,
+    Ports: ports
+      .slice(0, 16)
+      .map(({ publishedPort, targetPort, protocol }) => `${publishedPort}:${targetPort}/${protocol}`),
+    Labels: spec?.labels ?? {},
+    CanRollBack: service.previousSpec !== undefined,
+    UpdatedAt: new Date(meta?.updatedAt ?? 0).toISOString(),
+  };
+}
+
+/** Records never change, so most summaries are those of the last time, and compare by identity. */
+const known = new WeakMap<TaskRecord, TaskSummary>();
+
+function taskSummary(view: StoreView, task: TaskRecord): TaskSummary {
+  const State = taskState(view, task);
+  const before = known.get(task);
+  if (before?.State === State) return before;
+  const summary = {
+    ID: task.id,
+    Name: taskName(view, task),
+    ServiceID: task.serviceId,
+    NodeID: task.nodeId,
+    State,
+    Since: new Date(State === "running" ? task.runningSince : task.updatedAt).toISOString(),
+    Restarts: restartsOf(task),
+    ...(task.err !== "" && { Error: failureText(task.err) }),
+  };
+  known.set(task, summary);
+  return summary;
+}
+
+/** How often the task's slot was restarted in a row. */
+function restartsOf({ madeBy }: TaskRecord): number {
+  return madeBy?.kind === CauseKind.CAUSE_RESTART ? madeBy.count : 0;
+}
+
+function taskState(view: StoreView, task: TaskRecord): string {
+  if (!isFinished(task)) {
+    if (task.nodeId !== "" && !isReady(view.node(task.nodeId))) return "unknown";
+    if (!isWanted(task)) return "stopping";
+    if (task.state === TaskState.TASK_STATE_RUNNING) return task.err === "" ? "running" : "unhealthy";
+  }
+  return taskStateToJSON(task.state).slice("TASK_STATE_".length).toLowerCase();
+}

@@ -1,0 +1,252 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { setImmediate } from "node:timers/promises";
+import { createLogger } from "@creel/shared";
+import type { AlertMessage } from "@creel/shared/api/alerts";
+import { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
+import { write } from "@creel/shared/kind";
+import { ALERT_MESSAGES, ALERT_RECEIVERS, ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
+import type { NodeConnector } from "@creel/shared/tls";
+import { Alerts } from "../../src/controllers/alerts/alerts.ts";
+import { DirectAlerts } from "../../src/controllers/alerts/direct.ts";
+import { alertMessage, webhookRequest } from "../../src/controllers/alerts/formats.ts";
+import { ControllerRunner } from "../../src/controllers/runner.ts";
+import type { Failures } from "../../src/loops/isolation.ts";
+import { type CallWebhook, callWebhook } from "../../src/webhook.ts";
+import { HandClock } from "../support/hand-clock.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { Cluster } from "./support.ts";
+
+describe("alerts", () => {
+  let cluster: Cluster;
+  let clock: HandClock;
+  let term: AbortController;
+  let sent: AlertMessage[];
+  let refusal: string;
+  let heartbeats: number;
+  const logger = createLogger("silent");
+  const call: CallWebhook = async ({ body }) => {
+    if (body === undefined) heartbeats++;
+    else if (refusal === "") sent.push(JSON.parse(body));
+    return refusal;
+  };
+  const titles = () => sent.map(({ Title }) => Title.replace(/^\[.*?\] /, ""));
+  const add = (id: string, format = "json") =>
+    cluster.apply(
+      write([ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id, format, url: "http://hook/" }))]),
+    );
+
+  function newLeader() {
+    term?.abort();
+    term = new AbortController();
+    const context = {
+      view: () => cluster.view,
+      propose: async (actions: Parameters<Cluster["apply"]>) => void cluster.apply(...actions),
+      control: () => Promise.reject(new Error("not used")),
+      signal: term.signal,
+      clock,
+      random: cluster.random,
+      logger,
+    };
+    const failures = { add: (_: string, error: Error) => cluster.refusals.push(error.stack!), remove() {} };
+    const controller = new Alerts(() => cluster.health(), call);
+    const runner = new ControllerRunner(
+      { name: "alerts", controller },
+      context,
+      failures as unknown as Failures,
+    );
+    cluster.onApply = (_, changes) => runner.changed(changes);
+  }
+  async function pass(seconds: number) {
+    for (let i = 0; i < seconds; i++) {
+      cluster.run(1000);
+      clock.advance(1000);
+      await setImmediate();
+    }
+  }
+
+  beforeEach(() => {
+    [cluster, clock, sent, refusal, heartbeats] = [new Cluster(), new HandClock(), [], "", 0];
+    clock.jump(cluster.now);
+    newLeader();
+  });
+  afterEach(() => assert.deepEqual(cluster.refusals, []));
+
+  it("cost nothing without a receiver", async () => {
+    cluster.kill("w");
+    await pass(60);
+    assert.deepEqual([clock.waiting, cluster.view.of(ALERTS).size], [0, 0]);
+  });
+
+  it("are one message for a lost node with fifty services, and one when it is back, also with other leaders", async () => {
+    add("ops");
+    const task = aTaskSpec({ placement: { constraints: ["node.id==m3"] } });
+    for (let i = 0; i < 50; i++) cluster.service(`s${i}`, aServiceSpec(`s${i}`, 1, { task }));
+    await pass(20);
+    // Raft misses a manager before its node is down
+    cluster.dead.add("m3");
+    newLeader();
+    await pass(15);
+    cluster.kill("m3");
+    await pass(100);
+    newLeader();
+    await pass(200);
+    assert.deepEqual(titles(), ["host-m3 is down (and 1 more)"]);
+    assert.match(
+      sent[0]!.Text,
+      /50 tasks moved away[\s\S]*affected: s\d+: 0 of 1 task runs[\s\S]*affected: 40 more\none more/,
+    );
+    cluster.revive("m3");
+    await pass(5);
+    newLeader();
+    await pass(200);
+    assert.deepEqual(titles().slice(1), ["Resolved: host-m3 is down (and 1 more)"]);
+    assert.equal(cluster.view.of(ALERT_MESSAGES).size, 0);
+  });
+
+  it("are few for something that flaps", async () => {
+    add("ops");
+    for (let i = 0; i < 30; i++) {
+      cluster.kill("w");
+      await pass(20);
+      cluster.revive("w");
+      await pass(30);
+    }
+    await pass(60);
+    assert.deepEqual(
+      sent.map(({ Alerts }) => Alerts[0]!.State),
+      ["firing", "resolved", "firing", "resolved"],
+    );
+  });
+
+  it("leave out a replica that is soon back", async () => {
+    add("ops");
+    cluster.service("web", aServiceSpec("web", 2));
+    await pass(20);
+    cluster.fail(cluster.live("web")[0]!.id);
+    await pass(100);
+    assert.deepEqual(sent, []);
+  });
+
+  it("wait in their order for a receiver that refuses, across leaders", async () => {
+    add("ops");
+    refusal = "it answers with status 500";
+    cluster.kill("w");
+    await pass(20);
+    cluster.revive("w");
+    await pass(20);
+    assert.equal(cluster.view.of(ALERT_RECEIVERS).get("ops")!.error, refusal);
+    newLeader();
+    await pass(5);
+    refusal = "";
+    await pass(130);
+    assert.deepEqual(titles(), ["host-w is down", "Resolved: host-w is down"]);
+    assert.equal(cluster.view.of(ALERT_RECEIVERS).get("ops")!.error, "");
+  });
+
+  it("are queued up to a limit, and the next message says how many are missing", async () => {
+    add("ops");
+    refusal = "no answer";
+    for (let i = 0; i < 103; i++) {
+      cluster.nodes(`n${i}`);
+      cluster.kill(`n${i}`);
+      await pass(8);
+    }
+    assert.equal(cluster.view.of(ALERT_MESSAGES).size, 100);
+    refusal = "";
+    await pass(130);
+    assert.match(sent[0]!.Text, /host-n3 is down[\s\S]*\(3 earlier messages could not be delivered\)$/);
+  });
+
+  it("begin only after a silence", async () => {
+    add("ops");
+    cluster.apply(
+      write([ALERT_SILENCES.put({ id: "host-m2", meta: undefined, until: cluster.now + 100_000 })]),
+    );
+    cluster.kill("m2");
+    await pass(95);
+    assert.deepEqual(sent, []);
+    await pass(20);
+    assert.deepEqual(titles(), ["host-m2 is down (and 1 more)"]);
+    assert.equal(cluster.view.of(ALERT_SILENCES).size, 0);
+  });
+
+  it("include a heartbeat each minute from the leader", async () => {
+    add("pulse", "heartbeat");
+    await pass(150);
+    term.abort();
+    await pass(150);
+    assert.equal(heartbeats, 3);
+  });
+
+  it("tell of a lost quorum by one of the managers that are left, but not of an election", async () => {
+    add("ops");
+    term.abort();
+    const peers = {
+      open: (_: unknown, addr: string) => ({
+        calls: { getRoot: async () => assert.ok(!addr.startsWith("m1")) },
+        close() {},
+      }),
+    } as unknown as NodeConnector;
+    const common = {
+      replica: { view: () => cluster.view },
+      peers,
+      callWebhook: call,
+      clock,
+      random: cluster.random,
+      logger,
+    };
+    const left = ["m2", "m3"].map(
+      (id) => new DirectAlerts({ ...common, raftFacts: () => cluster.raftFacts(id) }),
+    );
+    for (const seconds of [5, 100]) {
+      for (const manager of left) manager.raftChanged({ leader: 0 });
+      await pass(seconds);
+      for (const manager of left) manager.raftChanged({ leader: 2 });
+      await pass(30);
+    }
+    const summary = "the cluster has no leader, as host-m2 sees it";
+    assert.deepEqual(titles(), [summary, `Resolved: ${summary}`]);
+  });
+
+  it("keep users' text as text, within the limits of each form", () => {
+    const causes = ["<!channel> @everyone [a](b) ü\r\nx", "語".repeat(5000)];
+    const begun = [AlertProblem.fromPartial({ summary: "wéb\r\nX: y", severity: "critical", causes })];
+    const message = alertMessage(cluster.view, { id: "1", time: 0, begun, ended: [] });
+    const as = (format: string) => webhookRequest(AlertReceiver.fromPartial({ format }), message);
+    const [slack, discord, ntfy] = [
+      JSON.parse(as("slack").body!),
+      JSON.parse(as("discord").body!),
+      as("ntfy"),
+    ];
+    assert.ok(slack.text.includes("&lt;!channel&gt;") && slack.mrkdwn === false && slack.text.length < 3000);
+    assert.ok(discord.content.includes("\\[a\\](b)") && discord.content.length < 2000);
+    assert.deepEqual(discord.allowed_mentions, { parse: [] });
+    assert.match(ntfy.headers.title!, /^[ -~]+$/);
+    assert.ok(ntfy.headers.priority === "high" && Buffer.byteLength(ntfy.body!) < 4096);
+  });
+});
+
+describe("a call of a webhook", () => {
+  it("says why it has failed, without the URL's secrets", async () => {
+    const server = createServer(({ url, headers, socket }, response) => {
+      if (url === "/closes") socket.destroy();
+      else if (url === "/endless") response.writeHead(200).write("x");
+      else response.writeHead(headers.authorization === `Basic ${btoa("user:secret")}` ? 204 : 401).end();
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const send = (url: string) => callWebhook({ url, headers: {}, body: "{}" }, new AbortController().signal);
+    try {
+      assert.equal(await send(`http://user:secret@${host}/`), "");
+      assert.equal(await send(`http://${host}/endless`), "");
+      assert.equal(await send(`http://${host}/`), "it answers with status 401");
+      assert.match(await send(`http://${host}/closes`), /hang up|closed|ECONNRESET/);
+      assert.match(await send(`https://user:secret@${host}/secret`), /^(?!.*secret).+/s);
+    } finally {
+      server.close().closeAllConnections();
+    }
+  });
+});

@@ -1,0 +1,125 @@
+import assert from "node:assert/strict";
+import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { summariesOf } from "../../src/status/summaries.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+import { Cluster } from "./support.ts";
+
+describe("the cluster's health", () => {
+  let cluster: Cluster;
+  beforeEach(() => {
+    cluster = new Cluster();
+    cluster.broken.set("bad", TaskState.TASK_STATE_RUNNING);
+  });
+  const bad = (more = {}) => aTaskSpec({ container: { image: "bad" }, ...more });
+  const staysHealthy = (seconds: number) => {
+    for (let i = 0; i < 2 * seconds; i++) {
+      assert.ok(cluster.status().Healthy, cluster.problems().join());
+      cluster.run(500);
+    }
+  };
+
+  it("stays good through starts, scaling, updates and drains", () => {
+    cluster.service("web", aServiceSpec("web", 6));
+    cluster.service("agent", aServiceSpec("agent", 0, { mode: { $case: "global", value: {} } }));
+    assert.deepEqual(cluster.problems(), ["pending replicas-missing: web: 0 of 6 tasks run"]);
+    staysHealthy(10);
+    cluster.service("web", aServiceSpec("web", 4, { task: aTaskSpec({ container: { image: "whoami:2" } }) }));
+    staysHealthy(40);
+    cluster.availability("w", Availability.AVAILABILITY_DRAIN);
+    staysHealthy(10);
+    cluster.kill("w");
+    staysHealthy(5);
+    assert.deepEqual(cluster.problems(), []);
+    assert.deepEqual(cluster.status().Tasks, { Well: 7, Total: 7 });
+    assert.equal(summariesOf(cluster.health()).tasks.size, 7);
+  });
+
+  it("says why a task has no node", () => {
+    cluster.service(
+      "big",
+      aServiceSpec("big", 2, { task: aTaskSpec({ reservations: { memoryBytes: 2 ** 40 } }) }),
+    );
+    cluster.run(1000);
+    assert.deepEqual(cluster.problems(), ["critical replicas-missing: big: 0 of 2 tasks run"]);
+    assert.match(
+      cluster.status().Problems[0]!.Causes[0]!,
+      /^big\.1, big\.2: 4 of 4 nodes: not enough memory/,
+    );
+  });
+
+  for (const history of [5, 0]) {
+    it(`finds a crash loop with a history of ${history} tasks, until a task has run for a minute`, () => {
+      cluster.cluster(history);
+      cluster.service("web", aServiceSpec("web", 1, { task: bad() }));
+      cluster.run(60_000);
+      assert.deepEqual(cluster.problems(), ["critical crash-loop: web is in a crash loop: 0 of 1 task runs"]);
+      assert.match(cluster.status().Problems[0]!.Causes.join(), /exit 1/);
+      cluster.broken.clear();
+      while (cluster.live("web").length === 0) cluster.run(1000);
+      assert.deepEqual(cluster.problems(), ["warning crash-loop: web is in a crash loop: 1 of 1 task runs"]);
+      cluster.run(61_000);
+      assert.deepEqual(cluster.problems(), []);
+    });
+  }
+
+  it("finds a task that its policy does not restart, but not one that has completed", () => {
+    cluster.short.add("short");
+    const restart = { condition: "none" };
+    cluster.service(
+      "once",
+      aServiceSpec("once", 1, { task: aTaskSpec({ container: { image: "short" }, restart }) }),
+    );
+    cluster.service("web", aServiceSpec("web", 1, { task: bad({ restart }) }));
+    cluster.run(10_000);
+    assert.deepEqual(cluster.problems(), ["critical replicas-missing: web: 0 of 1 task runs"]);
+  });
+
+  for (const [failureAction, outcome] of [
+    ["rollback", "was rolled back"],
+    ["pause", "is paused"],
+  ]) {
+    it(`finds an update that ${outcome}, with its cause, until the next one`, () => {
+      const update = UpdateConfig.fromPartial({
+        parallelism: 1,
+        failureAction,
+        monitor: 5000,
+        order: "start-first",
+      });
+      cluster.service("web", aServiceSpec("web", 2, { update }));
+      cluster.run(10_000);
+      cluster.service("web", aServiceSpec("web", 2, { update, task: bad() }));
+      cluster.run(15_000);
+      const problem = cluster.status().Problems.find(({ Kind }) => Kind === "update-failed");
+      assert.equal(problem?.Summary, `the update of web has failed and ${outcome}`);
+      assert.match(problem.Causes[0]!, /exit 1/);
+      cluster.service(
+        "web",
+        aServiceSpec("web", 2, { update, task: aTaskSpec({ container: { image: "good" } }) }),
+      );
+      cluster.run(60_000);
+      assert.deepEqual(cluster.problems(), []);
+    });
+  }
+
+  it("finds a failed job", () => {
+    const mode = { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletions: 1 } } as const;
+    cluster.service("job", aServiceSpec("job", 0, { mode, task: bad({ restart: { condition: "none" } }) }));
+    cluster.run(10_000);
+    assert.deepEqual(cluster.problems(), ["warning job-failed: job job has failed"]);
+    assert.match(cluster.status().Problems[0]!.Causes[0]!, /exit 1/);
+  });
+
+  it("traces services back to a lost manager, and warns of the quorum", () => {
+    const placement = { constraints: ["node.id==m3"] };
+    cluster.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ placement }) }));
+    cluster.run(10_000);
+    cluster.kill("m3");
+    cluster.run(10_000);
+    assert.deepEqual(cluster.problems(), [
+      "critical node-down: host-m3 is down",
+      "warning quorum-at-risk: one more lost manager would stop the cluster",
+      "critical replicas-missing: db: 0 of 1 task runs",
+    ]);
+    assert.equal(cluster.status().Problems[2]!.CausedBy, "node/m3");
+  });
+});

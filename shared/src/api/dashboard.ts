@@ -1,0 +1,34 @@
+// What the dashboard's page and `creel dashboard` send each other, besides the answers of the REST API.
+import type { PlanResponse } from "./plan.ts";
+
+/** One line of a task's log, without control characters. */
+export interface LogLine {
+  /** RFC 3339 */
+  Time: string;
+  /** The task's name; empty for a remark of Creel's. */
+  Source: string;
+  Text: string;
+  Stderr: boolean;
+}
+
+/** The lines of a short time. */
+export interface LogBatch {
+  /** The number of lines before these that were left out, as there were too many. */
+  Skipped: number;
+  Lines: LogLine[];
+}
+
+/** A change that the dashboard offers. */
+export interface Action {
+  Kind: "scale" | "restart" | "rollback" | "run" | "drain" | "activate";
+  /** Of the service or node. */
+  ID: string;
+  Replicas?: number;
+  /** The version of the object that was planned with; a change since then refuses the action. */
+  Version?: number;
+}
+
+export interface PlannedChange {
+  Plan: PlanResponse;
+  Version: number;
+}

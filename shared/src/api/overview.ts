@@ -1,0 +1,109 @@
+import type { ClusterStatus, Subject } from "./status.ts";
+import type { MissingNode, NodeUsage, Usage } from "./usage.ts";
+
+/** A node, for lists. */
+export interface NodeSummary {
+  ID: string;
+  /** Its host name. */
+  Name: string;
+  Role: "leader" | "manager" | "worker";
+  State: "ready" | "down" | "unknown";
+  Availability: "active" | "pause" | "drain";
+  Addr: string;
+  /** Of Creel. */
+  Version: string;
+  CPUs: number;
+  MemoryBytes: number;
+  Labels: Record<string, string>;
+  /** Running tasks. */
+  Tasks: number;
+}
+
+/** The state of a service in a word. Only a job is `completed` or `failed`. */
+export type ServiceState =
+  | "running"
+  | "starting"
+  | "updating"
+  | "degraded"
+  | "down"
+  | "stopped"
+  | "completed"
+  | "failed";
+
+/** A service, for lists. */
+export interface ServiceSummary {
+  ID: string;
+  Name: string;
+  /** Empty if it belongs to none. */
+  Stack: string;
+  Mode: "replicated" | "global" | "replicated-job" | "global-job";
+  /** Without its digest. */
+  Image: string;
+  State: ServiceState;
+  /** Replicas; of a job, completions. */
+  Desired: number;
+  /** Replicas; of a job, the tasks that have completed. */
+  Running: number;
+  /** `8080:80/tcp` */
+  Ports: string[];
+  Labels: Record<string, string>;
+  /** Whether it has a previous spec. */
+  CanRollBack: boolean;
+  /** RFC 3339 */
+  UpdatedAt: string;
+}
+
+/** A task that has not ended, or the last one of its slot. */
+export interface TaskSummary {
+  ID: string;
+  /** SERVICE.SLOT, or SERVICE.NODE. */
+  Name: string;
+  ServiceID: string;
+  /** Empty while it has no node. */
+  NodeID: string;
+  /** Docker's task state, or `unhealthy`, `stopping`, or `unknown` while its node is not ready. */
+  State: string;
+  /** RFC 3339 */
+  Since: string;
+  /** Of its slot, in a row. */
+  Restarts: number;
+  Error?: string;
+}
+
+/** Something that has happened in the cluster. */
+export interface Activity {
+  /** RFC 3339 */
+  At: string;
+  Subject: Subject;
+  Text: string;
+  /** Whether it is a failure. */
+  Failure: boolean;
+}
+
+/** Changes of a table: the new values by id, and null for what is gone. */
+export type TableChanges<T> = Record<string, T | null>;
+
+/** One line of `GET /creel/watch`: what has changed since the line before. The first has everything but usage. */
+export interface OverviewChanges {
+  /** The manager's time, RFC 3339. A line comes at least every five seconds. */
+  Now: string;
+  /** Increases with each change of the cluster's state, also of objects that are not in these lines. */
+  Index: number;
+  /** In the first line. */
+  Caller?: { Name: string; Role: "viewer" | "deployer" | "admin"; Stacks: string[] };
+  Status?: ClusterStatus;
+  Nodes?: TableChanges<NodeSummary>;
+  Services?: TableChanges<ServiceSummary>;
+  Tasks?: TableChanges<TaskSummary>;
+  NodeUsage?: TableChanges<NodeUsage>;
+  TaskUsage?: TableChanges<Usage>;
+  /** The nodes whose usage is unknown. */
+  Missing?: MissingNode[];
+  /** New entries, the oldest first. */
+  Activity?: Activity[];
+}
+
+export interface OverviewRoutes {
+  /** Streams the state and the usage of nodes, services and tasks. Goes on while the cluster has no leader. */
+  "GET /creel/watch": { lines: OverviewChanges };
+}

@@ -1,0 +1,69 @@
+/** What a problem is, for programs. */
+export type ProblemKind =
+  | "no-leader"
+  | "quorum-at-risk"
+  | "loop-failed"
+  | "node-down"
+  | "disk-full"
+  | "replicas-missing"
+  | "crash-loop"
+  | "update-failed"
+  | "deployment-failed"
+  | "job-failed"
+  | "backup-failed"
+  | "certificate-failed";
+
+/** `pending`: work in progress, such as a first start; it becomes a problem if it takes too long. */
+export type Severity = "critical" | "warning" | "pending";
+
+/** The object that a problem or an event is about. */
+export interface Subject {
+  Kind: "cluster" | "node" | "service" | "stack" | "volume" | "route";
+  ID: string;
+  Name: string;
+}
+
+/** Something that is wrong in the cluster, with its causes. */
+export interface Problem {
+  /** The same for as long as the problem lasts. */
+  ID: string;
+  Kind: ProblemKind;
+  Severity: Severity;
+  Subject: Subject;
+  /** One line. */
+  Summary: string;
+  /** What `creel why` says, the newest first. */
+  Causes: string[];
+  /** RFC 3339 */
+  Since: string;
+  /** The ID of the problem from which this one follows. */
+  CausedBy?: string;
+}
+
+/** How many of a kind of object are well. */
+export interface Tally {
+  Well: number;
+  Total: number;
+}
+
+/** Whether all is well, as one manager sees it. */
+export interface ClusterStatus {
+  /** There are no problems but pending ones. */
+  Healthy: boolean;
+  /** The cluster's name. */
+  Name: string;
+  /** The leader's host name; empty while there is none. */
+  Leader: string;
+  Nodes: Tally;
+  Managers: Tally;
+  /** Without jobs. */
+  Services: Tally;
+  Tasks: Tally;
+  /** The most severe first. */
+  Problems: Problem[];
+}
+
+export interface StatusRoutes {
+  /** Tells whether all is well, and what is not. Also answers while the cluster has no leader. */
+  "GET /creel/status": { response: ClusterStatus };
+}

@@ -1,0 +1,83 @@
+/** The resources that a container, a service or a machine uses now. */
+export interface Usage {
+  /** Processor cores. */
+  CPU: number;
+  /** Bytes, without the page cache that the kernel can reclaim. */
+  Memory: number;
+  /** Bytes a second, as are the next three. */
+  NetworkIn: number;
+  NetworkOut: number;
+  DiskRead: number;
+  DiskWrite: number;
+}
+
+/** A running container on any node. */
+export interface ContainerUsage extends Usage {
+  ID: string;
+  /** For a task: SERVICE.SLOT, or SERVICE.NODE. */
+  Name: string;
+  /** The node's host name. */
+  Node: string;
+  /** Absent, like `Service`, unless the container is a task's. */
+  TaskID?: string;
+  Service?: string;
+  /** Without a limit: the machine's memory. */
+  MemoryLimit: number;
+  PIDs: number;
+  /** Bytes since the container's start. */
+  Totals: Pick<Usage, "NetworkIn" | "NetworkOut" | "DiskRead" | "DiskWrite">;
+}
+
+/** Processor and memory of a whole machine; network and disk traffic of its tasks. */
+export interface NodeUsage extends Usage {
+  /** Bytes of the file system of the node's data root. */
+  DiskUsed: number;
+  DiskSize: number;
+}
+
+/** A node whose figures are missing from an answer. */
+export interface MissingNode {
+  /** Its host name. */
+  Node: string;
+  Reason: string;
+}
+
+/** The containers of all nodes. */
+export interface ClusterStats {
+  Containers: ContainerUsage[];
+  Missing: MissingNode[];
+}
+
+/** What plots show. */
+export interface PlottedUsage extends Usage {
+  /** Requests to routes a second. */
+  Requests: number;
+  /** Of these, answers with a status of 500 or more. */
+  Errors: number;
+  /** The sum of their durations: divided by `Requests`, the mean latency in seconds. */
+  RequestSeconds: number;
+}
+
+/** Usage at regular times. */
+export interface UsageHistory {
+  /** The time of the first values, in seconds since 1970. */
+  Start: number;
+  /** Seconds between two values. */
+  Step: number;
+  /** Null where nothing was measured. */
+  Values: { [Name in keyof PlottedUsage]: (number | null)[] };
+  Missing: MissingNode[];
+}
+
+export interface UsageRoutes {
+  /** Measures the containers of all nodes, or the tasks of the `services` (names, with commas between them). */
+  "GET /creel/stats": { query: { services?: string }; response: ClusterStats };
+  /**
+   * The usage in the last `minutes` (at most 360): of all tasks, or of those of a service or a stack, on all nodes or on one.
+   * With only `node`, processor and memory are those of the whole machine.
+   */
+  "GET /creel/stats/history": {
+    query: { service?: string; stack?: string; node?: string; minutes?: number };
+    response: UsageHistory;
+  };
+}

@@ -1,0 +1,51 @@
+import type { Problem } from "../api/status.ts";
+import {
+  type AlertProblem,
+  AlertReceiver,
+  AlertRecord,
+  AlertSilence,
+  QueuedAlertMessage,
+} from "../gen/creel/cluster/v1/alerts.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
+import { maxOf } from "../lists.ts";
+
+export const ALERT_RECEIVERS = defineKind("alert-receiver", AlertReceiver);
+export const ALERT_SILENCES = defineKind("alert-silence", AlertSilence);
+export const ALERTS = defineKind("alert", AlertRecord);
+export const ALERT_MESSAGES = defineKind("alert-message", QueuedAlertMessage);
+
+/** The id of the silence of all subjects. */
+export const EVERYTHING = "*";
+
+/** The number of the newest message, also if all receivers have it and it is gone. */
+export function lastMessageNumber(view: { of<T extends Stored>(kind: Kind<T>): Objects<T> }): number {
+  const queued = view.of(ALERT_MESSAGES).list();
+  const receivers = view.of(ALERT_RECEIVERS).list();
+  return maxOf([...queued.map(({ number }) => number), ...receivers.map(({ delivered }) => delivered)], 0);
+}
+
+export function toStoredProblem({ Subject, ...problem }: Problem): AlertProblem {
+  return {
+    id: problem.ID,
+    kind: problem.Kind,
+    severity: problem.Severity,
+    subjectKind: Subject.Kind,
+    subjectId: Subject.ID,
+    subjectName: Subject.Name,
+    summary: problem.Summary,
+    causes: problem.Causes,
+    since: Date.parse(problem.Since),
+  };
+}
+
+export function fromStoredProblem(stored: AlertProblem): Problem {
+  return {
+    ID: stored.id,
+    Kind: stored.kind,
+    Severity: stored.severity,
+    Subject: { Kind: stored.subjectKind, ID: stored.subjectId, Name: stored.subjectName },
+    Summary: stored.summary,
+    Causes: stored.causes,
+    Since: new Date(stored.since).toISOString(),
+  } as Problem;
+}
