@@ -177,6 +177,8 @@ export interface ClusterBackend {
     request: DistributeImageRequest,
     signal: AbortSignal,
   ): AsyncIterable<ImageDistributionProgress>;
+  /** Which of these paths each node that answers has, by its id. */
+  findPaths(paths: string[]): Promise<Map<string, string[]>>;
   /** Why a service cannot converge without intervention; empty while it can. */
   stuck(serviceId: string): string;
   /** Managers only. */

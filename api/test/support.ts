@@ -82,6 +82,7 @@ export const noCluster: ClusterBackend = {
     throw new CreelError("not_a_manager");
   },
   tryPaths: () => Promise.reject(new Error("no cluster")),
+  findPaths: async () => new Map(),
   connectToTask: () => Promise.reject(new Error("no cluster")),
   onEvent: () => () => {},
 };

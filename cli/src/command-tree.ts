@@ -70,6 +70,7 @@ const alerts = () => import("./commands/alert/alerts.ts");
 const contexts = () => import("./commands/context/contexts.ts");
 const contextFiles = () => import("./commands/context/transfer.ts");
 const stacks = () => import("./commands/stack/stacks.ts");
+const stackHistory = () => import("./commands/stack/history.ts");
 const stackDeploy = () => import("./commands/stack/deploy.ts");
 const backups = () => import("./commands/cluster/backup.ts");
 const labs = () => import("./commands/cluster/labs.ts");
@@ -206,7 +207,16 @@ export const topLevelCommands: CommandEntry[] = [
     async () => (await import("./commands/registry/search.ts")).search,
   ),
   command("up", "deploy a compose file to the cluster", async () => (await stackDeploy()).up),
-  command("down", "remove a deployed compose file", async () => (await stackDeploy()).down),
+  command(
+    "down",
+    "remove a deployed compose file",
+    async () => (await import("./commands/stack/remove.ts")).down,
+  ),
+  command(
+    "port-forward",
+    "reach a port of a service from this machine",
+    async () => (await import("./commands/stack/port-forward.ts")).portForward,
+  ),
   command(
     "version",
     "show the versions of this command and of the daemon",
@@ -381,9 +391,7 @@ export const groups: CommandGroup[] = [
           ),
         ],
       },
-      command("up", "plan what creel up would change", async () =>
-        (await planning()).planOnly((await stackDeploy()).up),
-      ),
+      command("up", "plan what creel up would change", async () => (await stackDeploy()).planUp),
       {
         name: "service",
         summary: "changes of services",
@@ -443,6 +451,17 @@ export const groups: CommandGroup[] = [
         async () => (await stackDeploy()).deploy,
         "up",
       ),
+      command(
+        "exec",
+        "run a command in a task of a service",
+        async () => (await import("./commands/stack/exec.ts")).exec,
+      ),
+      command("history", "list the last deployments of a stack", async () => (await stackHistory()).history),
+      command(
+        "logs",
+        "show the logs of a stack's services",
+        async () => (await import("./commands/stack/logs.ts")).logs,
+      ),
       command("ls", "list stacks", async () => (await stacks()).ls, "list"),
       command("ps", "list the tasks of a stack", async () => (await stacks()).ps),
       command(
@@ -450,6 +469,12 @@ export const groups: CommandGroup[] = [
         "remove stacks",
         async () => (await import("./commands/stack/remove.ts")).rm,
         "remove down",
+      ),
+      command("rollback", "restore an earlier deployment", async () => (await stackHistory()).rollback),
+      command(
+        "run",
+        "run a one-off task of a service",
+        async () => (await import("./commands/stack/run.ts")).run,
       ),
       command("services", "list the services of a stack", async () => (await stacks()).services),
     ],
@@ -503,6 +528,11 @@ export const groups: CommandGroup[] = [
       command("endpoint", "where connections to a name or address go", async () => (await why()).endpoint),
       command("node", "why a node gets no tasks, or has lost tasks", async () => (await why()).node),
       command("service", "why a service is not in its desired state", async () => (await why()).service),
+      command(
+        "stack",
+        "why the last deployment of a stack waits or has failed",
+        async () => (await stackHistory()).whyStack,
+      ),
       command("task", "why a task is in its state, and on its node", async () => (await why()).task),
     ],
   },

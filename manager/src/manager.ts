@@ -10,6 +10,7 @@ import { DirectAlerts } from "./controllers/alerts/direct.ts";
 import { createControllers } from "./controllers/mod.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
+import { findPaths } from "./grpc/find-paths.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
 import { tryPaths } from "./grpc/node-paths.ts";
 import { addServices } from "./grpc/services.ts";
@@ -260,6 +261,11 @@ export class Manager {
   /** Connects to the REST API of the task's node, limited to the task's container. */
   connectToTask(taskId: string): Duplex {
     return connectToTask(taskId, this.view(), this.#options.identity);
+  }
+
+  /** Which of these paths each node that answers has, by its id. */
+  findPaths(paths: string[]): Promise<Map<string, string[]>> {
+    return findPaths(this.view(), dependenciesOf(this.#options).peers, paths);
   }
 
   /** Has each node try its paths to the others. */

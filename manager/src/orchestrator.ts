@@ -2,8 +2,9 @@ import { type Clock, CreelError, type Logger, messageOf, type Random, type Timer
 import type { Control } from "./control/control.ts";
 import type { ControllerContext, NamedController } from "./controllers/controller.ts";
 import { ControllerRunner } from "./controllers/runner.ts";
+import { allLoops } from "./deployments/loop.ts";
 import { Failures, isolateLoops } from "./loops/isolation.ts";
-import { createLoops, loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
+import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "./store/mod.ts";
@@ -57,7 +58,7 @@ export class Orchestrator {
     this.#leadership = new AbortController();
     const failures = new Failures(this.#log, () => this.#askForRound());
     const context = this.#controllerContext(this.#leadership.signal);
-    this.#loops = isolateLoops(createLoops, failures);
+    this.#loops = isolateLoops(allLoops, failures);
     this.#controllers = this.#options
       .createControllers()
       .map((controller) => new ControllerRunner(controller, context, failures));

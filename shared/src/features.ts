@@ -32,6 +32,9 @@ export const VOLUME_RECORDS: Feature = { what: "adopting a volume", level: 1 };
 /** Objects of the kinds that `defineKind` makes. */
 export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 
+/** Deployments that the managers carry through. */
+export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {
@@ -46,6 +49,8 @@ const FEATURES: readonly Feature[] = [
   { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },
   { what: "a PID or IPC mode", level: 0, task: ({ container: c }) => c?.pidMode || c?.ipcMode },
   { what: "a size of /dev/shm", level: 0, task: ({ container }) => container?.shmSize },
+  { what: "sending files with a stack", level: 2, task: ({ container }) => container?.sent },
+  { what: "an option of single containers", level: 2, task: ({ container }) => container?.runOptions },
   { what: "a network with IPv6", level: 0, network: (spec) => spec.ipv6 },
   {
     what: "a range of addresses",

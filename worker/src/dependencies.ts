@@ -1,6 +1,7 @@
 import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 
@@ -37,6 +38,26 @@ export interface Engine {
    * engine hangs, until the signal aborts.
    */
   watchContainers(onChange: (id: string) => void, signal: AbortSignal, onUnresponsive: () => void): void;
+}
+
+/** A task with the files that were sent for it. */
+export interface TaskWithFiles {
+  id: string;
+  spec: ContainerSpec;
+  files: SentFiles[];
+  dataOf(files: SentFiles): Buffer;
+}
+
+/** Writes the files that were sent with a stack to this node's disk. */
+export interface FileWriter {
+  /** Writes those that are not kept in a volume for this task alone, and returns their mounts. */
+  copy(task: TaskWithFiles): Promise<Mount[]>;
+  /** Updates those in the task's volumes, which have to exist. Rejects if that would overwrite what a task has written. */
+  fillVolumes(task: TaskWithFiles, options: { dryRun: boolean }): Promise<void>;
+  /** Removes the copies of a task. */
+  remove(taskId: string): Promise<void>;
+  /** The ids of the tasks that have copies. */
+  tasks(): Promise<string[]>;
 }
 
 /** A stream to a manager's dispatcher, over mutual TLS. */

@@ -15,4 +15,6 @@ export { UsedTags } from "./images/used-tags.ts";
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
+export { sentFileWriter } from "./stacks/sent-files.ts";
+export { nodeStacksService } from "./stacks/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

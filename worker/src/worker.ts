@@ -3,7 +3,7 @@ import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { applyAssignments } from "./assignments.ts";
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
-import type { DispatcherConnector, Engine } from "./dependencies.ts";
+import type { DispatcherConnector, Engine, FileWriter } from "./dependencies.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";
@@ -17,6 +17,8 @@ export interface WorkerOptions {
   managers: string[];
   connect: DispatcherConnector;
   engine: Engine;
+  /** Without it, tasks with sent files are rejected. */
+  files?: FileWriter;
   /** The IPv4 address at which VXLAN traffic reaches this node. */
   dataPathAddr: string;
   clock: Clock;
@@ -66,6 +68,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const secretsAndConfigs = new SecretsAndConfigs();
   const tasks = new Tasks({
     engine,
+    files: options.files,
     clock,
     logger,
     context: (task) => ({ task, nodeId, node: description! }),

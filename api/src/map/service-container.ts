@@ -16,6 +16,7 @@ import {
   toConfigReference,
   toSecretReference,
 } from "./secrets-and-configs.ts";
+import { fromRunOptions, fromSentFiles, toRunOptions, toSentFiles } from "./task-options.ts";
 
 type Name = keyof ServiceContainer;
 type NamesOf<T> = { [N in Name]-?: NonNullable<ServiceContainer[N]> extends T ? N : never }[Name];
@@ -125,6 +126,8 @@ const FIELDS = {
   pidMode: text("PidMode"),
   ipcMode: text("IpcMode"),
   unmaskPaths: flag("UnmaskPaths"),
+  runOptions: field("RunOptions", fromRunOptions, toRunOptions),
+  sent: field("SentFiles", fromSentFiles, toSentFiles),
   ulimits: list("Ulimits", toUlimit, fromUlimit),
   registryAuth: hidden,
 } satisfies { [K in keyof Required<ContainerSpec>]: Row<Name | undefined, ContainerSpec[K]> };

@@ -10,7 +10,7 @@ import { toStream, toWebSocket } from "../http/upgrade.ts";
 export function attachRoutes(routes: RouteTable, context: ApiContext): void {
   routes.upgrade(
     "POST /containers/:id/attach",
-    "admin:container",
+    { access: "admin:container", forwarded: true },
     toStream(({ params, query }) => attach(context, params.id, query)),
     async ({ params, query }, reply) => {
       const hijack = await attach(context, params.id, query);

@@ -14,13 +14,15 @@ import { checkStartOfTask } from "./task-containers.ts";
 
 const readUpdate = bodyOf(UpdateContainerSchema);
 const CONDITIONS = ["not-running", "next-exit", "removed"];
+/** Clients of `creel stack run` use these routes for the container of their task. */
+const FOR_RUNS = { access: "admin:container", forwarded: true } as const;
 
 /** Start, stop, kill, pause, update, rename, resize and wait. */
 export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext): void {
   const { containers } = context.engine;
   const done = (reply: FastifyReply) => reply.code(204).send();
 
-  routes.add("POST /containers/:id/start", "admin:container", async (request, reply) => {
+  routes.add("POST /containers/:id/start", FOR_RUNS, async (request, reply) => {
     await checkStartOfTask(context, request.params.id);
     await containers.start({ id: request.params.id });
     return done(reply);
@@ -37,7 +39,7 @@ export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext
     return done(reply);
   });
 
-  routes.add("POST /containers/:id/kill", "admin:container", async (request, reply) => {
+  routes.add("POST /containers/:id/kill", FOR_RUNS, async (request, reply) => {
     await containers.kill({ id: request.params.id, signal: text(request.query, "signal") });
     return done(reply);
   });
@@ -78,7 +80,7 @@ export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext
     return done(reply);
   });
 
-  routes.add("POST /containers/:id/resize", "admin:container", async (request, reply) => {
+  routes.add("POST /containers/:id/resize", FOR_RUNS, async (request, reply) => {
     const { params, query } = request;
     await containers.resize({ id: params.id, height: integer(query, "h", 0), width: integer(query, "w", 0) });
     return reply.code(200).send();

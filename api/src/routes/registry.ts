@@ -57,7 +57,7 @@ export function registryRoutes(routes: RouteTable, context: ApiContext, lookups:
     lookups.note(name, result);
     const { image: found, source, warnings } = result;
     return {
-      ...(flag(request.query, "details") && { Source: source, Warnings: warnings }),
+      ...(flag(request.query, "details") && { Source: source, Warnings: warnings, Volumes: found.volumes }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },
       Platforms: found.platforms.map(({ architecture, os, osVersion, variant }) => ({
         architecture,

@@ -12,7 +12,10 @@ export function taskConnectionRoutes(routes: RouteTable, { cluster }: ApiContext
     "deploy:task",
     toStream(async ({ params: { id } }) => {
       const task = findTask(await cluster.view({ linearizable: true }), id);
-      if (task.status?.state !== TaskState.TASK_STATE_RUNNING)
+      const state = task.status?.state;
+      const awaitsClient =
+        state === TaskState.TASK_STATE_STARTING && task.spec?.container?.runOptions?.startedByClient;
+      if (state !== TaskState.TASK_STATE_RUNNING && !awaitsClient)
         throw new CreelError("conflict", { message: `task ${id} is not running` });
       return { raw: true, open: () => cluster.connectToTask(task.id) };
     }),

@@ -81,7 +81,8 @@ export function stackChanges(
   ];
 }
 
-function checkExternal({ external }: StackSpecs, current: StackObjects): void {
+/** Throws if an external object is missing. */
+export function checkExternal({ external }: StackSpecs, current: StackObjects): void {
   const missing = (kind: string, name: string) =>
     new CreelError("invalid_parameter", {
       message: `${kind} "${name}" is declared as external, but could not be found: create it before the stack`,

@@ -1,14 +1,17 @@
+import { findCycle, serviceMeant, volumesSource } from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
-import { didYouMean, type Problems, type SourcePosition } from "./problems.ts";
+import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
+import { IGNORED } from "./read/service.ts";
 
 const NAME = /^[a-zA-Z0-9._-]+$/;
 const MAX_NAME = 200;
 
-/** Checks a stack as a whole: names, references to undefined objects, keys that exclude each other. */
+/** Checks a stack as a whole: names, references to undefined objects, keys that exclude each other. `declared`: also inactive services. */
 export function checkModel(
   model: Model,
   positions: ReadonlyMap<string, SourcePosition>,
   problems: Problems,
+  declared: string[],
 ): void {
   const fail = (path: string, message: string, hint = "") =>
     problems.add(positionOf(path, positions), path, message, hint);
@@ -21,6 +24,59 @@ export function checkModel(
   for (const [name, service] of Object.entries(model.services)) {
     checkUses(`services.${name}`, service, model, fail);
     checkService(`services.${name}`, service, fail);
+    checkNeighbours(`services.${name}`, service, model, fail);
+    const warn = (path: string, text: string) =>
+      problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
+    for (const key of IGNORED.filter((each) => each in service))
+      warn(`services.${name}.${key}`, "is ignored: a cluster has no means for it");
+    for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
+      if (Object.hasOwn(model.services, other) || required === false) continue;
+      const cause = declared.includes(other)
+        ? "no profile of that service is active"
+        : "there is no such service";
+      warn(`services.${name}.depends_on.${other}`, `is not waited for: ${cause}`);
+    }
+  }
+  const cycle = findCycle(model.services);
+  if (cycle)
+    fail(`services.${cycle[0]}.depends_on.${cycle[1]}`, `services wait for each other: ${cycle.join(" → ")}`);
+  for (const [name, { driver = "bridge", external }] of Object.entries(model.networks)) {
+    const isUsed = Object.values(model.services).some(({ networks = { default: {} } }) => name in networks);
+    if (isUsed && !external && ["macvlan", "ipvlan", "host", "none"].includes(driver))
+      fail(
+        `networks.${name}.driver`,
+        `a ${driver} network cannot span the cluster`,
+        "leave the driver out and publish ports, or give the service network_mode: host",
+      );
+  }
+}
+
+/** What a service shares with others has to be of a service of the stack. */
+function checkNeighbours(path: string, service: Service, { services }: Model, fail: Fail): void {
+  const check = (key: string, value: string, other: string | undefined) => {
+    if (other !== undefined && Object.hasOwn(services, other)) return;
+    fail(
+      `${path}.${key}`,
+      `"${value}" is no active service of this stack`,
+      didYouMean(other ?? "", Object.keys(services)) || "make it one",
+    );
+  };
+  for (const key of ["network_mode", "pid", "ipc"] as const)
+    if (/^(service|container):/.test(service[key] ?? ""))
+      check(key, service[key]!, serviceMeant(service[key], services));
+  for (const [i, entry] of (service.volumes_from ?? []).entries())
+    check(`volumes_from[${i}]`, entry, volumesSource(entry, services).service);
+  for (const [i, link] of (service.links ?? []).entries()) {
+    const [name, alias = name] = link.split(":");
+    const links = Object.values(services).flatMap((other) => other.links ?? []);
+    const isTaken =
+      Object.hasOwn(services, alias!) || links.some((other) => other.endsWith(`:${alias}`) && other !== link);
+    if (alias !== name && isTaken)
+      fail(
+        `${path}.links[${i}]`,
+        `${alias} is also a name of another service`,
+        "in a cluster a name is the same for all: use another alias",
+      );
   }
 }
 
@@ -52,8 +108,7 @@ function checkUses(path: string, service: Service, model: Model, fail: Fail): vo
 
 function checkService(path: string, service: Service, fail: Fail): void {
   const { healthcheck, deploy, image, build, scale } = service;
-  if (!image)
-    fail(path, "needs an image", build === undefined ? "" : "build it first, and name the result with image");
+  if (!image && !build) fail(path, "needs an image, or build");
   if (healthcheck?.disable && healthcheck.test?.length)
     fail(`${path}.healthcheck`, "test and disable cannot both be given");
   if (deploy?.mode?.startsWith("global") && (deploy.replicas ?? scale) !== undefined)
@@ -82,17 +137,4 @@ function checkDuplicates(path: string, { volumes, ports }: Service, fail: Fail):
     ports?.flatMap((port) => (port.published ? [`${port.published}/${port.protocol}`] : [])) ?? [];
   const duplicatePort = published.find((port, i) => published.indexOf(port) !== i);
   if (duplicatePort !== undefined) fail(`${path}.ports`, `port ${duplicatePort} is published twice`);
-}
-
-/** The position of a key, or of its nearest parent that has one. */
-function positionOf(
-  path: string,
-  positions: ReadonlyMap<string, SourcePosition>,
-): SourcePosition | undefined {
-  for (let key = path; key !== ""; key = key.replace(/(\.[^.[\]]+|\[\d+\]|^[^.[\]]+)$/, "")) {
-    const position = positions.get(key);
-    if (position !== undefined) return position;
-    if (!/[.[]/.test(key)) break;
-  }
-  return undefined;
 }

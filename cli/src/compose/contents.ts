@@ -1,6 +1,6 @@
 import { fileErrorText } from "./environment.ts";
 import type { FileObject, Model } from "./model.ts";
-import type { Problems, SourcePosition } from "./problems.ts";
+import { originOf, type Problems, type SourcePosition } from "./problems.ts";
 import type { Lookup } from "./variables.ts";
 
 /** Data by name in the compose file. */
@@ -26,7 +26,18 @@ export function readContents(
       if (object.external) continue;
       const key = `${kind}.${name}`;
       const data = readData(object, read, lookup);
-      if (typeof data === "string") problems.add(positions.get(key), key, data);
+      const isUsed = Object.values(model.services).some((service) =>
+        service[kind]?.some(({ source }) => source === name),
+      );
+      if (
+        !isUsed &&
+        (typeof data === "string" || data.length === 0) &&
+        (object.file ?? object.environment) !== undefined
+      )
+        problems.warnings.add(
+          `${originOf(key, positions)}: ${key} is not created: ${typeof data === "string" ? data : "it is empty"}`,
+        );
+      else if (typeof data === "string") problems.add(positions.get(key), key, data);
       else if (data.length > MAX_BYTES[kind])
         problems.add(
           positions.get(key),

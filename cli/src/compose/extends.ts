@@ -17,12 +17,13 @@ export interface ServiceFile {
 
 /**
  * Merges each service with the one that it extends. `open` reads another file; undefined if that failed, which it has
- * reported.
+ * reported. `included`: the services of the files that this one includes.
  */
 export function resolveExtends(
   file: ServiceFile,
   open: (path: string, position: SourcePosition | undefined) => ServiceFile | undefined,
   problems: Problems,
+  included: Record<string, Service> = {},
 ): Record<string, Service> {
   const resolve = (from: ServiceFile, name: string, chain: string[]): Service | undefined => {
     const { extends: wanted, ...own } = from.services[name]! as Service & { extends?: Extends };
@@ -37,6 +38,8 @@ export function resolveExtends(
     const other = wanted.file === undefined ? from : open(wanted.file, position);
     if (other === undefined) return undefined;
     if (!Object.hasOwn(other.services, wanted.service)) {
+      if (other === file && Object.hasOwn(included, wanted.service))
+        return mergeServices(included[wanted.service]!, own);
       problems.add(position, key, `${other.path} has no service ${wanted.service}`);
       return undefined;
     }

@@ -1,213 +1,121 @@
-import { basename, dirname, resolve } from "node:path";
-import { readText } from "@creel/shared/text";
+import { basename, resolve } from "node:path";
 import { checkModel } from "./check.ts";
 import { type Contents, readContents } from "./contents.ts";
-import { parseEnvFile } from "./env-file.ts";
-import { type Environment, fileErrorText } from "./environment.ts";
-import { resolveExtends, type ServiceFile } from "./extends.ts";
-import { mergeModels, withoutPath } from "./merge.ts";
+import { withDependencies } from "./dependencies.ts";
+import type { Environment } from "./environment.ts";
 import type { Model, Service } from "./model.ts";
-import { Problems, type SourcePosition } from "./problems.ts";
-import { composeFile } from "./read/file.ts";
-import { Scope } from "./read/schema.ts";
-import { IGNORED } from "./read/service.ts";
-import { type Lookup, substitute } from "./variables.ts";
-import { parseYaml } from "./yaml/parse.ts";
-import { takeTags } from "./yaml/tags.ts";
-
-const MAX_FILES = 100;
+import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
+import { normalName, Project, type Sources } from "./project.ts";
 
 export interface LoadOptions {
   /** Do not substitute variables. */
   raw?: boolean;
-  /** Profiles whose services are included. */
+  /** Profiles whose services are included; by default those of COMPOSE_PROFILES. */
   profiles?: string[];
+  /** Services that are included whatever their profiles, with those that they wait for. */
+  services?: string[];
+  /** The stack's name, if the command line has it. */
+  project?: string | undefined;
+  /** Files with variables, in place of `.env`. */
+  envFiles?: string[] | undefined;
+  /** Leaves out the data of secrets and configs, and the files that services name. */
+  namesOnly?: boolean;
 }
 
 /** A stack after reading its files. */
-export interface LoadedStack {
+export interface LoadedStack extends Pick<Sources, "localPaths"> {
   model: Model;
   contents: Contents;
   /** The folder of the first file. */
   folder: string;
+  /** COMPOSE_PROJECT_NAME, if `.env` has it. */
+  nameInEnvFile: string | undefined;
+  /** Where each key is: services.web.ports[0]. */
+  positions: ReadonlyMap<string, SourcePosition>;
   warnings: string[];
 }
 
 /** Reads a stack's files and merges them in order. Throws one error with all problems, by file, line and key. */
 export function loadStack(paths: string[], environment: Environment, o: LoadOptions = {}): LoadedStack {
-  const loader = new Loader(paths, environment, o);
-  return loader.load(paths);
+  const problems = new Problems();
+  const sources: Sources = {
+    environment,
+    problems,
+    raw: o.raw ?? false,
+    positions: new Map(),
+    localPaths: new Map(),
+    count: 0,
+  };
+  const project = new Project(sources, {
+    paths,
+    envFiles: o.envFiles?.map((path) => resolve(environment.folder, path)),
+    name: o.project,
+  });
+  const all = project.read();
+  problems.throwIfAny();
+  const services = activeServices(all.services ?? {}, project, o, problems);
+  problems.throwIfAny();
+  const model: Model = {
+    ...all,
+    services: o.raw || o.namesOnly ? services : project.withEnvFiles(services),
+    networks: all.networks ?? {},
+    volumes: all.volumes ?? {},
+    secrets: all.secrets ?? {},
+    configs: all.configs ?? {},
+  };
+  const { positions, localPaths } = sources;
+  const contents: Contents = o.namesOnly
+    ? { secrets: new Map(), configs: new Map() }
+    : readContents(model, positions, environment.read, project.lookup, problems);
+  if (!o.namesOnly) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
+  problems.throwIfAny();
+  const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;
+  return {
+    model,
+    contents,
+    folder: project.folder,
+    nameInEnvFile,
+    positions,
+    localPaths,
+    warnings: [...problems.warnings],
+  };
 }
 
-interface LoadedFile extends ServiceFile {
-  model: Partial<Model>;
-  cleared: string[][];
-}
-
-class Loader {
-  readonly #problems = new Problems();
-  readonly #environment: Environment;
-  readonly #options: LoadOptions;
-  readonly #folder: string;
-  readonly #lookup: Lookup;
-  readonly #extendedFiles = new Map<string, LoadedFile | undefined>();
-
-  constructor(paths: string[], environment: Environment, o: LoadOptions) {
-    const first = paths[0] ?? "compose.yaml";
-    this.#environment = environment;
-    this.#options = o;
-    this.#folder = first === "-" ? environment.folder : dirname(resolve(environment.folder, first));
-    const dotEnv = this.#readDotEnv();
-    this.#lookup = (name) => environment.env[name] ?? dotEnv.get(name) ?? undefined;
-  }
-
-  load(paths: string[]): LoadedStack {
-    let model: Partial<Model> = {};
-    const positions = new Map<string, SourcePosition>();
-    for (const path of paths) {
-      const file = this.#readFile(path, this.#folder, undefined);
-      if (file === undefined) continue;
-      const services = resolveExtends(
-        file,
-        (other, position) => this.#extendedFile(other, position),
-        this.#problems,
-      );
-      for (const path of file.cleared) model = withoutPath(model, path);
-      model = mergeModels(model, { ...file.model, services });
-      for (const [key, position] of file.positions) positions.set(key, position);
-    }
-    this.#problems.throwIfAny();
-    const resolved = this.#resolveServices(model);
-    checkModel(resolved, positions, this.#problems);
-    const contents = readContents(resolved, positions, this.#environment.read, this.#lookup, this.#problems);
-    this.#problems.throwIfAny();
-    this.#noteIgnored(resolved);
-    return { model: resolved, contents, folder: this.#folder, warnings: [...this.#problems.warnings] };
-  }
-
-  #extendedFile(path: string, position: SourcePosition | undefined): LoadedFile | undefined {
-    if (!this.#extendedFiles.has(path))
-      this.#extendedFiles.set(path, this.#readFile(path, dirname(path), position));
-    return this.#extendedFiles.get(path);
-  }
-
-  /** `folder`: the base of relative paths in the file. */
-  #readFile(path: string, folder: string, position: SourcePosition | undefined): LoadedFile | undefined {
-    if (this.#extendedFiles.size > MAX_FILES) {
-      this.#problems.add(position, "", `services extend more than ${MAX_FILES} other files`);
-      return undefined;
-    }
-    const text = this.#readText(path, position);
-    let root = text === undefined ? undefined : parseYaml(path, text, this.#problems);
-    if (root === undefined) return undefined;
-    if (root.kind !== "dict") {
-      this.#problems.add(root.position, "", "a compose file must be a mapping with the key services");
-      return undefined;
-    }
-    const { node, cleared } = takeTags(root);
-    root = this.#options.raw ? node : substitute(node, this.#lookup, this.#problems);
-    const scope = new Scope(this.#problems, { folder, home: this.#environment.env.HOME });
-    const model = composeFile(root, scope) ?? {};
-    return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
-  }
-
-  #readText(path: string, position: SourcePosition | undefined): string | undefined {
-    try {
-      const data = this.#environment.read(path === "-" ? path : resolve(this.#environment.folder, path));
-      return this.#decode(path, data);
-    } catch (error) {
-      this.#problems.add(position, "", `cannot read ${path}: ${fileErrorText(error)}`);
-      return undefined;
-    }
-  }
-
-  #decode(file: string, data: Buffer): string | undefined {
-    const found = readText(data);
-    if ("text" in found) return found.text;
-    const { message, ...position } = found.problem;
-    return this.#problems.add({ file, ...position }, "", message);
-  }
-
-  #readDotEnv(): Map<string, string | null> {
-    const path = resolve(this.#folder, ".env");
-    try {
-      return this.#readEnvFile(path, (name) => this.#environment.env[name]);
-    } catch (error) {
-      const { code = "" } = error as NodeJS.ErrnoException;
-      if (!["ENOENT", "ENOTDIR", "EISDIR"].includes(code))
-        this.#problems.add(undefined, "", `cannot read ${path}: ${fileErrorText(error)}`);
-      return new Map();
-    }
-  }
-
-  #readEnvFile(path: string, lookup: Lookup): Map<string, string | null> {
-    const text = this.#decode(path, this.#environment.read(path));
-    return text === undefined ? new Map() : parseEnvFile(path, text, lookup, this.#problems);
-  }
-
-  /** Selects services by profile, and reads their env_file and label_file. */
-  #resolveServices(model: Partial<Model>): Model {
-    const profiles = this.#options.profiles ?? [];
-    const activeServices = Object.entries(model.services ?? {}).filter(
-      ([, { profiles: ownProfiles }]) =>
-        ownProfiles === undefined ||
-        ownProfiles.length === 0 ||
-        ownProfiles.some((each) => profiles.includes(each)) ||
-        profiles.includes("*"),
+function activeServices(
+  all: Record<string, Service>,
+  project: Project,
+  o: LoadOptions,
+  problems: Problems,
+): Record<string, Service> {
+  const { profiles: given = [], services: named = [] } = o;
+  // those of the environment count beside the options, those of .env only without them
+  const byDefault =
+    project.fromEnvironment("COMPOSE_PROFILES") ??
+    (given.length > 0 ? "" : project.fromEnvFile("COMPOSE_PROFILES"));
+  const profiles = [...given, ...(byDefault ?? "").split(",").map((name) => name.trim())];
+  for (const name of named.filter((each) => !Object.hasOwn(all, each)))
+    problems.add(
+      undefined,
+      "",
+      `the stack has no service ${name}`,
+      didYouMean(name, Object.keys(all)) || `it has ${Object.keys(all).join(", ")}`,
     );
-    const services = activeServices.map(([name, service]) => [name, this.#withEnvFiles(name, service)]);
-    return {
-      ...model,
-      services: Object.fromEntries(services),
-      networks: model.networks ?? {},
-      volumes: model.volumes ?? {},
-      secrets: model.secrets ?? {},
-      configs: model.configs ?? {},
-    };
-  }
-
-  #withEnvFiles(name: string, service: Service): Service {
-    if (this.#options.raw) return service;
-    const { env_file, label_file, profiles: _, ...rest } = service;
-    const result: Service = rest;
-    const environment: Record<string, string | null> = {};
-    for (const { path, required } of env_file ?? [])
-      Object.assign(environment, this.#readKeyValues(`services.${name}.env_file`, path, required ?? true));
-    Object.assign(environment, service.environment);
-    for (const [key, value] of Object.entries(environment))
-      if (value === null) environment[key] = this.#lookup(key) ?? null;
-    if (Object.keys(environment).length > 0) result.environment = environment;
-    const labels: Record<string, string> = {};
-    for (const path of label_file ?? [])
-      for (const [key, value] of Object.entries(
-        this.#readKeyValues(`services.${name}.label_file`, path, true),
-      ))
-        labels[key] = value ?? "";
-    if (label_file) result.labels = { ...labels, ...service.labels };
-    return result;
-  }
-
-  #readKeyValues(key: string, path: string, isRequired: boolean): Record<string, string | null> {
-    try {
-      return Object.fromEntries(this.#readEnvFile(path, this.#lookup));
-    } catch (error) {
-      if (isRequired || (error as NodeJS.ErrnoException).code !== "ENOENT")
-        this.#problems.add(undefined, key, `cannot read ${path}: ${fileErrorText(error)}`);
-      return {};
-    }
-  }
-
-  #noteIgnored({ services }: Model): void {
-    const used = IGNORED.filter((key) => Object.values(services).some((service) => key in service));
-    if (used.length > 0) this.#problems.warnings.add(`Ignoring unsupported options: ${used.join(", ")}`);
-  }
+  const wanted = withDependencies(
+    named.filter((name) => Object.hasOwn(all, name)),
+    all,
+  );
+  const isActive = ([name, { profiles: own = [] }]: [string, Service]) =>
+    wanted.has(name) ||
+    own.length === 0 ||
+    profiles.includes("*") ||
+    own.some((each) => profiles.includes(each));
+  return Object.fromEntries(Object.entries(all).filter(isActive));
 }
 
 /** The default name of a stack: the file's `name`, else its folder, without characters that names cannot have. */
-export function projectName({ model, folder }: LoadedStack): string {
-  const name = model.name ?? basename(folder);
-  return name
-    .toLowerCase()
-    .replace(/[^a-z0-9_-]/g, "")
-    .replace(/^[_-]+/, "");
+export function projectName({
+  model,
+  folder,
+}: Pick<LoadedStack, "folder"> & { model: Pick<Model, "name"> }): string {
+  return normalName(model.name || basename(folder));
 }

@@ -4,6 +4,8 @@
  */
 export interface Model {
   name?: string;
+  /** Only until the files are merged. */
+  include?: Include[];
   services: Record<string, Service>;
   networks: Record<string, Network>;
   volumes: Record<string, Volume>;
@@ -60,13 +62,69 @@ export interface Service {
   tty?: boolean;
   deploy?: Deploy;
   profiles?: string[];
-  depends_on?: Record<string, unknown>;
+  depends_on?: Record<string, Dependency>;
+  build?: Build;
+  pull_policy?: string;
+  container_name?: string;
+  links?: string[];
+  expose?: string[];
+  network_mode?: string;
+  volumes_from?: string[];
+  cpus?: string;
+  cpu_quota?: number;
+  cpu_period?: number;
+  cpu_shares?: number;
+  cpuset?: string;
+  mem_limit?: string;
+  mem_reservation?: string;
+  memswap_limit?: string;
+  mem_swappiness?: number;
+  pids_limit?: number;
+  oom_kill_disable?: boolean;
+  blkio_config?: { weight?: number };
+  device_cgroup_rules?: string[];
+  domainname?: string;
+  uts?: string;
+  cgroup?: string;
+  cgroup_parent?: string;
+  userns_mode?: string;
+  runtime?: string;
   [ignored: string]: unknown;
+}
+
+export interface Include {
+  path: string[];
+  project_directory?: string;
+  env_file?: string[];
+}
+
+export interface Dependency {
+  condition?: "service_started" | "service_healthy" | "service_completed_successfully";
+  restart?: boolean;
+  required?: boolean;
+}
+
+export interface Build {
+  /** A folder or a URL. */
+  context?: string;
+  dockerfile?: string;
+  dockerfile_inline?: string;
+  args?: Record<string, string | null>;
+  extra_hosts?: string[];
+  labels?: Record<string, string>;
+  network?: string;
+  no_cache?: boolean;
+  pull?: boolean;
+  shm_size?: number;
+  tags?: string[];
+  target?: string;
+  [other: string]: unknown;
 }
 
 export interface EnvFile {
   path: string;
   required?: boolean;
+  format?: string;
 }
 
 export interface Port {
@@ -149,7 +207,15 @@ export interface Network {
   external?: boolean;
   driver?: string;
   driver_opts?: Record<string, string>;
-  ipam?: { driver?: string; config?: { subnet?: string; gateway?: string }[] };
+  ipam?: {
+    driver?: string;
+    config?: {
+      subnet?: string;
+      gateway?: string;
+      ip_range?: string;
+      aux_addresses?: Record<string, string>;
+    }[];
+  };
   internal?: boolean;
   attachable?: boolean;
   enable_ipv6?: boolean;

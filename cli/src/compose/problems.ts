@@ -52,3 +52,22 @@ export function didYouMean(word: string, known: Iterable<string>): string {
   const match = nearest(word, known);
   return match === undefined ? "" : `did you mean ${match}?`;
 }
+
+/** The position of a key, or of its nearest parent that has one. */
+export function positionOf(
+  path: string,
+  positions: ReadonlyMap<string, SourcePosition>,
+): SourcePosition | undefined {
+  for (let key = path; key !== ""; key = key.replace(/(\.[^.[\]]+|\[\d+\]|^[^.[\]]+)$/, "")) {
+    const position = positions.get(key);
+    if (position !== undefined) return position;
+    if (!/[.[]/.test(key)) break;
+  }
+  return undefined;
+}
+
+/** The file and line of a key, for messages. */
+export function originOf(path: string, positions: ReadonlyMap<string, SourcePosition>): string {
+  const position = positionOf(path, positions);
+  return position ? `${position.file}:${position.line}` : "";
+}

@@ -36,6 +36,13 @@ export class StatusLines {
     this.#lines = 0;
   }
 
+  /** Removes the progress from a terminal, so that other lines can be printed. */
+  clear(): void {
+    if (this.#lines > 0) process.stdout.write(`\x1b[${this.#lines}A\r\x1b[J`);
+    this.#lines = 0;
+    if (this.#terminal) this.#shown = "";
+  }
+
   #draw(lines: string[]): void {
     const width = (process.stdout.columns || 80) - 1;
     const up = this.#lines > 0 ? `\x1b[${this.#lines}A` : "";

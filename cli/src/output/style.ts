@@ -8,7 +8,17 @@ export function hasColour(
   return Boolean(stream.isTTY) && !env.NO_COLOR && env.TERM !== "dumb";
 }
 
-const CODES = { bold: 1, dim: 2, inverse: 7, red: 31, green: 32, yellow: 33 } as const;
+const CODES = {
+  bold: 1,
+  dim: 2,
+  inverse: 7,
+  red: 31,
+  green: 32,
+  yellow: 33,
+  blue: 34,
+  magenta: 35,
+  cyan: 36,
+} as const;
 
 /** Colours a text if colours are in use. */
 export function paint(colour: keyof typeof CODES, text: string, on = hasColour()): string {

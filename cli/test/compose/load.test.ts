@@ -132,15 +132,16 @@ services:
     assert.deepEqual(Object.keys(both.model.services), ["a", "b"]);
   });
 
-  it("warns once about ignored keys", () => {
+  it("warns about ignored keys, by line", () => {
     const { warnings } = one(
       `services:
-  web: {image: a, build: ., privileged: true, depends_on: [db]}
+  web: {image: a, build: ., storage_opt: {size: 1g}, depends_on: [db, gone]}
   db: {image: $NOT_SET, build: {context: .}}`.replace("$NOT_SET", "a$NOT_SET"),
     );
     assert.deepEqual(warnings, [
       'The "NOT_SET" variable is not set. Defaulting to a blank string.',
-      "Ignoring unsupported options: build, depends_on",
+      "a.yaml:2: services.web.storage_opt is ignored: a cluster has no means for it",
+      "a.yaml:2: services.web.depends_on.gone is not waited for: there is no such service",
     ]);
   });
 
@@ -220,7 +221,7 @@ describe("a compose file with mistakes", () => {
       /4:16: services\.web\.networks\.frnt: undefined network "frnt"; did you mean front\?/,
     ],
     ["a secret that is not there", service("secrets: [s]"), /undefined secret "s"/],
-    ["no image", "services: {web: {build: .}}", /services\.web: needs an image; build it/],
+    ["no image", "services: {web: {user: app}}", /services\.web: needs an image, or build/],
     ["no services", "networks: {a: }", /at least one service is needed/],
     [
       "global replicas",
@@ -234,15 +235,24 @@ describe("a compose file with mistakes", () => {
     ],
     [
       "a forbidden key",
-      service("mem_limit: 5m"),
-      /mem_limit: is not supported; use deploy\.resources\.limits\.memory/,
+      service("provider: {type: x}"),
+      /provider: is not supported; a service of a stack needs an image/,
     ],
     [
-      "a range of addresses",
-      `${service("")}\nnetworks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, ip_range: 10.1.0.0/25}]}}}`,
-      /networks\.n\.ipam\.config\[0\]\.ip_range: is not supported; the cluster allocates addresses from the whole subnet/,
+      "a cycle",
+      "services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}",
+      /^a\.yaml:2:\d+: services\.a\.depends_on\.b: services wait for each other: a → b → a$/,
     ],
-    ["a version", "version: '2.1'\nservices: {a: {image: a}}", /version "2\.1" is not supported/],
+    [
+      "another container's network",
+      service("network_mode: container:vpn"),
+      /network_mode: "container:vpn" is no active service/,
+    ],
+    [
+      "a network of one machine",
+      `${service("networks: [n]")}\nnetworks: {n: {driver: macvlan}}`,
+      /driver: a macvlan network cannot span the cluster; leave/,
+    ],
     ["no YAML", "services:\n  web: [", /a\.yaml:2:\d+: not YAML/],
     ["a tab", "services:\n\tweb: {image: a}", /^a\.yaml:2:1: tab in the indentation: use spaces/],
     ["not a mapping", "- a", /a\.yaml:1:1: a compose file must be a mapping/],

@@ -4,6 +4,7 @@ import { type Manager, nodeAddress } from "@creel/manager";
 import { append, CreelError, isCreelError } from "@creel/shared";
 import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
 import {
@@ -15,6 +16,7 @@ import {
   findImages,
   ImageFetcher,
   nodeImagesService,
+  nodeStacksService,
   TransferTracker,
   UsedTags,
 } from "@creel/worker";
@@ -105,6 +107,8 @@ export function startImageExchange(
         fetch: MANAGERS,
       };
       server.add(FastNodeImagesService, service, rules);
+      const stacks = nodeStacksService(engine, fetcher, imageLogger);
+      server.add(NodeStacksService, stacks, { findPaths: MANAGERS, keepImages: MANAGERS });
     },
     async findOnAllNodes(manager, ref) {
       const others = manager

@@ -319,6 +319,10 @@ export class ClusterNode implements ClusterBackend {
     yield* (await this.#requireManager()).taskLogs(request, signal);
   }
 
+  async findPaths(paths: string[]): Promise<Map<string, string[]>> {
+    return await (await this.#requireManager()).findPaths(paths);
+  }
+
   async connectToTask(taskId: string): Promise<Duplex> {
     return (await this.#requireManager()).connectToTask(taskId);
   }

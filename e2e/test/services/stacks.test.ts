@@ -312,7 +312,7 @@ describe("stacks", function () {
         ],
         [
           "a file",
-          "services: {a: {image: busybox}}\nsecrets: {s: {file: ./none}}",
+          "services: {a: {image: busybox, secrets: [s]}}\nsecrets: {s: {file: ./none}}",
           /mistake\.yaml:2:11: secrets\.s: cannot read .*none: the file does not exist/,
         ],
         [

@@ -21,6 +21,7 @@ import type { Replica } from "../replica/replica.ts";
 import { CONFIGS, isSameServiceSpec, SECRETS } from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
 import { updateCluster } from "./cluster.ts";
+import { deploy, forgetStack, storeStackValue } from "./deployments/requests.ts";
 import { featuresOfRequest } from "./features.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
@@ -121,7 +122,7 @@ export class Control {
 
   #carryOut(request: ControlRequest): Promise<ControlReply> {
     const propose = () =>
-      request.kind?.$case === "updateNode" || request.kind?.$case === "updateService"
+      ["updateNode", "updateService", "deploy"].includes(request.kind?.$case ?? "")
         ? this.#proposeUpdate(request)
         : this.#propose(request);
     return publishesPorts(request) ? this.#publishing.run(propose) : propose();
@@ -190,6 +191,12 @@ export function proposalFor(request: ControlRequest, context: RequestContext): P
       return updateService(kind.value, context);
     case "removeService":
       return removeService(kind.value, context);
+    case "deploy":
+      return deploy(kind.value, context);
+    case "storeStackValue":
+      return storeStackValue(kind.value);
+    case "forgetStack":
+      return forgetStack(kind.value, context);
     case "updateNode":
       return updateNode(kind.value, context);
     case "removeNode":

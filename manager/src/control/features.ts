@@ -1,4 +1,5 @@
 import {
+  DEPLOYING,
   type Feature,
   featuresOfCluster,
   featuresOfNetwork,
@@ -20,6 +21,9 @@ export function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Fe
       const spec = kind.value.rollback ? existing?.previousSpec : kind.value.spec;
       return added(featuresOfService(spec), featuresOfService(existing?.spec));
     }
+    case "deploy":
+    case "storeStackValue":
+      return [DEPLOYING];
     case "createNetwork":
       return featuresOfNetwork(kind.value.spec);
     case "updateCluster":

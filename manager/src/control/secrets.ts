@@ -126,7 +126,8 @@ export function rotateSecretOrConfig(
   return { actions, id, warnings: [] };
 }
 
-function nextRevision(
+/** Checks a new value, and returns its revision with the rotation to it. */
+export function nextRevision(
   kind: SecretOrConfigKind,
   existing: Secret,
   data: Buffer,

@@ -20,6 +20,7 @@ import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkServiceSpec } from "./service-spec.ts";
+import { checkStackReferences, optionsWithHostAccess } from "./task-options.ts";
 import { invalid } from "./validation.ts";
 import { volumeWarnings } from "./volumes.ts";
 
@@ -101,6 +102,7 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
 
 /** Completes the spec for the store: networks by id, secrets and configs with their revision, ports with defaults. */
 function resolveSpec(spec: ServiceSpec, view: StoreView): ServiceSpec {
+  checkStackReferences(spec, view);
   const networks = spec.task!.networks.map((network) => ({ ...network, target: networkId(network, view) }));
   const endpoint = spec.endpoint && { ...spec.endpoint, ports: spec.endpoint.ports.map(withDefaults) };
   return { ...spec, task: pinReferences({ ...spec.task!, networks }, view), endpoint };
@@ -147,6 +149,7 @@ function hostAccess(spec: ServiceSpec | undefined): string[] {
     ...(container.pidMode === "host" ? ["pid=host"] : []),
     ...(container.ipcMode === "host" ? ["ipc=host"] : []),
     ...(container.unmaskPaths ? ["systempaths=unconfined"] : []),
+    ...optionsWithHostAccess(container.runOptions),
   ];
 }
 

@@ -2,8 +2,12 @@ import type { ManagerDependencies } from "../startup/dependencies.ts";
 import type { Monitor } from "../status/monitor.ts";
 import { Alerts } from "./alerts/alerts.ts";
 import type { NamedController } from "./controller.ts";
+import { keptImages } from "./kept-images/kept-images.ts";
 
 /** All controllers: each term of leadership starts with a new set. They do I/O only through the dependencies. */
 export function createControllers(dependencies: ManagerDependencies, monitor: Monitor): NamedController[] {
-  return [{ name: "alerts", controller: new Alerts(() => monitor.health(), dependencies.callWebhook) }];
+  return [
+    { name: "alerts", controller: new Alerts(() => monitor.health(), dependencies.callWebhook) },
+    { name: "kept images", controller: keptImages(dependencies.peers) },
+  ];
 }

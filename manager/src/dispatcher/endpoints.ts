@@ -7,8 +7,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
+import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandTemplate, taskName } from "@creel/shared/task-template";
-import type { ChangeSet, StoreView, TaskRecord } from "../store/mod.ts";
+import { type ChangeSet, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
@@ -62,6 +63,18 @@ function acceptsTraffic(task: TaskRecord): boolean {
     task.desiredState === TaskState.TASK_STATE_RUNNING
   );
 }
+
+function isStarting(task: TaskRecord): boolean {
+  return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;
+}
+
+/** Whether `tasks.NAME` also means the service's tasks that are starting: a balancer without an address adds them to that name. */
+function namesStartingTasks(service: Service | undefined): boolean {
+  const { labels, task } = service?.spec ?? {};
+  return (labels?.[STARTING_LABEL] ?? task?.container?.labels[STARTING_LABEL]) === "true";
+}
+
+const startingId = (serviceId: string) => `${serviceId}-starting`;
 
 /**
  * Whether the task has its addresses on its node. A task that is being stopped keeps them until it ends, for its open
@@ -128,7 +141,12 @@ export class Endpoints {
           before.taskNetworks.map((network) => network.networkId),
         );
       const task = after ?? before;
-      if (task && (!before || !after || acceptsTraffic(before) !== acceptsTraffic(after))) {
+      const differs = (test: (each: TaskRecord) => boolean) =>
+        !before || !after || test(before) !== test(after);
+      if (
+        task &&
+        (differs(acceptsTraffic) || (differs(isStarting) && namesStartingTasks(view.service(task.serviceId))))
+      ) {
         services.add(task.serviceId);
       }
     }
@@ -139,6 +157,8 @@ export class Endpoints {
       if (previous) {
         for (const network of networksOf(previous)) {
           if (!current.has(network)) this.#tables.get(network)?.removeBalancer(id);
+          if (namesStartingTasks(previous) && !(current.has(network) && namesStartingTasks(service)))
+            this.#tables.get(network)?.removeBalancer(startingId(id));
         }
       }
       if (service) this.#setService(service, view);
@@ -205,7 +225,17 @@ export class Endpoints {
     const serving = view.recordsOfService(service.id).filter(acceptsTraffic);
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
-      if (table) table.setBalancer(balancerOf(service, networkId, serving, view));
+      if (!table) continue;
+      table.setBalancer(balancerOf(service, networkId, serving, view));
+      if (!namesStartingTasks(service) || view.network(networkId)?.spec?.ingress) continue;
+      const starting = balancerOf(
+        service,
+        networkId,
+        view.recordsOfService(service.id).filter(isStarting),
+        view,
+      );
+      const names = starting.names.map((name) => `tasks.${name}`);
+      table.setBalancer({ ...starting, id: startingId(service.id), vip: "", names });
     }
   }
 }
@@ -224,11 +254,14 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
   }
   backends.sort((a, b) => (a.address < b.address ? -1 : 1));
   const attachment = service.spec?.task?.networks.find((network) => network.target === networkId);
+  const aliases = attachment?.aliases ?? [];
+  const stack = stackOf(service);
+  const inStack = stack === undefined ? [] : aliases.map((alias) => `${alias}.${stackDomain(stack)}`);
   return {
     id: service.id,
     networkId,
     vip: service.virtualIps.find((vip) => vip.networkId === networkId)?.address ?? "",
-    names: ingress ? [] : [service.spec!.name, ...(attachment?.aliases ?? [])],
+    names: ingress ? [] : [service.spec!.name, ...aliases, ...inStack],
     backends,
     ports: ingress ? publishedPorts(service) : [],
   };

@@ -1,5 +1,7 @@
 import type { AssignedData, DataKey } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { sentParts } from "@creel/shared/stack";
 import { SECRETS_AND_CONFIGS } from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
 
@@ -40,11 +42,14 @@ function namedBy(specs: Iterable<TaskSpec>): Map<string, DataKey> {
     for (const kind of SECRETS_AND_CONFIGS) {
       for (const { id, revision } of kind.refs(spec)) named.set(`${id} ${revision}`, { id, revision });
     }
+    for (const id of sentParts(spec.container)) named.set(id, { id, revision: 0 });
   }
   return named;
 }
 
 function assignedData(key: DataKey, view: StoreView): AssignedData | undefined {
+  const sent = key.revision === 0 ? view.of(STACK_VALUES).get(key.id) : undefined;
+  if (sent) return { key, template: false, data: sent.data };
   const object = view.secret(key.id) ?? view.config(key.id);
   const found = object?.revisions.find(({ number }) => number === key.revision);
   return found && { key, template: object?.spec?.templating !== undefined, data: found.data };

@@ -1,6 +1,7 @@
 import { type Clock, type Millis, type Random, sleep } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { createLoops, loopContext, runLoops } from "../loops/mod.ts";
+import { allLoops } from "../deployments/loop.ts";
+import { loopContext, runLoops } from "../loops/mod.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -29,7 +30,7 @@ export class DryRun {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #random: Random;
-  readonly #loops = createLoops();
+  readonly #loops = allLoops({ planning: true });
   #now: Millis;
   #index: number;
   #pending: ChangeSet;

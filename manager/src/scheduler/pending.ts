@@ -23,9 +23,9 @@ export class Pending {
     }
   }
 
-  /** Schedules all groups again, as resources may have become available. */
-  retry(): void {
-    for (const group of this.groups.keys()) this.due.add(group);
+  /** Schedules groups again, by default all, as resources may have become available. */
+  retry(which: (group: TaskGroup) => boolean = () => true): void {
+    for (const group of this.groups.keys()) if (which(group)) this.due.add(group);
   }
 
   /** Removes and returns the groups to schedule; the group with the oldest task comes first. */

@@ -1,6 +1,7 @@
 import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { joinedServices } from "@creel/shared/stack";
 import {
   type ChangeSet,
   inBatches,
@@ -13,6 +14,7 @@ import {
 import { dataMounts, dataVolumes } from "../volumes/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
+import { besideNeighbours } from "./neighbours.ts";
 import { Pending, type PendingTasks } from "./pending.ts";
 import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
@@ -42,6 +44,7 @@ export function scheduler(): Scheduler {
       pending.retry();
       deferredUntil = Number.POSITIVE_INFINITY;
     }
+    if (changed.tasks.size > 0) pending.retry(({ spec }) => joinedServices(spec.container).length > 0);
     const round = { view, usage, volumes: new VolumePlacement(view), now };
     const assignments: TaskAssignment[] = [];
     for (const [group, tasks] of pending.take()) {
@@ -96,9 +99,13 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
   const [first] = tasks.values();
   if (first!.nodeId !== "")
     return assignEach(tasks, limit, (task) =>
-      assignToPresetNode(round.usage, { ...requirements, data: round.volumes.nodesFor(task) }, task),
+      assignToPresetNode(
+        round.usage,
+        { ...requirements, data: besideNeighbours(round.view, task, round.volumes.nodesFor(task)) },
+        task,
+      ),
     );
-  return dataVolumes(round.view, first!).length > 0
+  return dataVolumes(round.view, first!).length > 0 || joinedServices(group.spec.container).length > 0
     ? assignToVolumes(round, requirements, tasks, limit)
     : assignToBestNodes(round, requirements, tasks, limit);
 }
@@ -163,7 +170,7 @@ function assignToVolumes(
   const batch = assignEach(tasks, limit, (task) => {
     const { placements, err } = placeTasks(
       usage,
-      { ...requirements, data: volumes.nodesFor(task) },
+      { ...requirements, data: besideNeighbours(view, task, volumes.nodesFor(task)) },
       [task.id],
       now,
     );

@@ -1,5 +1,6 @@
 import { type Millis, minOf } from "@creel/shared";
-import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { acceptsTasks, isDown, isPerNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import {
   createdOn,
@@ -64,6 +65,8 @@ export class VolumePlacement {
     const isNew = (name: string) => this.#copiesOf(name).length === 0;
     if (!service || isPerNode(service) || stack === undefined || !dataVolumes(this.#view, task).some(isNew))
       return 0;
+    // its further services are known
+    if (currentDeployment(this.#view, stack)) return 0;
     const createdAt = (each: Service) => each.meta?.createdAt ?? 0;
     const last = this.#view
       .services()
@@ -129,9 +132,15 @@ export class VolumePlacement {
     const known = this.#companions.get(service.id);
     if (known) return known;
     const found = new Set([service]);
+    const coming = comingServices(this.#view, service);
+    const mounts = (name: string) => (other: Service) =>
+      dataMounts(other.spec).some(({ source }) => source === name);
     for (const { spec } of found)
       for (const { source } of dataMounts(spec))
-        for (const other of Locations.of(this.#view).servicesOf(source))
+        for (const other of [
+          ...Locations.of(this.#view).servicesOf(source),
+          ...coming.filter(mounts(source)),
+        ])
           if (!isPerNode(other)) found.add(other);
     this.#companions.set(service.id, [...found]);
     return [...found];
@@ -146,6 +155,17 @@ function oldest(nodes: Node[], name: string, task: TaskRecord): Node[] {
   const suitable = nodes.filter((node) => fitsSpec(task.spec, node));
   const first = minOf(suitable.map((node) => createdOn(node, name)!));
   return suitable.length === 0 ? nodes : suitable.filter((node) => createdOn(node, name) === first);
+}
+
+/** The other services of its stack that a deployment has yet to create or update, as they will be. */
+function comingServices(view: StoreView, service: Service): Service[] {
+  const deployment = currentDeployment(view, stackOf(service));
+  const steps = deployment?.steps.filter(({ changes, attempts }) => changes && attempts === 0) ?? [];
+  return contentOf(view, deployment?.content ?? "")
+    .services.filter(
+      ({ spec }) => spec!.name !== service.spec!.name && steps.some((step) => step.service === spec!.name),
+    )
+    .map(({ spec }) => Service.fromPartial({ id: spec!.name, spec }));
 }
 
 function isOnlyOfGlobals({ users }: VolumeCopy): boolean {

@@ -10,7 +10,7 @@ export function isGlobal(service: Service): boolean {
 }
 
 /** Whether the service's tasks run to completion. */
-export function isJob(service: Service): boolean {
+export function isJob(service: Pick<Service, "spec">): boolean {
   const mode = service.spec?.mode?.$case;
   return mode === "replicatedJob" || mode === "globalJob";
 }

@@ -8,6 +8,8 @@ import {
   findPortClash,
   hasFailed,
   isFinished,
+  isJob,
+  isOfCurrentRun,
   isPerNode,
   isWanted,
   type StoreView,
@@ -40,8 +42,12 @@ export function stuckText(view: StoreView, service: Service, now: Millis): strin
     const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec!.task!, node));
     return Math.max(MAX_REJECTIONS, suitable.length);
   };
+  // what has ended with an earlier spec, or in an earlier run, says nothing about this one
+  const counts = (task: TaskRecord) =>
+    !isFinished(task) ||
+    (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
   for (const tasks of slotsOf(view, service).values()) {
-    const text = slotText(tasks, now, maxRejections);
+    const text = slotText(tasks.filter(counts), now, maxRejections);
     if (text === undefined) return "";
     cause ||= text;
   }

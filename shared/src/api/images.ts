@@ -69,6 +69,8 @@ export interface ResolvedImage {
   /** With `details`: where the image is from. */
   Source?: string;
   Warnings?: string[];
+  /** With `details`: the paths of its VOLUME instructions. */
+  Volumes?: string[];
 }
 
 /** A line of the progress of a pull, push, load, import or build. */

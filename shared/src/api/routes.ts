@@ -8,6 +8,7 @@ import type { PlanRoutes } from "./plan.ts";
 import type { PluginRoutes } from "./plugins.ts";
 import type { SecretRoutes } from "./secrets.ts";
 import type { ServiceRoutes } from "./services.ts";
+import type { StackRoutes } from "./stacks.ts";
 import type { StatusRoutes } from "./status.ts";
 import type { SwarmRoutes } from "./swarm.ts";
 import type { SystemRoutes } from "./system.ts";
@@ -37,6 +38,7 @@ export interface Routes
     SecretRoutes,
     ServiceRoutes,
     StatusRoutes,
+    StackRoutes,
     SwarmRoutes,
     SystemRoutes,
     TaskRoutes,

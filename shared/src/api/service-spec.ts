@@ -1,5 +1,6 @@
 import { DeviceSchema, HealthcheckSchema, MountSchema, UlimitSchema } from "./container-config.ts";
 import { maybe, Nanos, type Static, StringMap, Type } from "./schema.ts";
+import { RunOptionsSchema, SentFilesSchema } from "./task-options.ts";
 
 const Strings = maybe(Type.Array(Type.String()));
 const Text = maybe(Type.String());
@@ -22,6 +23,8 @@ export const OWN_CONTAINER_FIELDS = {
   PidMode: Text,
   IpcMode: Text,
   UnmaskPaths: Flag,
+  RunOptions: maybe(RunOptionsSchema),
+  SentFiles: maybe(Type.Array(SentFilesSchema)),
 };
 
 /** Docker's fields, which an update replaces. New ones of Creel's belong above. */

@@ -369,6 +369,12 @@ export const ERRORS = {
     text: "{addr} runs an older version that does not support this call: {message}",
     hint: "upgrade both to the same release; creel-engine can be restarted at any time, containers go on running",
   },
+  no_such_deployment: {
+    status: 404,
+    grpc: NOT_FOUND,
+    text: "stack {stack} has no {which}",
+    hint: "see creel stack history {stack}",
+  },
   no_such_service: { status: 404, grpc: NOT_FOUND, text: "service {id} not found" },
   no_such_task: { status: 404, grpc: NOT_FOUND, text: "task {id} not found" },
   no_such_endpoint: {

@@ -6,10 +6,13 @@ import type {
   ContainerSpec,
   FileTarget,
   SecretReference,
+  Task,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { File } from "@creel/shared/gen/engine/v1/container.ts";
+import { sentParts } from "@creel/shared/stack";
 import { expandTemplate, type TemplateContext } from "@creel/shared/task-template";
 import { TemplateError } from "@creel/shared/template";
+import type { TaskWithFiles } from "../dependencies.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
 
 const SECRETS_DIR = "/run/secrets";
@@ -17,6 +20,23 @@ const SECRETS_DIR = "/run/secrets";
 /** The secrets and configs that a task uses, as files or otherwise. */
 export function secretAndConfigKeys({ secrets, configs }: ContainerSpec): DataKey[] {
   return [...secrets, ...configs].map(({ id, revision }) => ({ id, revision }));
+}
+
+/** All values that a task needs from the managers: also the files that were sent with its stack. */
+export function valueKeys(container: ContainerSpec): DataKey[] {
+  return [...secretAndConfigKeys(container), ...sentParts(container).map((id) => ({ id, revision: 0 }))];
+}
+
+/** A task with its sent files, whose values the node must have; undefined if it has none. */
+export function withSentFiles(
+  task: Task,
+  spec: TaskWithFiles["spec"],
+  values: SecretsAndConfigs,
+): TaskWithFiles | undefined {
+  const files = task.spec?.container?.sent?.files ?? [];
+  const dataOf: TaskWithFiles["dataOf"] = ({ parts }) =>
+    Buffer.concat(parts.map((id) => values.get({ id, revision: 0 })!.data));
+  return files.length > 0 ? { id: task.id, spec, files, dataOf } : undefined;
 }
 
 /** A task's secrets and configs as files of its container, with expanded templates. The node must have all values. */

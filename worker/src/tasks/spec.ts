@@ -1,5 +1,6 @@
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import { expandTemplate, TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import type { NetworkKinds } from "./networks.ts";
 
@@ -35,16 +36,21 @@ export function containerSpec(
   const container = task.spec!.container!;
   const expand = (field: string) => (value: string) => expandTemplate(value, context, field);
   const limits = task.spec?.limits;
+  const options = container.runOptions;
+  const networkMode = task.spec?.hostNetwork ? "host" : options?.noNetwork ? "none" : "";
   return ContainerSpec.fromPartial({
     image: container.image,
     entrypoint: container.command,
+    clearEntrypoint: options?.clearEntrypoint,
     cmd: container.args,
     env: [...container.env.map(expand("env")), ...resourceEnv(task)],
     workingDir: container.dir,
     user: container.user,
     groups: container.groups,
     hostname: expand("hostname")(container.hostname),
+    domainname: options?.domainname,
     tty: container.tty,
+    stdinOnce: options?.startedByClient,
     openStdin: container.openStdin,
     labels: {
       ...container.labels,
@@ -68,7 +74,14 @@ export function containerSpec(
     resources: {
       nanoCpus: limits?.nanoCpus ?? 0,
       memory: limits?.memory ?? 0,
-      memoryReservation: task.spec?.reservations?.memoryBytes ?? 0,
+      memoryReservation: options?.memoryReservation ?? task.spec?.reservations?.memoryBytes ?? 0,
+      memorySwap: options?.memorySwap,
+      memorySwappiness: options?.memorySwappiness,
+      oomKillDisable: options?.oomKillDisable,
+      cpuShares: options?.cpuShares,
+      cpusetCpus: options?.cpusetCpus,
+      blkioWeight: options?.blkioWeight,
+      deviceCgroupRules: options?.deviceCgroupRules,
       pidsLimit: limits?.pidsLimit ?? 0,
       oomScoreAdj: container.oomScoreAdj,
       ulimits: container.ulimits,
@@ -87,8 +100,13 @@ export function containerSpec(
     shmSize: container.shmSize,
     pidMode: container.pidMode,
     ipcMode: container.ipcMode,
-    networks: task.spec?.hostNetwork ? [] : attachments(task, networks),
-    networkMode: task.spec?.hostNetwork ? "host" : "",
+    utsMode: options?.utsMode,
+    cgroupnsMode: options?.cgroupnsMode,
+    cgroupParent: options?.cgroupParent,
+    usernsMode: options?.usernsMode,
+    runtime: options?.runtime,
+    networks: networkMode === "" ? attachments(task, networks) : [],
+    networkMode,
     ports: task.ports
       .filter((port) => port.publishMode === "host" && !task.spec?.hostNetwork)
       .map((port) => ({
@@ -125,11 +143,17 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
   const sorted = [...task.attachments].sort(
     (a, b) => Number(ingress.has(b.networkId)) - Number(ingress.has(a.networkId)),
   );
+  const stack = task.serviceLabels[STACK_LABEL];
   // Without their aliases: those are names of the service, and resolve to its virtual address alone.
   const list = sorted.map(({ networkId, address }) =>
     NetworkAttachment.fromPartial({
       network: networkId,
       address,
+      // the engine looks for each name in this domain first
+      links:
+        stack === undefined || ingress.has(networkId) || !STACK_NAME.test(stack)
+          ? []
+          : [`${stackDomain(stack)}:*`],
       driverOptions: task.spec?.networks.find(({ target }) => target === networkId)?.driverOptions,
     }),
   );

@@ -6,13 +6,15 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import type { Engine } from "../dependencies.ts";
+import type { Engine, FileWriter } from "../dependencies.ts";
 import type { EngineCalls } from "./engine-calls.ts";
+import { joinedContainers, neighboursOf, withNeighbours } from "./neighbours.ts";
 import type { NetworkKinds } from "./networks.ts";
 import { readinessCheck } from "./readiness.ts";
-import { secretAndConfigFiles, secretAndConfigKeys } from "./secret-files.ts";
+import { secretAndConfigFiles, secretAndConfigKeys, valueKeys, withSentFiles } from "./secret-files.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
 import { containerSpec, graceSeconds, isLoadBalanced } from "./spec.ts";
 import { checkVolumes, hasEnded, type Intent, previousUserText } from "./volumes.ts";
@@ -27,10 +29,13 @@ const MAX_HEALTH_OUTPUT = 200;
 const VOLUME_POLL_MS = 100;
 /** For the values of secrets and configs to arrive on this node. */
 const SECRETS_TIMEOUT_MS = 60_000;
+/** For a task whose namespaces this one shares to run, and for a client to start its container. */
+const OTHERS_TIMEOUT_MS = 60_000;
 
 /** What {@link TaskRunner} works with. */
 export interface TaskEnvironment {
   engine: Engine;
+  files?: FileWriter | undefined;
   clock: Clock;
   logger: Logger;
   context(task: Task): TemplateContext;
@@ -135,6 +140,7 @@ export class TaskRunner {
     this.#changed();
     await this.done;
     if (this.#containerId !== "") await this.#removeContainer();
+    if (this.#task.spec?.container?.sent) await this.#env.files?.remove(this.#task.id);
   }
 
   get #isUnwanted(): boolean {
@@ -181,7 +187,11 @@ export class TaskRunner {
       if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container)))
         return shutdownBefore("prepared");
       await calls.retry(() => checkVolumes(engine, this.#task));
-      this.#containerId = await this.#createContainer();
+      const neighbours = await this.#waitForNeighbours(container);
+      if (!neighbours) return shutdownBefore("prepared");
+      this.#containerId = await this.#createContainer(neighbours);
+      // so that a conflict shows while the previous task still runs
+      if (container.sent) await this.#fillVolumes({ dryRun: true });
     } catch (error) {
       return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", err: messageOf(error) };
     } finally {
@@ -193,10 +203,14 @@ export class TaskRunner {
     return undefined;
   }
 
-  async #createContainer(): Promise<string> {
-    const { engine, calls, networks, secretsAndConfigs } = this.#env;
+  async #createContainer(neighbours: Map<string, string>): Promise<string> {
+    const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
     const context = this.#env.context(this.#task);
-    const spec = containerSpec(context, networks, secretAndConfigFiles(context, secretsAndConfigs));
+    const own = containerSpec(context, networks, secretAndConfigFiles(context, secretsAndConfigs));
+    const spec = withNeighbours(own, this.#task.spec!.container!, neighbours);
+    const sent = withSentFiles(this.#task, spec, secretsAndConfigs);
+    if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
+    if (sent) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files!.copy(sent)))];
     await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
     return await calls.retry(async () => {
       try {
@@ -210,6 +224,54 @@ export class TaskRunner {
         return created.id;
       }
     });
+  }
+
+  /** Updates the sent files in the task's volumes. */
+  async #fillVolumes(options: { dryRun: boolean }): Promise<void> {
+    const { engine, calls, secretsAndConfigs, files } = this.#env;
+    if (!(await this.#waitForSecrets(this.#task.spec!.container!))) return;
+    const { spec } = await calls.retry(() => engine.inspectContainer(this.#containerId));
+    const sent = withSentFiles(this.#task, spec!, secretsAndConfigs);
+    if (sent) await calls.retry(() => files!.fillVolumes(sent, options));
+  }
+
+  /** The running containers whose namespaces the task shares, by service; undefined if the task was stopped in the meantime. */
+  async #waitForNeighbours(container: ContainerSpec): Promise<Map<string, string> | undefined> {
+    const { engine, calls, intentOf } = this.#env;
+    const services = joinedServices(container);
+    if (services.length === 0) return new Map();
+    return await this.#poll(`a task of ${services.join(" and ")} on this node`, async () => {
+      const found = neighboursOf(
+        container,
+        await calls.retry(() => engine.containersWithLabel(TASK_LABEL)),
+        intentOf,
+      );
+      return found.size === services.length ? found : undefined;
+    });
+  }
+
+  /** Repeats `find` until it has a result; undefined if the task was stopped in the meantime. */
+  async #poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
+    const { clock } = this.#env;
+    for (const end = clock.now() + OTHERS_TIMEOUT_MS; !this.#isUnwanted; await sleep(clock, VOLUME_POLL_MS)) {
+      const found = await find();
+      if (found !== undefined) return found;
+      if (clock.now() >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
+    }
+    return undefined;
+  }
+
+  /** Ends the task when a container ends whose namespaces it is in. Its successor joins that one's. */
+  async #endWithNeighbours(): Promise<void> {
+    const { engine, calls } = this.#env;
+    const own = await calls.insist("inspect", this.#containerId, () =>
+      engine.inspectContainer(this.#containerId),
+    );
+    if (!own) return;
+    await Promise.race(
+      joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
+    );
+    if (!this.#ending) this.#stopping ??= this.#stop("the task whose namespaces it shares has ended");
   }
 
   /** Pulls the image; false if the task was stopped in the meantime, which cancels the pull. */
@@ -235,7 +297,7 @@ export class TaskRunner {
   async #waitForSecrets(container: ContainerSpec): Promise<boolean> {
     const { clock, secretsAndConfigs: values } = this.#env;
     const end = clock.now() + SECRETS_TIMEOUT_MS;
-    while (secretAndConfigKeys(container).some((key) => !values.get(key))) {
+    while (valueKeys(container).some((key) => !values.get(key))) {
       if (this.#isUnwanted) return false;
       const remaining = end - clock.now();
       if (remaining <= 0)
@@ -256,9 +318,20 @@ export class TaskRunner {
     while (!this.#removed && this.#task.desiredState < TaskState.TASK_STATE_RUNNING) await this.#nextChange();
     if (writtenVolumes(this.#task.spec?.container?.mounts).length > 0) await this.#waitForVolumes();
     if (this.#isUnwanted) return shutdownBefore("started");
-    this.#report(TaskState.TASK_STATE_STARTING, "starting");
+    const { sent, runOptions } = this.#task.spec?.container ?? {};
     let attempts = 0;
     try {
+      if (sent) await this.#fillVolumes({ dryRun: false });
+      if (this.#isUnwanted) return shutdownBefore("started");
+      this.#report(TaskState.TASK_STATE_STARTING, "starting");
+      if (runOptions?.startedByClient) {
+        const inspect = () => calls.retry(() => engine.inspectContainer(this.#containerId));
+        const isStarted = await this.#poll(
+          "the client that starts the task",
+          async () => !neverStarted(await inspect()) || undefined,
+        );
+        return isStarted ? undefined : shutdownBefore("started");
+      }
       await calls.retry(async () => {
         // An attempt whose answer was lost may have run the process to its end.
         if (attempts++ > 0 && hasEnded(await engine.inspectContainer(this.#containerId))) return;
@@ -292,6 +365,7 @@ export class TaskRunner {
       .then((result) => {
         exit = result ?? { exitCode: -1, error: "the task's container no longer exists" };
       });
+    if (joinedServices(this.#task.spec?.container).length > 0) this.#endWithNeighbours().catch(() => {});
     while (exit === undefined) {
       const change = this.#nextChange();
       if (this.#isUnwanted) this.#stopping ??= this.#stop();

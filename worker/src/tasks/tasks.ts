@@ -35,6 +35,8 @@ export class Tasks {
       const id = container.spec?.labels[TASK_LABEL];
       if (id !== undefined) this.#adopted.set(id, container);
     }
+    for (const id of (await this.#env.files?.tasks()) ?? [])
+      if (!this.#adopted.has(id)) await this.#env.files!.remove(id);
   }
 
   /** Starts or updates a task. */
@@ -75,6 +77,8 @@ export class Tasks {
     const grace = spec?.stopTimeoutSeconds ?? DEFAULT_GRACE_SECONDS;
     await calls.insist("stop", id, () => this.#engine.stopContainer(id, grace));
     await calls.insist("remove", id, () => this.#engine.removeContainer(id));
+    // what is left is removed at the next start
+    await this.#env.files?.remove(spec!.labels[TASK_LABEL]!).catch(() => {});
   }
 
   /**

@@ -117,13 +117,19 @@ async function run(context: Context, where: string, o: BuildOptions): Promise<vo
   const source = await openContext(where, o.file);
   // An error destroys the last stream, whose reader reports it.
   if (o.compress && source.source) source.body = pipeline(source.body!, createGzip(), () => {});
-  const live = !o.quiet && isLive(o.progress);
-  const image = await send(context, source, o, live);
+  const image = await sendBuild(context, source, o);
   if (o.iidfile !== undefined) writeFileSync(o.iidfile, image);
   if (o.quiet) context.print(image);
 }
 
-async function send(context: Context, source: BuildContext, o: BuildOptions, live: boolean): Promise<string> {
+/** Has the daemon build an image, shows that, and returns its id. `output`: where the output goes unless it is drawn on a terminal. */
+export async function sendBuild(
+  context: Context,
+  source: BuildContext,
+  o: BuildOptions,
+  output: NodeJS.WriteStream = process.stdout,
+): Promise<string> {
+  const live = !o.quiet && isLive(o.progress);
   const { client, warn } = context;
   const auths = new Credentials().all((error) => warn(`creel: ${error.message}`));
   const header = Buffer.from(JSON.stringify(auths)).toString("base64url");
@@ -141,7 +147,7 @@ async function send(context: Context, source: BuildContext, o: BuildOptions, liv
     ? new QuietDisplay()
     : live
       ? new LiveDisplay()
-      : new PlainDisplay((text) => process.stdout.write(text));
+      : new PlainDisplay((text) => output.write(text));
   return await followBuild(response, display);
 }
 

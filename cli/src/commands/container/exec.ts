@@ -14,7 +14,8 @@ import { configuredDetachKeys, followSize, forwardInput, requireTerminal, resize
 const POLL_MS = 20;
 const EXIT_WAIT_MS = 5000;
 
-interface ExecOptions {
+/** The options of `creel exec`. */
+export interface ExecOptions {
   detach?: boolean;
   interactive?: boolean;
   tty?: boolean;
@@ -57,6 +58,17 @@ async function runExec(
   o: ExecOptions,
 ): Promise<void> {
   const { client, container: id } = await locateContainer(context, container);
+  await execIn(context, client, id, command, o);
+}
+
+/** Runs a command in a container that `client` reaches, and ends with its exit status. */
+export async function execIn(
+  context: Context,
+  client: Client,
+  id: string,
+  command: string[],
+  o: ExecOptions,
+): Promise<void> {
   const tty = o.tty ?? false;
   if (tty && o.interactive && !o.detach) requireTerminal();
   const detachKeys = o.detachKeys ?? configuredDetachKeys();

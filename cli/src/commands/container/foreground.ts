@@ -59,7 +59,7 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
 }
 
 /** When the process exits before it has read all input, the daemon resets the connection: that is a normal end. */
-function ignoreDisconnect(error: NodeJS.ErrnoException): void {
+export function ignoreDisconnect(error: NodeJS.ErrnoException): void {
   if (error.code !== "ECONNRESET" && error.code !== "EPIPE") throw error;
 }
 
@@ -71,7 +71,7 @@ export async function copyOutput(socket: Socket, head: Buffer, raw: boolean): Pr
 }
 
 /** Forwards signals to the container. */
-function forwardSignals(client: Context["client"], id: string): () => void {
+export function forwardSignals(client: Context["client"], id: string): () => void {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
   const listener = (signal: string) =>
     void client.call("POST /containers/:id/kill", { params: { id }, query: { signal } }).catch(() => {});

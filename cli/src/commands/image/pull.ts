@@ -92,8 +92,12 @@ export async function pullImage(
 
 /** A client that sends the user's credentials for an image's registry. */
 export function clientWithAuth({ client }: Context, image: string): Context["client"] {
-  const auth = new Credentials().find(registryOf(image)) ?? {};
-  return client.with({ "x-registry-auth": Buffer.from(JSON.stringify(auth)).toString("base64url") });
+  return client.with({ "x-registry-auth": registryAuthOf(image) });
+}
+
+/** The user's credentials for an image's registry, as the header X-Registry-Auth has them. */
+export function registryAuthOf(image: string): string {
+  return Buffer.from(JSON.stringify(new Credentials().find(registryOf(image)) ?? {})).toString("base64url");
 }
 
 function transferOptions(command: Command): Command {

@@ -1,4 +1,5 @@
-import type { PlannedRequest } from "@creel/shared/api/plan";
+import type { PlannedRequest, PlanResponse } from "@creel/shared/api/plan";
+import type { Command } from "commander";
 import type { Bind, DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
@@ -40,25 +41,44 @@ function stringValues(query: Query = {}): Record<string, string> {
 export function planOnly(describe: DefineCommand): DefineCommand {
   return (command, bind) => {
     const plan: Bind = (action) =>
-      bind(async (context, ...args) => {
-        const client = new PlanningClient(context.client.host);
-        await action({ ...context, client, planning: true, print: () => {} }, ...args);
-        await showPlan(context, client.requests, command.opts<{ json?: boolean }>());
-      });
+      bind((context, ...args) =>
+        planRequests(context, (planning) => action(planning, ...args), command.opts()),
+      );
     describe(command, plan);
-    for (const option of command.options) if (HIDDEN_OPTIONS.has(option.long ?? "")) option.hideHelp();
-    command.option("--json", "print the plan as JSON");
+    planOptions(command);
   };
 }
 
-async function showPlan(
-  { client, print, warn }: Context,
-  requests: PlannedRequest[],
+/** Gives a command the options of a plan in place of those for waiting. */
+export function planOptions(command: Command): void {
+  for (const option of command.options) if (HIDDEN_OPTIONS.has(option.long ?? "")) option.hideHelp();
+  command.option("--json", "print the plan as JSON");
+}
+
+/** Shows what the requests of `action` would do. */
+export async function planRequests(
+  context: Context,
+  action: (planning: Context) => Promise<void> | void,
   o: { json?: boolean },
 ): Promise<void> {
-  const plan = await client.call("POST /creel/plan", { body: { Requests: requests } });
-  for (const warning of plan.Warnings) warn(warning);
+  const client = new PlanningClient(context.client.host);
+  await action({ ...context, client, planning: true, print: () => {} });
+  showPlan(
+    context,
+    await context.client.call("POST /creel/plan", { body: { Requests: client.requests } }),
+    o,
+  );
+}
+
+/** Prints a plan after the lines `before`. `changes`: whether those tell of a change. */
+export function showPlan(
+  { print, warn }: Context,
+  plan: PlanResponse,
+  o: { json?: boolean },
+  { before = [] as string[], changes = false } = {},
+): void {
+  for (const warning of new Set(plan.Warnings)) warn(warning);
   if (o.json) print(JSON.stringify(plan, undefined, 2));
-  else for (const line of planLines(plan)) print(line);
+  else for (const line of [...before, ...planLines(plan, changes)]) print(line);
   if (!plan.Fits) throw new Exit(DOES_NOT_FIT_STATUS);
 }

@@ -21,9 +21,9 @@ const CHANGE_TEXTS: Record<string, string> = {
 };
 
 /** Formats a plan: a table for each service, then whether all tasks fit. */
-export function planLines(plan: PlanResponse): string[] {
+export function planLines(plan: PlanResponse, changesMore = false): string[] {
   const lines = plan.Services.flatMap((service) => [...serviceLines(service), ""]);
-  if (plan.Services.length === 0) lines.push("Nothing would change.", "");
+  if (plan.Services.length === 0 && !changesMore) lines.push("Nothing would change.", "");
   if (plan.Truncated) lines.push("More tasks change than are listed: see the counts.", "");
   lines.push(`Fits: ${plan.Fits ? "yes" : "no"}`);
   if (plan.Fits || plan.WithoutANode.Losses.length > 0) lines.push(...lossLines(plan.WithoutANode));

@@ -42,13 +42,18 @@ async function run({ client }: Context, name: string, o: Options): Promise<void>
 
 /** Maps each complete line and writes it to `to`. */
 function mapLines(to: NodeJS.WriteStream, mapLine: (line: string) => Promise<string>): Writable {
+  return lineSink(async (line) => await write(to, Buffer.from(`${await mapLine(line)}\n`)));
+}
+
+/** A stream that hands each complete line to `take`, one after the other. */
+export function lineSink(take: (line: string) => Promise<void>): Writable {
   let rest = "";
   const sink = new Writable({
     write(chunk: Buffer, _, done) {
       const parts = (rest + chunk.toString()).split("\n");
       rest = parts.pop()!;
       const work = async () => {
-        for (const line of parts) await write(to, Buffer.from(`${await mapLine(line)}\n`));
+        for (const line of parts) await take(line);
       };
       work().then(() => done(), done);
     },

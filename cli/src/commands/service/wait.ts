@@ -27,15 +27,14 @@ export interface WaitOptions {
 }
 
 /** Adds the options for waiting. */
-export function waitOptions(command: Command): Command {
+export function waitOptions(
+  command: Command,
+  timeout = "stop waiting after this time without progress (default: 1m)",
+): Command {
   command
     .option("-d, --detach", "do not wait until the service has converged")
     .option("--wait", "wait until the service has converged, and show progress (the default)")
-    .option(
-      "--timeout <duration>",
-      "stop waiting after this time without progress (default: 1m)",
-      parseDuration,
-    )
+    .option("--timeout <duration>", timeout, parseDuration)
     .option("-q, --quiet", "do not show the progress");
   return booleanOptions(command, "detach", "quiet");
 }
@@ -133,7 +132,8 @@ function detailLines(progress: Progress, isStable: boolean): string[] {
   return [...progress.reasons.slice(0, MAX_REASONS), ...(more > 0 ? [`and ${more} more reasons`] : [])];
 }
 
-async function fetchProgress({ client }: Context, id: string, nodes: NodeNames, isRollback: boolean) {
+/** How far a service has come; undefined if it is gone. */
+export async function fetchProgress({ client }: Context, id: string, nodes: NodeNames, isRollback: boolean) {
   const taskQuery = (more = {}) => ({ filters: JSON.stringify({ service: [id], ...more }) });
   const [services, tasks, current] = await Promise.all([
     client.call("GET /services", { query: { status: true, filters: JSON.stringify({ id: [id] }) } }),
@@ -148,7 +148,7 @@ async function fetchProgress({ client }: Context, id: string, nodes: NodeNames, 
 }
 
 /** Host names of nodes, loaded when a new node appears. */
-class NodeNames {
+export class NodeNames {
   readonly #context: Context;
   #known = new Map<string, string>();
   constructor(context: Context) {

@@ -1,114 +1,187 @@
 import type { Command } from "commander";
 import { Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import type { StackSpecs } from "../../compose/convert/specs.ts";
-import { stackSpecs } from "../../compose/convert/stack.ts";
-import { removeHostAccess } from "../../compose/host-access.ts";
+import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
-import { booleanOptions, collect } from "../../options/values.ts";
+import { booleanOptions } from "../../options/values.ts";
+import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
-import { applyStack } from "./apply.ts";
-import { collectFiles, type FileOptions, loadFiles, stackName, validStackName } from "./files.ts";
-import type { ImageOptions } from "./images.ts";
-import { removeStack } from "./remove.ts";
+import type { BuildOptions } from "./builds.ts";
+import { changeLine, plannedLine } from "./changes.ts";
+import {
+  collectFiles,
+  ENV_NAME_LABEL,
+  type FileOptions,
+  loadFiles,
+  projectOptions,
+  stackName,
+  validStackName,
+} from "./files.ts";
+import { follow } from "./follow.ts";
+import { stackFilter } from "./objects.ts";
+import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
 
-type UpOptions = FileOptions & WaitOptions & ImageOptions & { project?: string; prune?: boolean };
+type UpOptions = FileOptions &
+  WaitOptions &
+  BuildOptions & { prune?: boolean; removeOrphans?: boolean; deps?: boolean; json?: boolean };
 
-/** Adds the options that select a stack's files. */
-function fileOptions(command: Command): Command {
-  return command
-    .option(
-      "-f, --file <path>",
-      "compose file; later files override earlier ones; - for standard input",
-      collectFiles,
-    )
-    .option("--profile <name>", "also deploy services of this profile", collect);
-}
-
-/** Adds the options for the images of a stack's services. */
-function imageOptions(command: Command): Command {
+/** Adds the options that `creel up` and `creel stack deploy` share. */
+function deployOptions(command: Command): Command {
   const when = new Option(
     "--resolve-image <when>",
     "when to look up which image a tag means (default: always)",
   );
-  return command
+  waitOptions(command, "give up after this time without progress (default: 5m, and more for jobs and pulls)")
+    .option("--build", "build also the services that name an image")
+    .option("--no-build", "build nothing")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
-    .addOption(when.choices(["always", "changed", "never"]));
+    .addOption(when.choices(["always", "changed", "never"]))
+    .option("--prune", "remove services that are no longer in the files")
+    .addOption(new Option("--remove-orphans").hideHelp());
+  return booleanOptions(command, "prune");
 }
 
-export function up(command: Command, bind: Bind): void {
-  booleanOptions(imageOptions(waitOptions(fileOptions(command))), "prune")
-    .option(
-      "-p, --project <name>",
-      "name of the stack (default: from the file, or the name of its directory)",
-    )
-    .option("--prune", "remove services that are no longer in the files")
+function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
+  deployOptions(
+    projectOptions(command.argument("[service...]", "only these services, and those that they depend on")),
+  )
+    .option("--no-deps", "leave the services that the named ones depend on as they are")
     .action(
-      bind(async (context: Context, o: UpOptions) => {
-        const stack = loadFiles(context, o);
-        await run(context, stackName(stack, o.project), stack, o);
+      bind(async (context: Context, services: string[], o: UpOptions) => {
+        const stack = loadFiles(context, o, { services });
+        await run(context, await stackName(context, stack, o.project), stack, services, o, isPlan);
       }),
     );
-  examples(command, "creel up", "creel up -f compose.yaml -f production.yaml --project shop --prune");
+  examples(
+    command,
+    "creel up",
+    "creel up web",
+    "creel up -f compose.yaml -f production.yaml --project shop --prune",
+  );
 }
 
+/** `creel up` */
+export const up = (command: Command, bind: Bind): void => defineUp(command, bind, false);
+
+/** `creel plan up` */
+export function planUp(command: Command, bind: Bind): void {
+  defineUp(command, bind, true);
+  planOptions(command);
+}
+
+/** `creel stack deploy` */
 export function deploy(command: Command, bind: Bind): void {
-  booleanOptions(imageOptions(waitOptions(command)), "prune")
+  deployOptions(command)
     .argument("<stack>")
     .requiredOption(
       "-c, --compose-file <path>",
       "compose file; later files override earlier ones; - for standard input",
       collectFiles,
     )
-    .option("--prune", "remove services that are no longer in the files")
     .action(
       bind(async (context: Context, name: string, o: UpOptions & { composeFile: string[] }) => {
-        await run(context, validStackName(name), loadFiles(context, { file: o.composeFile }), o);
+        const stack = loadFiles(context, { file: o.composeFile, project: validStackName(name) });
+        await run(context, name, stack, [], { ...o, project: name }, false);
       }),
     );
   examples(command, "creel stack deploy -c compose.yaml shop", "creel stack deploy -c - shop < compose.yaml");
 }
 
-async function run(context: Context, name: string, stack: LoadedStack, o: UpOptions): Promise<void> {
-  const { Swarm } = await context.client.get<{ Swarm: { ControlAvailable: boolean } }>("/info");
-  if (!Swarm.ControlAvailable)
-    throw invalid(
-      "this node is not a manager: create a cluster with creel swarm init, or connect to a manager with -H",
-    );
-  const specs = stackSpecs(name, stack);
-  await dropHostAccess(context, specs);
-  const { changed, ids } = await applyStack(context, specs, o);
-  if (context.planning) return;
-  if (!changed) context.print(`Nothing to change in stack ${name}`);
-  await waitFor(context, ids, o);
-}
+async function run(
+  context: Context,
+  name: string,
+  stack: LoadedStack,
+  named: string[],
+  o: UpOptions,
+  isPlan: boolean,
+): Promise<void> {
+  const { client } = context;
+  const { services } = stack.model;
+  const prune = Boolean(o.prune || o.removeOrphans);
+  if (prune && named.length > 0) throw invalid("--prune is for the whole stack: name no service with it");
+  const paths = await askForPaths(context, name, stack);
+  if (!paths) {
+    const { deployByClient } = await import("./older-managers/deploy.ts");
+    const deployIt = (each: Context) => deployByClient(each, name, stack, named, { ...o, prune });
+    return await (isPlan ? planRequests(context, deployIt, o) : deployIt(context));
+  }
+  const keys =
+    named.length === 0
+      ? Object.keys(services)
+      : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
+  const prepared = await prepare(context, name, stack, keys, paths, { ...o, untagged: isPlan });
+  const keepsName =
+    stack.nameInEnvFile &&
+    stack.nameInEnvFile !== name &&
+    o.project === undefined &&
+    !process.env.COMPOSE_PROJECT_NAME;
+  if (keepsName) for (const { Spec } of prepared.services) Spec.Labels[ENV_NAME_LABEL] = stack.nameInEnvFile!;
+  const Values = await sendValues(context, prepared.values);
+  const request = {
+    params: { name },
+    body: { ...prepared.body, Values, Prune: prune, Timeout: o.timeout, Author: author() },
+  };
 
-/** Ignores options that the cluster does not allow, with a warning. */
-async function dropHostAccess(context: Context, specs: StackSpecs): Promise<void> {
-  const { Spec } = await context.client.get<{ Spec: { ServiceConfig?: { AllowHostAccess?: boolean } } }>(
-    "/swarm",
+  if (isPlan) {
+    const plan = await client.call("POST /creel/stacks/:name/plan", request);
+    const Paths = prepared.places.map(({ shown, kind, note }) => ({ Path: shown, Kind: kind, Note: note }));
+    const section = (heading: string, lines: string[]) =>
+      lines.length > 0 ? [heading, ...lines.map((line) => `  ${line}`), ""] : [];
+    const before = [
+      ...section(
+        "Paths:",
+        Paths.map(({ Path, Note }) => `${Path} ${Note}`),
+      ),
+      ...section("Changes:", plan.Changes.map(plannedLine)),
+    ];
+    return showPlan(context, Object.assign(plan, { Paths }), o, { before, changes: plan.Changes.length > 0 });
+  }
+  const { Deployment, New, Warnings } = await client.call("POST /creel/stacks/:name/deploy", request);
+  const changes = New ? Deployment.Changes : [];
+  for (const warning of Warnings) context.warn(warning);
+  tellOrigins(
+    context,
+    prepared,
+    changes.map(({ Name }) => Name),
   );
-  const removed = Spec.ServiceConfig?.AllowHostAccess ? [] : removeHostAccess(specs);
-  if (removed.length > 0)
-    context.warn(
-      `Ignoring options that give access to the nodes (${removed.join(", ")}): allow them with creel swarm update --host-access=true`,
-    );
+  for (const change of changes) context.print(changeLine(change));
+  if (changes.length === 0) context.print(`Nothing to change in stack ${name}`);
+  if (New || Deployment.State !== "completed")
+    return await follow(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
+  await waitFor(context, await unready(context, name, prepared), o);
 }
 
-export function down(command: Command, bind: Bind): void {
-  booleanOptions(fileOptions(command), "detach")
-    .option(
-      "-p, --project <name>",
-      "name of the stack (default: from the file, or the name of its directory)",
+/** Says where the images and paths of the services that change are from. */
+function tellOrigins(
+  { warn }: Context,
+  { services, places, lookups, objects }: Prepared,
+  changed: string[],
+): void {
+  const changing = services.filter(({ Spec }) => changed.includes(Spec.Name));
+  for (const { Spec } of changing) {
+    const { Image } = Spec.TaskTemplate.ContainerSpec;
+    const now = objects.services.find((each) => each.Spec.Name === Spec.Name)?.Spec.TaskTemplate.ContainerSpec
+      .Image;
+    if (Image !== now) lookups.tellSource(Image);
+  }
+  for (const place of places) {
+    const isUsual = place.kind === "nodes" && place.shown.startsWith("/") && !place.note.includes("no node");
+    if (!isUsual && changing.some(({ key }) => place.users.includes(key)))
+      warn(`${place.shown} ${place.note}`);
+  }
+}
+
+/** The ids of the services that are not as their last deployment has left them. */
+async function unready({ client }: Context, name: string, { services }: Prepared): Promise<string[]> {
+  const all = await client.call("GET /services", { query: { ...stackFilter(name), status: true } });
+  return all
+    .filter(({ Spec }) => services.some((each) => each.Spec.Name === Spec.Name))
+    .filter(({ Spec }) => !Spec.Mode.ReplicatedJob && !Spec.Mode.GlobalJob)
+    .filter(
+      ({ ServiceStatus: status, UpdateStatus: update }) =>
+        status?.RunningTasks !== status?.DesiredTasks || /^updating|paused$/.test(update?.State ?? ""),
     )
-    .option("-d, --detach", "do not wait until the tasks have ended")
-    .action(
-      bind(async (context: Context, o: UpOptions) => {
-        const name = o.project ?? stackName(loadFiles(context, o), undefined);
-        await removeStack(context, validStackName(name), o.detach ?? false);
-      }),
-    );
-  examples(command, "creel down", "creel down --project shop");
+    .map(({ ID }) => ID);
 }

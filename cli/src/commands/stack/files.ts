@@ -1,16 +1,25 @@
 import { existsSync, readFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
-import { type LoadedStack, loadStack, projectName } from "../../compose/load.ts";
+import { delimiter, dirname, join, relative, resolve } from "node:path";
+import { STACK_NAME } from "@creel/shared/stack";
+import type { Command } from "commander";
+import { parseEnvFile } from "../../compose/env-file.ts";
+import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
+import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
+import { collect } from "../../options/values.ts";
+import { stackFilter } from "./objects.ts";
 
 const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+/** The label of services whose stack has kept its name, although `.env` has this one. */
+export const ENV_NAME_LABEL = "creel.project";
 
-/** Options that select a stack's files. */
+/** Options that select a stack and its files. */
 export interface FileOptions {
   file?: string[];
   profile?: string[];
-  raw?: boolean;
+  envFile?: string[];
+  project?: string;
 }
 
 /** Collects file names, from several options or separated by commas. */
@@ -18,11 +27,30 @@ export function collectFiles(value: string, before: string[] | undefined): strin
   return [...(before ?? []), ...value.split(",").filter((path) => path !== "")];
 }
 
+/** Adds the options that select a stack. `fileFlags`: for commands whose -f means something else. */
+export function projectOptions(command: Command, fileFlags = "-f, --file"): Command {
+  return command
+    .option(
+      `${fileFlags} <path>`,
+      "compose file; later files override earlier ones; - for standard input",
+      collectFiles,
+    )
+    .option(
+      "-p, --project <name>",
+      "name of the stack (default: from the file, or the name of its directory)",
+    )
+    .option("--profile <name>", "also use the services of this profile", collect)
+    .option(
+      "--env-file <path>",
+      "file with the variables of the compose file (default: .env beside it)",
+      collect,
+    );
+}
+
 /** Reads the stack's files and prints warnings. */
-export function loadFiles(context: Context, o: FileOptions): LoadedStack {
+export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = {}): LoadedStack {
   const paths =
-    o.file ?? fromEnvironment() ?? findComposeFiles(process.cwd()).map((path) => relative("", path));
-  const profiles = [...(o.profile ?? []), ...(process.env.COMPOSE_PROFILES ?? "").split(",")].filter(Boolean);
+    o.file ?? fromVariables(o) ?? findComposeFiles(process.cwd()).map((path) => relative("", path));
   const stack = loadStack(
     paths,
     {
@@ -31,29 +59,81 @@ export function loadFiles(context: Context, o: FileOptions): LoadedStack {
       env: process.env,
       folder: process.cwd(),
     },
-    { profiles, ...(o.raw && { raw: true }) },
+    { profiles: o.profile ?? [], project: o.project, envFiles: o.envFile, ...more },
   );
-  for (const warning of stack.warnings) context.warn(warning);
+  if (!more.namesOnly) for (const warning of stack.warnings) context.warn(warning);
   return stack;
 }
 
-/** The stack's name, from the command line, the environment, the file or its folder. */
-export function stackName(stack: LoadedStack, given: string | undefined): string {
-  const name = given ?? process.env.COMPOSE_PROJECT_NAME ?? projectName(stack);
-  return validStackName(name);
+/** The name of the stack that a command means: that of --project, or that of the files. */
+export async function projectOf(context: Context, o: FileOptions): Promise<string> {
+  return o.project === undefined
+    ? await stackName(context, loadFiles(context, o, { namesOnly: true }), undefined)
+    : validStackName(o.project);
+}
+
+/**
+ * The stack's name, from the command line, the environment, `.env`, the file or its folder. A stack of an earlier release, which
+ * did not take the name from `.env`, keeps its own: under another one it would not find its volumes.
+ */
+export async function stackName(
+  { client, warn }: Context,
+  stack: LoadedStack,
+  given: string | undefined,
+): Promise<string> {
+  const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
+  const [own, wanted] = [projectName(stack), stack.nameInEnvFile];
+  if (chosen !== undefined || wanted === undefined || wanted === own || own === "")
+    return validStackName(chosen ?? wanted ?? own);
+  const servicesOf = (name: string) => client.call("GET /services", { query: stackFilter(name) });
+  const services = await servicesOf(own);
+  if (services.length === 0 || (await servicesOf(wanted)).length > 0) return validStackName(wanted);
+  const history = await client
+    .call("GET /creel/deployments", { query: { stack: own } })
+    .catch(unlessOlderDaemon);
+  if (history?.length && !services.some(({ Spec }) => Spec.Labels?.[ENV_NAME_LABEL] === wanted))
+    return validStackName(wanted);
+  warn(
+    `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
+  );
+  return own;
+}
+
+/** Ignores the error of a daemon that does not have the route. */
+export function unlessOlderDaemon(error: unknown): undefined {
+  if (![404, 501].includes((error as { status?: number }).status ?? 0)) throw error;
+  return undefined;
 }
 
 /** Throws if a stack's name, which begins the names of its objects, is invalid. */
 export function validStackName(name: string): string {
-  if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/.test(name)) return name;
+  if (STACK_NAME.test(name)) return name;
   throw invalid(
     `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
   );
 }
 
-function fromEnvironment(): string[] | undefined {
-  const given = process.env.COMPOSE_FILE;
-  return given ? given.split(process.env.COMPOSE_PATH_SEPARATOR ?? ":") : undefined;
+/** The files that COMPOSE_FILE names, in the environment or in this folder's `.env`. */
+function fromVariables({ envFile = [".env"] }: FileOptions): string[] | undefined {
+  const read = (path: string) => {
+    try {
+      return [
+        ...parseEnvFile(
+          path,
+          readFileSync(path, "utf8").trimStart(),
+          (name) => process.env[name],
+          new Problems(),
+        ),
+      ];
+    } catch {
+      // reported when the stack is loaded
+      return [];
+    }
+  };
+  const variables = { ...Object.fromEntries(envFile.flatMap(read)), ...process.env };
+  return variables.COMPOSE_FILE
+    ? variables.COMPOSE_FILE.split(variables.COMPOSE_PATH_SEPARATOR ?? delimiter)
+    : undefined;
 }
 
 /** The compose file of a folder or its nearest parent, with the override file beside it. */

@@ -1,5 +1,10 @@
+import type { Service } from "@creel/shared/api/services";
+import { RUN_LABEL } from "@creel/shared/stack";
 import type { CurrentFile, CurrentService, StackObjects } from "../../compose/changes.ts";
+import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
+import { didYouMean } from "../../compose/problems.ts";
+import { invalid } from "../../invalid.ts";
 import type { Client } from "../../rest/client.ts";
 
 /** The API's filter for a stack's objects. */
@@ -30,4 +35,45 @@ export async function fetchStackObjects(client: Client, name: string): Promise<S
     secrets: objects.secrets.filter(({ Spec }) => isOwn(Spec.Labels)),
     configs: objects.configs.filter(({ Spec }) => isOwn(Spec.Labels)),
   };
+}
+
+/** A service's name as its compose file has it. */
+export function shortName(stack: string, service: string): string {
+  return service.startsWith(`${stack}_`) ? service.slice(stack.length + 1) : service;
+}
+
+/** Services of a stack by their short or full names; without names, all. */
+export async function findServices(client: Client, stack: string, names: string[]): Promise<Service[]> {
+  const found = await client.call("GET /services", { query: stackFilter(stack) });
+  const all = found
+    .filter(({ Spec }) => Spec.Labels?.[RUN_LABEL] === undefined)
+    .sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
+  if (names.length === 0) return all;
+  const known = all.map(({ Spec }) => shortName(stack, Spec.Name));
+  return names.map((name) => {
+    const service =
+      all.find(({ Spec }) => Spec.Name === clusterName(stack, name)) ??
+      all.find(({ Spec }) => Spec.Name === name);
+    if (service) return service;
+    if (known.length === 0) throw invalid(`stack ${stack} is not deployed`);
+    throw invalid(
+      `stack ${stack} has no service ${name}; ${didYouMean(name, known) || `it has ${known.join(", ")}`}`,
+    );
+  });
+}
+
+/** The container of a service's first running task, or of the task `web.2`, with a client for requests about it. */
+export async function runningTask(
+  client: Client,
+  stack: string,
+  name: string,
+): Promise<{ client: Client; container: string }> {
+  const [, key = name, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];
+  const [service] = await findServices(client, stack, [key]);
+  const filters = JSON.stringify({ service: [service!.ID], "desired-state": ["running"] });
+  const [task] = (await client.call("GET /tasks", { query: { filters } }))
+    .filter(({ Status, Slot }) => Status.State === "running" && (slot === undefined || Slot === Number(slot)))
+    .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
+  if (!task) throw invalid(`${name} has no running task: see creel why service ${service!.Spec.Name}`);
+  return { client: client.ofTask(task.ID), container: task.Status.ContainerStatus!.ContainerID };
 }

@@ -5,7 +5,7 @@ import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
 import { booleanOptions } from "../../options/values.ts";
 import { apiPath } from "../../rest/path.ts";
-import { validStackName } from "./files.ts";
+import { type FileOptions, projectOf, projectOptions, unlessOlderDaemon, validStackName } from "./files.ts";
 import { fetchStackObjects, stackFilter } from "./objects.ts";
 
 const POLL_MS = 100;
@@ -24,8 +24,22 @@ export function rm(command: Command, bind: Bind): void {
   examples(command, "creel stack rm shop");
 }
 
+/** `creel down` */
+export function down(command: Command, bind: Bind): void {
+  booleanOptions(projectOptions(command), "detach")
+    .option("-d, --detach", "do not wait until the tasks have ended")
+    .action(
+      bind(async (context: Context, o: FileOptions & { detach?: boolean }) => {
+        await removeStack(context, await projectOf(context, o), o.detach ?? false);
+      }),
+    );
+  examples(command, "creel down", "creel down --project shop");
+}
+
 /** Removes all objects of a stack, and waits until its tasks have ended unless `detach` is set. */
 export async function removeStack(context: Context, name: string, detach: boolean): Promise<void> {
+  // first, so that no deployment creates anything any more
+  await context.client.call("DELETE /creel/stacks/:name", { params: { name } }).catch(unlessOlderDaemon);
   const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
   const parts = [
     ...services.map(({ ID, Spec }) => ({ kind: "service", id: ID, name: Spec.Name })),

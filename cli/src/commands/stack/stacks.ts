@@ -20,7 +20,7 @@ export function config(command: Command, bind: Bind): void {
     .option("--skip-interpolation", "do not replace variables")
     .action(
       bind(async (context: Context, o: { composeFile: string[]; skipInterpolation?: boolean }) => {
-        const { model } = loadFiles(context, { file: o.composeFile, raw: o.skipInterpolation ?? false });
+        const { model } = loadFiles(context, { file: o.composeFile }, { raw: o.skipInterpolation ?? false });
         const { render } = await import("../../compose/render.ts");
         process.stdout.write(render(model, o.skipInterpolation ?? false));
       }),

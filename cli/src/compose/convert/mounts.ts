@@ -57,6 +57,12 @@ function tmpfsOf(text: string): object {
   const given = {
     ...(size !== undefined && { SizeBytes: bytes(size) }),
     ...(mode !== undefined && { Mode: Number.parseInt(mode, 8) }),
+    ...(values.has("exec") && { Options: [["exec"]] }),
   };
-  return { Type: "tmpfs", Target: target, ...(Object.keys(given).length > 0 && { TmpfsOptions: given }) };
+  return {
+    Type: "tmpfs",
+    Target: target,
+    ...(values.has("ro") && { ReadOnly: true }),
+    ...(Object.keys(given).length > 0 && { TmpfsOptions: given }),
+  };
 }

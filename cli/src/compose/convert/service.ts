@@ -1,10 +1,14 @@
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { parseDevice, securityFields } from "../../options/security.ts";
-import type { Deploy, FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
+import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
 import { mountsOf } from "./mounts.ts";
-import type { StackNames } from "./names.ts";
+import { clusterName, imageName, type StackNames } from "./names.ts";
 import { type FileReference, IMAGE, type StackServiceSpec } from "./specs.ts";
+import { keepAsText } from "./text.ts";
+
+/** In microseconds. */
+const DEFAULT_CPU_PERIOD = 100_000;
 
 /** Converts a service of a compose file to the API's format. */
 export function serviceSpec(
@@ -13,13 +17,14 @@ export function serviceSpec(
   model: Model,
   names: StackNames,
 ): StackServiceSpec {
-  const { deploy = {}, image = "" } = service;
+  const { deploy = {} } = service;
+  const image = imageName(names.stack, key, service.image);
   return {
-    Name: `${names.stack}_${key}`,
+    Name: clusterName(names.stack, key),
     Labels: { ...names.labels(deploy.labels), [IMAGE]: image },
     TaskTemplate: {
-      ContainerSpec: containerSpec(service, model, names),
-      Resources: resourcesOf(deploy) ?? {},
+      ContainerSpec: containerSpec({ ...service, image }, model, names),
+      Resources: resourcesOf(service) ?? {},
       ...optional("RestartPolicy", restartOf(service)),
       Placement: placementOf(service),
       Networks: networksOf(key, service, model, names),
@@ -61,7 +66,7 @@ function containerSpec(
     Env:
       service.environment &&
       Object.entries(service.environment)
-        .map(([name, value]) => (value === null ? name : `${name}=${value}`))
+        .map(([name, value]) => keepAsText(value === null ? name : `${name}=${value}`))
         .sort(),
     Labels: names.labels(service.labels),
     Dir: service.working_dir,
@@ -155,8 +160,18 @@ function healthcheckOf(check: Healthcheck): object {
   });
 }
 
-function resourcesOf({ resources }: Deploy): object | undefined {
-  const { limits, reservations } = resources ?? {};
+/** The limits of `deploy`, and else those of the keys for one machine. */
+function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_limit = 0 }: Service) {
+  const own = definedOnly({
+    cpus: cpus ?? (cpu_quota > 0 ? `${cpu_quota / (cpu_period || DEFAULT_CPU_PERIOD)}` : undefined),
+    memory: mem_limit === "-1" ? undefined : mem_limit,
+    pids: pids_limit > 0 ? pids_limit : undefined,
+  });
+  return Object.keys(own).length > 0 ? { ...own, ...deploy?.resources?.limits } : deploy?.resources?.limits;
+}
+
+function resourcesOf(service: Service): object | undefined {
+  const [limits, reservations] = [limitsOf(service), service.deploy?.resources?.reservations];
   const amounts = (of: { cpus?: string; memory?: string }) => ({
     NanoCPUs: of.cpus === undefined ? undefined : Math.round(Number(of.cpus) * 1e9),
     MemoryBytes: of.memory === undefined ? undefined : bytes(of.memory),

@@ -1,3 +1,5 @@
+import type { RunOptions, SentFiles } from "@creel/shared/api/task-options";
+
 /** Labels by which docker and creel identify a stack's objects. */
 export const NAMESPACE = "com.docker.stack.namespace";
 export const IMAGE = "com.docker.stack.image";
@@ -45,14 +47,26 @@ export interface FileReference {
   ConfigName?: string;
 }
 
+/** A mount of a service. */
+export interface MountSpec {
+  Type: string;
+  Source?: string;
+  Target: string;
+  ReadOnly?: boolean;
+  [options: string]: unknown;
+}
+
 /** The body of POST /services/create. */
 export interface StackServiceSpec {
   Name: string;
   Labels: Record<string, string>;
   TaskTemplate: {
-    Placement?: { Platforms?: unknown[] };
+    Placement?: { Platforms?: unknown[]; Constraints?: string[] };
     ContainerSpec: {
       Image: string;
+      Mounts?: MountSpec[];
+      RunOptions?: RunOptions;
+      SentFiles?: SentFiles[];
       Secrets?: FileReference[];
       Configs?: FileReference[];
       Privileges?: { CredentialSpec?: { Config?: string; File?: string; Registry?: string } };

@@ -1,6 +1,6 @@
 import type { LoadedStack } from "../load.ts";
 import type { FileObject, Model, Network } from "../model.ts";
-import type { StackNames } from "./names.ts";
+import { clusterName, type StackNames } from "./names.ts";
 import { serviceSpec } from "./service.ts";
 import { type FileSpec, NAMESPACE, type NetworkSpec, type StackSpecs } from "./specs.ts";
 
@@ -10,13 +10,14 @@ export function stackSpecs(name: string, { model, contents }: LoadedStack): Stac
   const names: StackNames = {
     stack: name,
     labels,
-    of: (kind, key) => model[kind][key]?.name ?? `${name}_${key}`,
+    of: (kind, key) =>
+      model[kind][key]?.name ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`),
   };
   const networks = usedNetworks(model);
   const ownNetworks = networks.filter((key) => !model.networks[key]?.external);
   const files = (kind: "secrets" | "configs") =>
     Object.entries(model[kind])
-      .filter(([, object]) => !object.external)
+      .filter(([key]) => contents[kind].has(key))
       .map(([key, object]) => fileSpec(names.of(kind, key), object, contents[kind].get(key)!, labels));
   return {
     name,
@@ -57,8 +58,16 @@ function externals(objects: Record<string, FileObject>): string[] {
 }
 
 function networkSpec(name: string, network: Network, labels: StackNames["labels"]): NetworkSpec {
-  const { driver, driver_opts, internal, attachable, ipam } = network;
-  const config = ipam?.config?.map(({ subnet, gateway }) => ({
+  const { internal, attachable, ipam } = network;
+  const isBridge = network.driver === "bridge";
+  // the other options of a bridge are about its machine
+  const ofBridge = Object.entries(network.driver_opts ?? {}).filter(([option]) => option.endsWith(".mtu"));
+  const [driver, driver_opts] = isBridge
+    ? ["overlay", Object.fromEntries(ofBridge)]
+    : [network.driver, network.driver_opts];
+  const config = ipam?.config?.map(({ subnet, gateway, ip_range, aux_addresses }) => ({
+    ...(ip_range !== undefined && { IPRange: ip_range }),
+    ...(aux_addresses !== undefined && { AuxiliaryAddresses: aux_addresses }),
     ...(subnet !== undefined && { Subnet: subnet }),
     ...(gateway !== undefined && { Gateway: gateway }),
   }));

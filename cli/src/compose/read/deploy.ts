@@ -19,6 +19,12 @@ const change = (...failureActions: string[]) =>
     order: oneOf("start-first", "stop-first"),
   });
 
+/** Also in the words of `restart`, which docker compose takes here. */
+const condition: Reader<string> = (node, scope) => {
+  const value = oneOf("none", "on-failure", "any", "no", "always", "unless-stopped")(node, scope);
+  return value === "no" ? "none" : value === "always" || value === "unless-stopped" ? "any" : value;
+};
+
 const generic = list(
   object({
     discrete_resource_spec: object({ kind: text, value: integer(1) }, { required: ["kind", "value"] }),
@@ -34,7 +40,7 @@ export const deploy: Reader<Deploy> = object<Deploy>({
   update_config: change("continue", "pause", "rollback"),
   rollback_config: change("continue", "pause"),
   restart_policy: object({
-    condition: oneOf("none", "on-failure", "any"),
+    condition,
     delay: duration,
     max_attempts: integer(),
     window: duration,

@@ -1,5 +1,6 @@
 import type { FileObject, Model, Network, Service, Volume } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
+import { include } from "./include.ts";
 import {
   bool,
   dictOf,
@@ -33,14 +34,13 @@ function namedObject<T extends object>(keys: Keys, local: string[]): Reader<T> {
       found.name ??= found.external.name ?? "";
       found.external = true;
     }
+    if (found.name === "") delete found.name;
     const extra = found.external ? local.find((key) => key in found) : undefined;
     if (extra !== undefined)
       return scope.fail(node, `external and ${extra} cannot be combined: an external object already exists`);
     return found;
   };
 }
-
-const NO_RANGES = "the cluster allocates addresses from the whole subnet";
 
 const network = namedObject<Network>(
   {
@@ -49,12 +49,7 @@ const network = namedObject<Network>(
     ipam: object(
       {
         driver: text,
-        config: list(
-          object(
-            { subnet: text, gateway: text },
-            { refused: { ip_range: NO_RANGES, aux_addresses: NO_RANGES } },
-          ),
-        ),
+        config: list(object({ subnet: text, gateway: text, ip_range: text, aux_addresses: keyValueMap("") })),
       },
       { refused: { options: "the default IPAM driver has none" } },
     ),
@@ -96,21 +91,15 @@ const fileObject: Reader<FileObject> = (node, scope) => {
   return found;
 };
 
-const version: Reader<string> = (node, scope) => {
-  const value = scalarText(node, scope);
-  if (value === undefined || /^(3(\.\d{1,2})?)$/.test(value)) return value;
-  return scope.fail(node, `version "${value}" is not supported`, 'leave it out, or use "3.0" to "3.13"');
-};
-
 const EXTENSIONS = {
-  include: "name the files with -f, one after another",
   models: "run the model as a service of its own",
 };
 
-/** A compose file, by the compose specification and by version 3 of the file format. */
+/** A compose file, by the compose specification and by versions 2 and 3 of the file format. */
 export const composeFile: Reader<Partial<Model>> = object<Partial<Model>>(
   {
-    version,
+    version: scalarText,
+    include,
     name: text,
     services: dictOf<Service>(service),
     networks: dictOf<Network>(network, () => ({})),

@@ -64,10 +64,10 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
   const supportedOptions = options.split(",").filter((option) => {
     const known = /^size=/i.test(option)
       ? sizeInBytes(option.slice("size=".length)) !== undefined
-      : /^mode=[0-7]{1,4}$/i.test(option);
-    if (!known && option !== "" && option !== "rw")
+      : /^(mode=[0-7]{1,4}|exec|ro)$/i.test(option);
+    if (!known && !["", "rw", "noexec", "nosuid", "nodev"].includes(option))
       scope.problems.warnings.add(
-        `${scope.path}: the option ${option} is ignored: only size and mode are supported`,
+        `${scope.path}: the option ${option} is ignored: only size, mode, exec and ro are supported`,
       );
     return known;
   });
@@ -76,12 +76,13 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
 
 /** `[SOURCE:]TARGET[:OPTIONS]`; returns an error message if it is invalid. */
 function parseShortForm(spec: string): Mount | string {
-  const parts = spec.split(":");
+  // the colon of a drive, as in C:\data, separates nothing
+  const parts = spec.split(/(?<!^[a-zA-Z](?=:\\)):/);
   if (parts.some((part) => part === "")) return "an empty part between colons";
   if (parts.length > 3) return "too many colons: [SOURCE:]TARGET[:OPTIONS]";
   if (parts.length === 1) return { type: "volume", target: spec };
   const [source = "", target = "", options = ""] = parts;
-  const mount: Mount = { type: /^[./~]/.test(source) ? "bind" : "volume", source, target };
+  const mount: Mount = { type: /^([./~]|[a-zA-Z]:\\)/.test(source) ? "bind" : "volume", source, target };
   for (const option of options === "" ? [] : options.split(",")) {
     if (option === "ro") mount.read_only = true;
     else if (option === "nocopy") mount.volume = { nocopy: true };
@@ -95,5 +96,5 @@ function parseShortForm(spec: string): Mount | string {
 /** Resolves the source of a bind mount, which is relative to the compose file. */
 function withAbsoluteSource(mount: Mount, scope: Scope): Mount {
   if (mount.type !== "bind" || mount.source === undefined) return mount;
-  return { ...mount, source: scope.resolve(mount.source) };
+  return { ...mount, source: scope.resolveSource(mount.source) };
 }

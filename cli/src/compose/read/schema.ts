@@ -1,4 +1,4 @@
-import { resolve } from "node:path";
+import { isAbsolute, posix, resolve } from "node:path";
 import { didYouMean, type Problems, type SourcePosition } from "../problems.ts";
 import { type Dict, type Node, type Scalar, toPlain } from "../yaml/node.ts";
 
@@ -7,6 +7,8 @@ export interface BasePath {
   folder: string;
   /** The value of `~`. */
   home?: string | undefined;
+  /** Receives the paths that are written relative to the folder or to `~`. */
+  localPaths?: Map<string, string>;
 }
 
 /** What a reader receives besides the node. */
@@ -35,6 +37,17 @@ export class Scope {
   resolve(path: string): string {
     const { folder, home } = this.#base;
     return resolve(folder, home && /^~(?=\/|$)/.test(path) ? home + path.slice(1) : path);
+  }
+
+  /** Makes the source of a bind mount absolute. One that begins with a slash is a path of the nodes, on any client. */
+  resolveSource(path: string): string {
+    if (path.startsWith("/")) return posix.resolve(path);
+    const resolved = this.resolve(path);
+    this.#base.localPaths?.set(
+      resolved,
+      isAbsolute(path) ? path : posix.normalize(path.replaceAll("\\", "/")).replace(/\/$/, ""),
+    );
+    return resolved;
   }
 
   fail(node: Node, message: string, hint = ""): undefined {

@@ -1,6 +1,7 @@
 import type { Extends } from "../extends.ts";
-import type { EnvFile, FileUse, Healthcheck, NetworkUse, Service, Ulimit } from "../model.ts";
+import type { Dependency, EnvFile, FileUse, Healthcheck, NetworkUse, Service, Ulimit } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
+import { build } from "./build.ts";
 import { deploy } from "./deploy.ts";
 import { mounts, tmpfs } from "./mounts.ts";
 import { ports } from "./ports.ts";
@@ -14,74 +15,53 @@ import {
   keyValueMap,
   list,
   object,
+  oneOf,
   oneOrList,
   type Reader,
   type Scope,
   scalarText,
   text,
 } from "./schema.ts";
-import { command, duration } from "./values.ts";
+import { command, cpuCount, duration, extraHosts, sizeText } from "./values.ts";
 
-/** Keys that only apply to a single engine: they are ignored, with one note for all. */
+/** Keys that a cluster has no means for: they are ignored, with a warning. */
 export const IGNORED = [
-  "annotations",
-  "attach",
-  "blkio_config",
-  "build",
-  "cgroup",
-  "cgroup_parent",
   "cgroupns_mode",
-  "container_name",
-  "cpu_count",
-  "cpu_percent",
-  "cpu_period",
   "cpu_rt_period",
   "cpu_rt_runtime",
-  "depends_on",
-  "develop",
-  "device_cgroup_rules",
-  "domainname",
-  "expose",
   "external_links",
   "gpus",
-  "links",
   "mac_address",
-  "mem_swappiness",
-  "network_mode",
-  "oom_kill_disable",
   "post_start",
   "pre_start",
   "pre_stop",
-  "pull_policy",
-  "runtime",
   "storage_opt",
   "use_api_socket",
-  "userns_mode",
-  "uts",
 ];
 
+/** Keys that do not change how a container runs on Linux. */
+const UNUSED = ["annotations", "attach", "cpu_count", "cpu_percent", "develop"];
+
 const REFUSED = {
-  cpu_quota: "use deploy.resources.limits.cpus",
-  cpu_shares: "use deploy.resources.reservations.cpus",
-  cpus: "use deploy.resources.limits.cpus",
-  cpuset: "use deploy.resources.limits.cpus",
-  mem_limit: "use deploy.resources.limits.memory",
-  mem_reservation: "use deploy.resources.reservations.memory",
-  memswap_limit: "use deploy.resources.limits.memory",
   models: "run the model as a service of its own",
-  pids_limit: "use deploy.resources.limits.pids",
   provider: "a service of a stack needs an image",
   volume_driver: "name the volume under the top-level volumes, with its driver",
-  volumes_from: "name the volume under the top-level volumes, and in each service that uses it",
 };
 
 const envFile: Reader<EnvFile> = (node, scope) => {
   if (isText(node)) return { path: scope.resolve(node.value) };
-  const long = object<EnvFile & { format?: string }>(
-    { path: text, required: bool, format: text },
-    { required: ["path"] },
-  )(node, scope);
-  return long && { path: scope.resolve(long.path), ...(long.required === false && { required: false }) };
+  const long = object<EnvFile>({ path: text, required: bool, format: text }, { required: ["path"] })(
+    node,
+    scope,
+  );
+  const { required, format } = long ?? {};
+  return (
+    long && {
+      path: scope.resolve(long.path),
+      ...(required === false && { required }),
+      ...(format && { format }),
+    }
+  );
 };
 
 const fileUse: Reader<FileUse> = (node, scope) => {
@@ -116,15 +96,17 @@ function ignoredAddress(_node: Node, { path, problems }: Scope): undefined {
   problems.warnings.add(`${path} is ignored: tasks get their addresses from the cluster`);
 }
 
-const networks: Reader<Record<string, NetworkUse>> = (node, scope) => {
-  if (node.kind === "dict") return dictOf(networkUse, () => ({}))(node, scope);
+const networks: Reader<Record<string, NetworkUse>> = (node, scope) =>
+  node.kind === "dict" ? dictOf(networkUse, () => ({}))(node, scope) : namesIn(node, scope);
+
+/** A list of names, as a mapping without settings. */
+function namesIn(node: Node, scope: Scope): Record<string, object> | undefined {
   const names = list(text)(node, scope);
-  if (names === undefined) return undefined;
-  names.forEach((name, i) => {
+  names?.forEach((name, i) => {
     scope.child(name, (node as { items: Node[] }).items[i]!.position);
   });
-  return Object.fromEntries(names.map((name) => [name, {}]));
-};
+  return names && Object.fromEntries(names.map((name) => [name, {}]));
+}
 
 const healthTest: Reader<string[]> = (node, scope) => {
   if (isText(node)) return ["CMD-SHELL", node.value];
@@ -152,21 +134,6 @@ const ulimit: Reader<Ulimit> = (node, scope) => {
   return value === undefined ? undefined : { soft: value, hard: value };
 };
 
-/** `name:address`, from a mapping or from lines with : or = */
-const extraHosts: Reader<string[]> = (node, scope) => {
-  if (node.kind === "dict") {
-    const found = dictOf(oneOrList(text))(node, scope) ?? {};
-    return Object.entries(found).flatMap(([name, addresses]) => addresses.map((each) => host(name, each)));
-  }
-  return list((line: Node, inner: Scope) => {
-    const value = text(line, inner);
-    const [, name, address] = /^([^=:]+)[=:](.+)$/.exec(value ?? "") ?? [];
-    if (value === undefined || (name && address)) return value && host(name!, address!);
-    return inner.fail(line, `"${value}" is not NAME:ADDRESS`);
-  })(node, scope);
-};
-const host = (name: string, address: string) => `${name}:${address.replace(/^\[(.*)\]$/, "$1")}`;
-
 /** `HOST[:CONTAINER][:PERMISSIONS]`, or a mapping. */
 const device: Reader<string> = (node, scope) => {
   if (node.kind !== "dict") return text(node, scope);
@@ -184,13 +151,69 @@ const securityOption: Reader<string> = (node, scope) => {
   return path === undefined ? option : `seccomp=${scope.resolve(path)}`;
 };
 
-const dependsOn: Reader<Record<string, unknown>> = (node, scope) =>
-  node.kind === "dict"
-    ? dictOf(anyValue)(node, scope)
-    : Object.fromEntries((list(text)(node, scope) ?? []).map((name) => [name, {}]));
+const dependency = object<Dependency>({
+  condition: oneOf("service_started", "service_healthy", "service_completed_successfully"),
+  restart: bool,
+  required: bool,
+});
+
+const dependsOn: Reader<Record<string, Dependency>> = (node, scope) =>
+  node.kind === "dict" ? dictOf(dependency, () => ({}))(node, scope) : namesIn(node, scope);
+
+const blkio = object({
+  ...Object.fromEntries(
+    ["weight_device", "device_read_bps", "device_read_iops", "device_write_bps", "device_write_iops"].map(
+      (key) => [key, ignoredDevices],
+    ),
+  ),
+  weight: integer(0, 1000),
+});
+
+function ignoredDevices(_node: Node, { path, problems }: Scope): undefined {
+  problems.warnings.add(`${path} is ignored: the nodes may have other disks`);
+}
+
+/** A size, or -1 for no limit. */
+const sizeOrUnlimited: Reader<string> = (node, scope) =>
+  node.kind === "scalar" && node.source === "-1" ? "-1" : sizeText(node, scope);
+
+/** An empty string, as an unset variable leaves it, counts as absent. */
+function optional<T>(read: Reader<T>): Reader<T> {
+  return (node, scope) => (isText(node) && node.value === "" ? undefined : read(node, scope));
+}
+
+/** Without quotes, tools that read YAML 1.1 write `no` back as `false`. */
+const restart: Reader<string> = (node, scope) =>
+  node.kind === "scalar" && node.value === false ? "no" : text(node, scope);
 
 const KEYS: Keys = {
-  ...Object.fromEntries(IGNORED.map((key) => [key, anyValue])),
+  ...Object.fromEntries([...IGNORED, ...UNUSED].map((key) => [key, anyValue])),
+  blkio_config: blkio,
+  build,
+  cgroup: optional(oneOf("host", "private")),
+  cgroup_parent: optional(text),
+  container_name: optional(scalarText),
+  cpu_period: optional(integer()),
+  cpu_quota: optional(integer(-1)),
+  cpu_shares: optional(integer()),
+  cpus: optional(cpuCount),
+  cpuset: optional(scalarText),
+  device_cgroup_rules: list(text),
+  domainname: optional(scalarText),
+  expose: list(scalarText),
+  links: list(text),
+  mem_limit: optional(sizeOrUnlimited),
+  mem_reservation: optional(sizeText),
+  mem_swappiness: optional(integer(0, 100)),
+  memswap_limit: optional(sizeOrUnlimited),
+  network_mode: optional(text),
+  oom_kill_disable: bool,
+  pids_limit: optional(integer(-1)),
+  pull_policy: optional(text),
+  runtime: optional(text),
+  userns_mode: optional(text),
+  uts: optional(oneOf("host")),
+  volumes_from: list(text),
   cap_add: list(text),
   cap_drop: list(text),
   command,
@@ -223,16 +246,16 @@ const KEYS: Keys = {
   networks,
   oom_score_adj: integer(-1000, 1000),
   pid: text,
-  platform: text,
+  platform: optional(text),
   ports,
   privileged: bool,
   profiles: list(text),
   read_only: bool,
-  restart: text,
+  restart: optional(restart),
   scale: integer(),
   secrets: list(fileUse),
   security_opt: list(securityOption),
-  shm_size: scalarText,
+  shm_size: optional(sizeText),
   stdin_open: bool,
   stop_grace_period: duration,
   stop_signal: text,

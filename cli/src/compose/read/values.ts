@@ -1,6 +1,7 @@
 import { shellWords } from "../../options/shell-words.ts";
 import { parseDuration, parseSize } from "../../options/values.ts";
-import { checked, type Reader, scalarText, text } from "./schema.ts";
+import type { Node } from "../yaml/node.ts";
+import { checked, dictOf, list, oneOrList, type Reader, type Scope, scalarText, text } from "./schema.ts";
 
 /** Converts a duration in Go's format to nanoseconds. */
 export const nanoseconds = (duration: string): number => parseDuration(duration.trim());
@@ -52,3 +53,18 @@ export const command: Reader<string[]> = (node, scope) => {
     return scope.fail(node, (error as Error).message);
   }
 };
+
+/** `name:address`, from a mapping or from lines with : or = */
+export const extraHosts: Reader<string[]> = (node, scope) => {
+  if (node.kind === "dict") {
+    const found = dictOf(oneOrList(text))(node, scope) ?? {};
+    return Object.entries(found).flatMap(([name, addresses]) => addresses.map((each) => host(name, each)));
+  }
+  return list((line: Node, inner: Scope) => {
+    const value = text(line, inner);
+    const [, name, address] = /^([^=:]+)[=:](.+)$/.exec(value ?? "") ?? [];
+    if (value === undefined || (name && address)) return value && host(name!, address!);
+    return inner.fail(line, `"${value}" is not NAME:ADDRESS`);
+  })(node, scope);
+};
+const host = (name: string, address: string) => `${name}:${address.replace(/^\[(.*)\]$/, "$1")}`;

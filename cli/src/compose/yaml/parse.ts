@@ -160,8 +160,8 @@ class Converter {
         throw new UnreadableYaml(keyPosition, "a key must be a string");
       this.#scalar(key, keyPosition);
       const node = this.node(value, depth + 1);
-      if (key.value === "<<") merged.push(...mergeSources(node));
-      else entries.set(String(key.value), { position: keyPosition, node });
+      if (key.source === "<<" || key.value === "<<") merged.push(...mergeSources(node));
+      else entries.set(key.source ?? String(key.value), { position: keyPosition, node });
     }
     for (const source of merged)
       for (const [key, entry] of source.entries) if (!entries.has(key)) entries.set(key, entry);

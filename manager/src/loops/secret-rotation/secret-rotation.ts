@@ -1,6 +1,7 @@
 import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Rotation, Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { currentDeployment } from "@creel/shared/kinds/deployment";
 import {
   isSameServiceSpec,
   keepCompletedTasks,
@@ -41,7 +42,8 @@ export const secretRotation: Loop = (view, _changed, { now }) => {
         const due = advanceStaged(view, kind, object, rotation, now, until <= now);
         if (due.length === 0) wakeAt = Math.min(wakeAt, until);
         append(actions, due);
-      } else if (object.revisions.length > 1) append(actions, removeUnused(view, kind, object));
+      } else if (object.revisions.length > 1 && !currentDeployment(view, stackOf(object)))
+        append(actions, removeUnused(view, kind, object));
     }
   }
   return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };

@@ -25,6 +25,7 @@ import {
 import { LogsRequest } from "../../engine/v1/container.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
+import { Deploy, StackValue } from "./stacks.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -42,6 +43,11 @@ export interface ControlRequest {
     { $case: "removeService"; value: string }
     | { $case: "updateNode"; value: UpdateNode }
     | { $case: "removeNode"; value: RemoveNode }
+    | { $case: "deploy"; value: Deploy }
+    | { $case: "storeStackValue"; value: StackValue }
+    | //
+    /** its name: ends its deployments, and removes its history */
+    { $case: "forgetStack"; value: string }
     | { $case: "createNetwork"; value: CreateNetwork }
     | //
     /** id */
@@ -243,6 +249,15 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeNode":
         RemoveNode.encode(message.kind.value, writer.uint32(50).fork()).join();
         break;
+      case "deploy":
+        Deploy.encode(message.kind.value, writer.uint32(362).fork()).join();
+        break;
+      case "storeStackValue":
+        StackValue.encode(message.kind.value, writer.uint32(370).fork()).join();
+        break;
+      case "forgetStack":
+        writer.uint32(378).string(message.kind.value);
+        break;
       case "createNetwork":
         CreateNetwork.encode(message.kind.value, writer.uint32(58).fork()).join();
         break;
@@ -345,6 +360,30 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "removeNode", value: RemoveNode.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 45: {
+            if (tag !== 362) {
+              break;
+            }
+
+            message.kind = { $case: "deploy", value: Deploy.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 46: {
+            if (tag !== 370) {
+              break;
+            }
+
+            message.kind = { $case: "storeStackValue", value: StackValue.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 47: {
+            if (tag !== 378) {
+              break;
+            }
+
+            message.kind = { $case: "forgetStack", value: reader.string() };
             continue;
           }
           case 7: {
@@ -489,6 +528,16 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "removeNode", value: RemoveNode.fromJSON(object.removeNode) }
         : isSet(object.remove_node)
         ? { $case: "removeNode", value: RemoveNode.fromJSON(object.remove_node) }
+        : isSet(object.deploy)
+        ? { $case: "deploy", value: Deploy.fromJSON(object.deploy) }
+        : isSet(object.storeStackValue)
+        ? { $case: "storeStackValue", value: StackValue.fromJSON(object.storeStackValue) }
+        : isSet(object.store_stack_value)
+        ? { $case: "storeStackValue", value: StackValue.fromJSON(object.store_stack_value) }
+        : isSet(object.forgetStack)
+        ? { $case: "forgetStack", value: globalThis.String(object.forgetStack) }
+        : isSet(object.forget_stack)
+        ? { $case: "forgetStack", value: globalThis.String(object.forget_stack) }
         : isSet(object.createNetwork)
         ? { $case: "createNetwork", value: CreateNetwork.fromJSON(object.createNetwork) }
         : isSet(object.create_network)
@@ -557,6 +606,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.updateNode = UpdateNode.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNode") {
       obj.removeNode = RemoveNode.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "deploy") {
+      obj.deploy = Deploy.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "storeStackValue") {
+      obj.storeStackValue = StackValue.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "forgetStack") {
+      obj.forgetStack = message.kind.value;
     } else if (message.kind?.$case === "createNetwork") {
       obj.createNetwork = CreateNetwork.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNetwork") {
@@ -626,6 +681,24 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeNode": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "removeNode", value: RemoveNode.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "deploy": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "deploy", value: Deploy.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "storeStackValue": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "storeStackValue", value: StackValue.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "forgetStack": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "forgetStack", value: object.kind.value };
         }
         break;
       }

@@ -9,6 +9,7 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Device, Dns, Healthcheck, Mount, Resources, Ulimit } from "../../engine/v1/container.ts";
 import { RegistryAuth } from "../../engine/v1/engine.ts";
 import { HostListener } from "../../engine/v1/network.ts";
+import { RunOptions, SentFileList } from "./task_options.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -979,6 +980,8 @@ export interface ContainerSpec {
   oomScoreAdj: number;
   secrets: SecretReference[];
   configs: ConfigReference[];
+  runOptions?: RunOptions | undefined;
+  sent?: SentFileList | undefined;
   devices: Device[];
   privileged: boolean;
   /** bytes; 0: 64 MiB */
@@ -8294,6 +8297,8 @@ function createBaseContainerSpec(): ContainerSpec {
     oomScoreAdj: 0,
     secrets: [],
     configs: [],
+    runOptions: undefined,
+    sent: undefined,
     devices: [],
     privileged: false,
     shmSize: 0,
@@ -8398,6 +8403,12 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     for (const v of message.configs) {
       ConfigReference.encode(v!, writer.uint32(250).fork()).join();
+    }
+    if (message.runOptions !== undefined) {
+      RunOptions.encode(message.runOptions, writer.uint32(402).fork()).join();
+    }
+    if (message.sent !== undefined) {
+      SentFileList.encode(message.sent, writer.uint32(410).fork()).join();
     }
     for (const v of message.devices) {
       Device.encode(v!, writer.uint32(378).fork()).join();
@@ -8690,6 +8701,22 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.configs.push(ConfigReference.decode(reader, reader.uint32()));
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.runOptions = RunOptions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 51: {
+            if (tag !== 410) {
+              break;
+            }
+
+            message.sent = SentFileList.decode(reader, reader.uint32());
+            continue;
+          }
           case 47: {
             if (tag !== 378) {
               break;
@@ -8865,7 +8892,15 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
       configs: globalThis.Array.isArray(object?.configs)
         ? object.configs.map((e: any) => ConfigReference.fromJSON(e))
         : [],
-      devices: globalThis.Array.isArray(object?.devices) ? object.devices.map((e: any) => Device.fromJSON(e)) : [],
+      runOptions: isSet(object.runOptions)
+        ? RunOptions.fromJSON(object.runOptions)
+        : isSet(object.run_options)
+        ? RunOptions.fromJSON(object.run_options)
+        : undefined,
+      sent: isSet(object.sent) ? SentFileList.fromJSON(object.sent) : undefined,
+      devices: globalThis.Array.isArray(object?.devices)
+        ? object.devices.map((e: any) => Device.fromJSON(e))
+        : [],
       privileged: isSet(object.privileged) ? globalThis.Boolean(object.privileged) : false,
       shmSize: isSet(object.shmSize)
         ? globalThis.Number(object.shmSize)
@@ -9002,6 +9037,12 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.configs?.length) {
       obj.configs = message.configs.map((e) => ConfigReference.toJSON(e));
     }
+    if (message.runOptions !== undefined) {
+      obj.runOptions = RunOptions.toJSON(message.runOptions);
+    }
+    if (message.sent !== undefined) {
+      obj.sent = SentFileList.toJSON(message.sent);
+    }
     if (message.devices?.length) {
       obj.devices = message.devices.map((e) => Device.toJSON(e));
     }
@@ -9082,6 +9123,12 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.oomScoreAdj = object.oomScoreAdj ?? 0;
     message.secrets = object.secrets?.map((e) => SecretReference.fromPartial(e)) || [];
     message.configs = object.configs?.map((e) => ConfigReference.fromPartial(e)) || [];
+    message.runOptions = (object.runOptions !== undefined && object.runOptions !== null)
+      ? RunOptions.fromPartial(object.runOptions)
+      : undefined;
+    message.sent = (object.sent !== undefined && object.sent !== null)
+      ? SentFileList.fromPartial(object.sent)
+      : undefined;
     message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
     message.privileged = object.privileged ?? false;
     message.shmSize = object.shmSize ?? 0;

@@ -5,14 +5,14 @@ import {
   stackChanges,
   withIds,
   withoutMissingIds,
-} from "../../compose/changes.ts";
-import type { StackSpecs } from "../../compose/convert/specs.ts";
-import type { Context } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
-import { apiPath } from "../../rest/path.ts";
-import { clientWithAuth } from "../image/pull.ts";
-import { type ImageOptions, resolveImages } from "./images.ts";
-import { fetchObjects } from "./objects.ts";
+} from "../../../compose/changes.ts";
+import { IMAGE, type StackServiceSpec, type StackSpecs } from "../../../compose/convert/specs.ts";
+import type { Context } from "../../../context.ts";
+import { DaemonError } from "../../../error.ts";
+import { apiPath } from "../../../rest/path.ts";
+import { clientWithAuth } from "../../image/pull.ts";
+import { ImageLookups, type ImageOptions } from "../images.ts";
+import { fetchObjects } from "../objects.ts";
 
 /**
  * Brings the cluster to the state `wanted`. Returns the ids of the stack's services, in order. The changes are first
@@ -26,7 +26,11 @@ export async function applyStack(
 ): Promise<{ changed: boolean; ids: string[] }> {
   const { client } = context;
   const current = await fetchObjects(client, wanted.name);
-  const sources = await resolveImages(context, wanted, current, o);
+  const lookups = new ImageLookups(context, current.services, o);
+  const pin = async ({ Name, Labels, TaskTemplate }: StackServiceSpec) => {
+    TaskTemplate.ContainerSpec.Image = await lookups.pin(Name, Labels[IMAGE]!);
+  };
+  await Promise.all(wanted.services.map(pin));
   const changes = stackChanges(wanted, current, o);
   const changed = changes.some(({ action }) => action !== "compare");
   const ids = new Map(current.services.map(({ ID, Spec }) => [Spec.Name, ID]));
@@ -47,9 +51,7 @@ export async function applyStack(
   };
   for (const change of withUsers()) {
     if (change.action !== "compare") context.print(describeChange(change));
-    const image = newImageOf(change);
-    if (sources.has(image)) context.warn(sources.get(image)!);
-    sources.delete(image);
+    lookups.tellSource(newImageOf(change));
     try {
       const id = await applyChange(o.withRegistryAuth ? withAuth(context, change) : context, change, objects);
       if (change.action === "compare" && (await hasChanged(context, change))) {

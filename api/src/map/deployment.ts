@@ -1,0 +1,48 @@
+import type { Deployment, DeploymentStep, StackChange } from "@creel/shared/api/stacks";
+import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
+import type { ClusterView } from "../backend.ts";
+import { fromMillis } from "../http/time.ts";
+
+/** A deployment without its specs and values. */
+export function toDeployment(deployment: Stored, view: ClusterView): Deployment {
+  const { stack, number, state, steps } = deployment;
+  const current = state === "queued" ? currentDeployment(view, stack)?.number : undefined;
+  const dependencies = new Map(
+    contentOf(view, deployment.content).services.map(({ spec, dependsOn }) => [spec!.name, dependsOn]),
+  );
+  return {
+    Stack: stack,
+    Number: number,
+    Author: deployment.author,
+    RollbackTo: deployment.rollbackTo || undefined,
+    State: state === "preparing" ? "running" : (state as Deployment["State"]),
+    Behind: current === number ? undefined : current,
+    CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
+    EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
+    Changes: toChanges(deployment, view),
+    Steps: steps.map((step) => ({
+      Service: step.service,
+      State: step.state === "applied" ? "due" : (step.state as DeploymentStep["State"]),
+      Changes: step.changes,
+      DependsOn: dependencies.get(step.service)?.map(({ service }) => service) ?? [],
+      Error: step.error || undefined,
+      TaskID: step.taskId || undefined,
+      Note: step.note || undefined,
+    })),
+    Error: deployment.error || undefined,
+    Warnings: deployment.warnings,
+  };
+}
+
+/** What a deployment changes. */
+export function toChanges({ changes }: Stored, view: ClusterView): StackChange[] {
+  const ids = new Map(view.services().map(({ id, spec }) => [spec!.name, id]));
+  return changes.map(({ kind, name, action, details }) => ({
+    Kind: kind as StackChange["Kind"],
+    Name: name,
+    ID: kind === "service" && action === "update" ? ids.get(name) : undefined,
+    Action: action as StackChange["Action"],
+    Details: details,
+  }));
+}

@@ -1,0 +1,186 @@
+import { CreelError, type Plan } from "@creel/shared";
+import {
+  type DeployResponse,
+  DeploySchema,
+  PathsSchema,
+  RollbackSchema,
+  type StackChange,
+  StackValueSchema,
+} from "@creel/shared/api/stacks";
+import { DEPLOYING, nodesWithout } from "@creel/shared/features";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { DEPLOYMENTS, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { STACK_NAME } from "@creel/shared/stack";
+import type { FastifyRequest } from "fastify";
+import { callerOf } from "../access.ts";
+import type { ClusterView } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import { text } from "../http/query.ts";
+import type { RouteTable } from "../http/route-table.ts";
+import { toChanges, toDeployment } from "../map/deployment.ts";
+import { toPlan } from "../map/plan.ts";
+import { fromBase64 } from "../map/secrets-and-configs.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
+import { bodyOf } from "../schema/body.ts";
+import { readStack } from "../stack-request.ts";
+
+const readDeploy = bodyOf(DeploySchema);
+const readRollback = bodyOf(RollbackSchema);
+const readValue = bodyOf(StackValueSchema);
+const readPaths = bodyOf(PathsSchema);
+const MAX_PATHS = 2_000;
+
+type StackRequest = FastifyRequest<{ Params: { name: string } }>;
+
+/** Deployments of stacks. */
+export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: RecentLookups): void {
+  const { cluster } = context;
+  const currentView = () => cluster.view({ linearizable: true });
+
+  async function deployOf(request: StackRequest): Promise<{ deploy: Deploy; warnings: string[] }> {
+    const body = readDeploy(request.body);
+    const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body);
+    const deploy = {
+      ...baseOf(request, body),
+      content,
+      values,
+      prune: body.Prune ?? false,
+      partial: body.Partial ?? false,
+    };
+    return { deploy, warnings };
+  }
+
+  /** Carries the deployment through on a copy of the cluster; throws if the managers refuse any part of it. */
+  async function rehearse(
+    deploy: Deploy,
+  ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[] }> {
+    let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
+    const plan = await cluster.plan(async (planned) => {
+      const before = await planned.view();
+      result = { before, id: (await planned.control(requestOf(deploy))).id, view: () => planned.view() };
+    });
+    const { id, before, view } = result!;
+    const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
+    if (deployment.refused) throw new CreelError("invalid_parameter", { message: deployment.error });
+    const isNew = before.of(DEPLOYMENTS).get(id) === undefined;
+    return {
+      plan,
+      changes: isNew ? toChanges(deployment, before) : [],
+      warnings: isNew ? deployment.warnings : [],
+    };
+  }
+
+  async function start(deploy: Deploy, warnings: string[]): Promise<DeployResponse> {
+    await rehearse(deploy);
+    const before = await cluster.view();
+    const reply = await cluster.control(requestOf(deploy));
+    const view = await cluster.view();
+    return {
+      Deployment: toDeployment(find(view, reply.id), view),
+      New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
+      Warnings: [...warnings, ...reply.warnings],
+    };
+  }
+
+  routes.add("POST /creel/stacks/:name/deploy", "deploy:stack", async (request) => {
+    const { deploy, warnings } = await deployOf(request);
+    return await start(deploy, warnings);
+  });
+
+  routes.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, async (request) => {
+    const { deploy, warnings } = await deployOf(request);
+    const { plan, changes, warnings: later } = await rehearse(deploy);
+    return { ...toPlan(plan), Changes: changes, Warnings: [...warnings, ...plan.warnings, ...later] };
+  });
+
+  routes.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) => {
+    const body = readRollback(request.body ?? {});
+    return start(
+      { ...baseOf(request, body), rollbackTo: body.To ?? 0, skipJobs: body.SkipJobs ?? false },
+      [],
+    );
+  });
+
+  routes.add("POST /creel/stacks/:name/values", "deploy:stack", async (request, reply) => {
+    const value = stackValue(stackOf(request), fromBase64(readValue(request.body).Data));
+    await cluster.control({ kind: { $case: "storeStackValue", value } });
+    reply.code(201);
+    return { ID: value.id };
+  });
+
+  routes.add(
+    "POST /creel/stacks/:name/paths",
+    { access: "deploy:stack", changes: false },
+    async (request) => {
+      const prefix = `${stackOf(request)}_`;
+      const { Paths } = readPaths(request.body);
+      if (Paths.length > MAX_PATHS)
+        throw new CreelError("invalid_parameter", {
+          message: `a stack can mount at most ${MAX_PATHS} paths`,
+        });
+      const nodes = (await currentView()).nodes();
+      const isAsked = Paths.length > 0 && callerOf(request).role === "admin";
+      const found = isAsked ? await cluster.findPaths(Paths) : undefined;
+      const nameOf = ({ id, description }: Node) => description?.hostname || id;
+      return {
+        Nodes: nodes.map((node) => ({
+          ID: node.id,
+          Hostname: nameOf(node),
+          Paths: found ? found.get(node.id) : [],
+        })),
+        Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
+          name.startsWith(prefix),
+        ),
+        OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(nameOf),
+      };
+    },
+  );
+
+  routes.add("GET /creel/stacks/:name/deployments/:number", "read:stack", async (request) => {
+    const view = await currentView();
+    return toDeployment(find(view, `${stackOf(request)}/${request.params.number}`), view);
+  });
+
+  routes.add("DELETE /creel/stacks/:name", "deploy:stack", async (request, reply) => {
+    const value = stackOf(request);
+    // older managers have no deployments, and do not know the request
+    if (deploymentsOf(await currentView(), value).length > 0)
+      await cluster.control({ kind: { $case: "forgetStack", value } });
+    return reply.code(204).send();
+  });
+
+  routes.add("GET /creel/deployments", "read:stack", async ({ query }) => {
+    const [view, stack] = [await currentView(), text(query, "stack")];
+    const found = stack === "" ? view.of(DEPLOYMENTS).list() : deploymentsOf(view, stack);
+    return found
+      .sort((a, b) => b.meta!.createdAt - a.meta!.createdAt || b.number - a.number)
+      .map((each) => toDeployment(each, view));
+  });
+}
+
+const requestOf = (value: Deploy): ControlRequest => ({ kind: { $case: "deploy", value } });
+
+function stackOf({ params: { name } }: Pick<StackRequest, "params">): string {
+  if (STACK_NAME.test(name)) return name;
+  throw new CreelError("invalid_parameter", {
+    message: `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
+  });
+}
+
+function baseOf(
+  request: StackRequest,
+  { Author, Timeout }: { Author?: string | null; Timeout?: number | null },
+): Deploy {
+  const timeout = Timeout === 0 ? -1 : Math.ceil((Timeout ?? 0) / 1e6);
+  const author = callerOf(request).name || Author?.replace(/\p{C}/gu, "") || "";
+  return Deploy.fromPartial({ stack: stackOf(request), author, timeout });
+}
+
+function find(view: ClusterView, id: string) {
+  const deployment = view.of(DEPLOYMENTS).get(id);
+  const [stack = "", number] = id.split("/");
+  if (!deployment) throw new CreelError("no_such_deployment", { stack, which: `deployment ${number}` });
+  return deployment;
+}

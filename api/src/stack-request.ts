@@ -1,0 +1,94 @@
+import { append, CreelError, messageOf } from "@creel/shared";
+import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
+import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type {
+  StackContent,
+  StackFile,
+  StackService,
+  StackValue,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { withoutDigest } from "@creel/shared/image-reference";
+import { stackValue } from "@creel/shared/kinds/deployment";
+import type { ClusterView } from "./backend.ts";
+import type { ApiContext } from "./context.ts";
+import { readRegistryAuth } from "./http/registry-auth.ts";
+import { fromOverlayCreate } from "./map/network.ts";
+import { fromBase64, fromSecretOrConfigBody } from "./map/secrets-and-configs.ts";
+import { fromServiceBody } from "./map/service-spec.ts";
+import type { RecentLookups } from "./recent-lookups.ts";
+import { pinImage } from "./service-image.ts";
+
+/** The objects and values in the body of a deployment, as the managers take them. */
+export async function readStack(
+  context: ApiContext,
+  lookups: RecentLookups,
+  stack: string,
+  body: DeployBody,
+): Promise<{ content: StackContent; values: StackValue[]; warnings: string[] }> {
+  const view = await context.cluster.view({ linearizable: true });
+  const values = (body.Values ?? []).map((text) => stackValue(stack, fromBase64(text)));
+  const warnings: string[] = [];
+  const fileOf = (file: NonNullable<DeployBody["Secrets"]>[number]): StackFile => {
+    const { spec, data } = fromSecretOrConfigBody(file);
+    if (!file.Value) values.push(stackValue(stack, data));
+    return { spec, value: file.Value || values.at(-1)!.id };
+  };
+  const serviceOf = async (service: ServiceBody) => {
+    try {
+      return await readService(context, view, lookups, service, warnings);
+    } catch (error) {
+      if (!(error instanceof CreelError)) throw error;
+      const place = [service.Origin, `service ${service.Spec.Name}`].filter(Boolean).join(": ");
+      throw CreelError.withText(error.code, `${place}: ${messageOf(error)}`, error);
+    }
+  };
+  const content = {
+    networks: (body.Networks ?? []).map(networkOf),
+    secrets: (body.Secrets ?? []).map(fileOf),
+    configs: (body.Configs ?? []).map(fileOf),
+    services: await Promise.all(body.Services.map(serviceOf)),
+  };
+  return { content, values, warnings };
+}
+
+function networkOf(body: NonNullable<DeployBody["Networks"]>[number]): NetworkSpec {
+  if (body.Driver && body.Driver !== "overlay")
+    throw new CreelError("unsupported", {
+      message: `network ${body.Name}: a ${body.Driver} network cannot span the cluster; use the driver overlay`,
+    });
+  return fromOverlayCreate(body);
+}
+
+/** The client has resolved the tags, or does not want that. */
+async function readService(
+  context: ApiContext,
+  view: ClusterView,
+  lookups: RecentLookups,
+  body: ServiceBody,
+  warnings: string[],
+): Promise<StackService> {
+  const spec = fromServiceBody(body.Spec);
+  const container = spec.task!.container!;
+  const auth = readRegistryAuth(body.RegistryAuth ?? undefined);
+  container.registryAuth = auth;
+  if (body.ImageID) {
+    const { digest } = await context.engine.images.getManifest({ ref: body.ImageID });
+    container.image = `${withoutDigest(container.image)}@${digest}`;
+  }
+  const existing = view.services().find((each) => each.spec?.name === spec.name)?.spec;
+  const lookup = lookups.of(container.image);
+  const resolve = body.ImageID ? "changed" : "never";
+  // else the update would count as forced, which resolves the tag again
+  spec.task!.forceUpdate = existing?.task?.forceUpdate ?? 0;
+  append(warnings, (await pinImage(context, spec, { auth, existing, resolve, lookup })).warnings);
+  return {
+    spec: { ...spec, task: { ...spec.task!, forceUpdate: 0 }, imageByTag: false },
+    dependsOn: (body.DependsOn ?? []).map(({ Service, Condition, Restart }) => ({
+      service: Service,
+      condition: Condition,
+      restart: Restart ?? false,
+    })),
+    origin: body.Origin ?? "",
+    mayKeepRunning: body.MayKeepRunning ?? false,
+  };
+}

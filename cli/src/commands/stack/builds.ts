@@ -1,0 +1,144 @@
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { withDefaultTag } from "@creel/shared/image-reference";
+import { clusterName, imageName } from "../../compose/convert/names.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Build, Service } from "../../compose/model.ts";
+import { originOf } from "../../compose/problems.ts";
+import { CONTEXT_URL, NEEDS_BUILDKIT } from "../../compose/read/build.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { sendBuild } from "../build/build.ts";
+import { openContext } from "../build/context.ts";
+import type { ImageLookups, ImageOptions } from "./images.ts";
+
+/** When a stack's images are built. */
+export interface BuildOptions extends ImageOptions {
+  /** Undefined: those that have no other source. */
+  build?: boolean;
+  quiet?: boolean;
+  /** The images get no tag, so that no tag changes its meaning. */
+  untagged?: boolean;
+}
+
+/** Builds the images of those of these services that need it, on the daemon. Returns the id of each by the service's key. */
+export async function buildImages(
+  context: Context,
+  name: string,
+  stack: LoadedStack,
+  keys: string[],
+  lookups: ImageLookups,
+  o: BuildOptions,
+): Promise<Map<string, string>> {
+  const { services } = stack.model;
+  const needed = await Promise.all(
+    keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
+  );
+  /** Services with the same build share it. */
+  const groups = new Map<string, string[]>();
+  for (const key of keys.filter((_, i) => needed[i])) {
+    const same = JSON.stringify([services[key]!.build, services[key]!.platform]);
+    groups.set(same, [...(groups.get(same) ?? []), key]);
+  }
+  const ids = new Map<string, string>();
+  for (const group of groups.values()) {
+    const { build, platform } = services[group[0]!]!;
+    const tags = [
+      ...new Set([...group.map((key) => imageName(name, key, services[key]!.image)), ...(build!.tags ?? [])]),
+    ];
+    if (!o.quiet) context.warn(`Building ${group.join(", ")}`);
+    try {
+      const id = await buildOne(
+        context,
+        { context: stack.folder, ...build },
+        o.untagged ? [] : tags,
+        platform,
+        o,
+      );
+      for (const key of group) ids.set(key, id);
+    } catch (error) {
+      const key = `services.${group[0]}.build`;
+      throw invalid(`${originOf(key, stack.positions)}: ${key}: ${(error as Error).message}`);
+    }
+  }
+  // services that name an image which another one builds
+  for (const key of keys) {
+    const { image } = services[key]!;
+    const builder =
+      image &&
+      [...ids.keys()].find(
+        (other) => withDefaultTag(imageName(name, other, services[other]!.image)) === withDefaultTag(image),
+      );
+    if (builder && !ids.has(key)) ids.set(key, ids.get(builder)!);
+  }
+  return ids;
+}
+
+async function needsBuild(
+  service: string,
+  { build, image, pull_policy }: Service,
+  lookups: ImageLookups,
+  o: BuildOptions,
+): Promise<boolean> {
+  if (!build || o.build === false) return false;
+  if (!image || o.build || pull_policy === "build") return true;
+  // A registry that does not answer is no reason to replace its image.
+  if (o.resolveImage === "never" || image.includes("@") || lookups.isDeployed(service, image)) return false;
+  return "error" in (await lookups.resolve(withDefaultTag(image)));
+}
+
+async function buildOne(
+  context: Context,
+  build: Build & { context: string },
+  tag: string[],
+  platform: string | undefined,
+  o: BuildOptions,
+): Promise<string> {
+  const missing = NEEDS_BUILDKIT.find((key) => build[key]);
+  if (missing)
+    throw invalid(
+      `creel up cannot build with ${missing}: give the service an image, and build that with docker compose build`,
+    );
+  const { dockerfile, dockerfile_inline: inline } = build;
+  const folder = inline === undefined ? undefined : mkdtempSync(join(tmpdir(), "creel-"));
+  const file = folder
+    ? join(folder, "Dockerfile")
+    : CONTEXT_URL.test(build.context)
+      ? dockerfile
+      : dockerfile && resolve(build.context, dockerfile);
+  const pairs = (values: Record<string, string | null> = {}) =>
+    Object.entries(values).flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
+  try {
+    if (folder) writeFileSync(file!, inline!);
+    const expected = CONTEXT_URL.test(build.context)
+      ? []
+      : file
+        ? [file]
+        : ["Dockerfile", "dockerfile"].map((name) => join(build.context, name));
+    if (expected.length > 0 && !expected.some(existsSync)) throw invalid(`there is no ${expected[0]}`);
+    const options = {
+      tag,
+      target: build.target,
+      buildArg: pairs(build.args),
+      label: pairs(build.labels),
+      cache: !build.no_cache,
+      pull: build.pull,
+      platform,
+      network: build.network,
+      addHost: build.extra_hosts,
+      shmSize: build.shm_size,
+      // standard output is for the plan, or for the command that is run
+      quiet: o.quiet || o.untagged,
+      progress: "auto",
+    } as const;
+    return await sendBuild(
+      context,
+      await openContext(build.context, file || undefined),
+      options,
+      process.stderr,
+    );
+  } finally {
+    if (folder) rmSync(folder, { recursive: true, force: true });
+  }
+}

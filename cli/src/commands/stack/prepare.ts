@@ -1,0 +1,169 @@
+import { hostname, userInfo } from "node:os";
+import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
+import { withDefaultTag } from "@creel/shared/image-reference";
+import { checkExternal, type StackObjects } from "../../compose/changes.ts";
+import { type DeployedService, deployBody, deployedServices } from "../../compose/convert/deployment.ts";
+import { clusterName, imageName } from "../../compose/convert/names.ts";
+import { Values } from "../../compose/convert/places.ts";
+import type { StackSpecs } from "../../compose/convert/specs.ts";
+import { stackSpecs } from "../../compose/convert/stack.ts";
+import { shareVolumes } from "../../compose/convert/volumes-from.ts";
+import { removeHostAccess } from "../../compose/host-access.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import { boundPaths, type Place, placePaths } from "../../compose/paths.ts";
+import type { Context } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { registryAuthOf } from "../image/pull.ts";
+import { type BuildOptions, buildImages } from "./builds.ts";
+import { unlessOlderDaemon } from "./files.ts";
+import { ImageLookups } from "./images.ts";
+import { fetchObjects } from "./objects.ts";
+
+/** Values up to this size in all are part of the deployment's request. */
+const MAX_INLINE_BYTES = 3 << 20;
+
+/** A deployment before it is sent. */
+export interface Prepared {
+  body: DeployBody;
+  services: DeployedService[];
+  values: Values;
+  places: Place[];
+  lookups: ImageLookups;
+  objects: StackObjects;
+}
+
+/** What the nodes have of a stack's paths; undefined if the managers cannot carry a deployment through. */
+export async function askForPaths(
+  { client }: Context,
+  name: string,
+  stack: LoadedStack,
+): Promise<StackPaths | undefined> {
+  const Paths = [...boundPaths(stack).keys()].filter((path) => path.startsWith("/"));
+  try {
+    const found = await client
+      .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths } })
+      .catch(unlessOlderDaemon);
+    return found?.OutdatedManagers.length === 0 ? found : undefined;
+  } catch (error) {
+    if (
+      !(error instanceof DaemonError) ||
+      error.status !== 503 ||
+      (await client.call("GET /info")).Swarm.ControlAvailable
+    )
+      throw error;
+    throw notAManager();
+  }
+}
+
+/** The error for a daemon that cannot deploy. */
+export const notAManager = () =>
+  invalid(
+    "this node is not a manager: create a cluster with creel swarm init, or connect to a manager with -H",
+  );
+
+/** Builds and resolves the images of the services with these keys, and reads the files that they need. Changes no object. */
+export async function prepare(
+  context: Context,
+  name: string,
+  stack: LoadedStack,
+  keys: string[],
+  paths: StackPaths,
+  o: BuildOptions,
+): Promise<Prepared> {
+  const { model } = stack;
+  const objects = await fetchObjects(context.client, name);
+  const mountsOf = (key: string) =>
+    objects.services.find(({ Spec }) => Spec.Name === clusterName(name, key))?.Spec.TaskTemplate.ContainerSpec
+      .Mounts ?? [];
+  const places = placePaths(name, stack, { ...paths, mountsOf });
+  checkExternal(stackSpecs(name, stack), objects);
+
+  const lookups = new ImageLookups(context, objects.services, o);
+  const built = await buildImages(context, name, stack, keys, lookups, o);
+  const imageOf = (key: string) => imageName(name, key, model.services[key]!.image);
+  const images = await Promise.all(
+    keys.map((key) =>
+      built.has(key) ? withDefaultTag(imageOf(key)) : lookups.pin(clusterName(name, key), imageOf(key)),
+    ),
+  );
+  if (Object.values(model.services).some(({ volumes_from }) => volumes_from?.length)) {
+    const volumes = new Map<string, string[]>();
+    for (const key of Object.keys(model.services))
+      volumes.set(key, await imageVolumes(context, lookups, built.get(key), imageOf(key)));
+    shareVolumes(model, (key) => volumes.get(key)!);
+  }
+
+  const specs = stackSpecs(name, stack);
+  const values = new Values(name);
+  const services = deployedServices(specs, stack, keys, places, values);
+  for (const [i, service] of services.entries()) {
+    service.Spec.TaskTemplate.ContainerSpec.Image = images[i]!;
+    service.ImageID = built.get(service.key);
+    if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(images[i]!);
+  }
+  await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
+  const body = deployBody(specs, services, values, keys.length < specs.services.length);
+  const used = [...places.values()].filter(({ users }) => users.some((key) => keys.includes(key)));
+  return { body, services, values, places: used, lookups, objects };
+}
+
+async function imageVolumes(
+  { client }: Context,
+  lookups: ImageLookups,
+  id: string | undefined,
+  image: string,
+): Promise<string[]> {
+  if (id)
+    return Object.keys(
+      (await client.call("GET /images/*name/json", { params: { name: id } })).Config.Volumes ?? {},
+    );
+  const found = await lookups.resolve(withDefaultTag(image));
+  return "volumes" in found ? found.volumes : [];
+}
+
+/** Ignores options that the cluster does not allow, with a warning. */
+export async function dropHostAccess(
+  { client, warn }: Context,
+  specs: Pick<StackSpecs, "services">,
+): Promise<void> {
+  if (removeHostAccess(structuredClone(specs)).length === 0) return;
+  // those who may not read the setting may not use these options, and are told so
+  const swarm = await client
+    .call("GET /swarm")
+    .catch((error: DaemonError) => (error.status === 403 ? undefined : Promise.reject(error)));
+  if (!swarm || swarm.Spec.ServiceConfig?.AllowHostAccess) return;
+  warn(
+    `Ignoring options that give access to the nodes (${removeHostAccess(specs).join(", ")}): allow them with creel swarm update --host-access=true`,
+  );
+}
+
+/** Sends the values that do not fit into the deployment's request, and returns the others. */
+export async function sendValues(
+  { client }: Context,
+  values: Values,
+  room = MAX_INLINE_BYTES,
+): Promise<string[]> {
+  const inline: string[] = [];
+  for (const data of [...values.values()].sort((a, b) => a.length - b.length)) {
+    const Data = data.toString("base64");
+    room -= data.length;
+    if (room >= 0) inline.push(Data);
+    else
+      await client.call("POST /creel/stacks/:name/values", {
+        params: { name: values.stack },
+        body: { Data },
+      });
+  }
+  return inline;
+}
+
+/** Who deploys, for a daemon that does not know. */
+export function author(): string {
+  try {
+    return `${process.env.SUDO_USER || userInfo().username}@${hostname()}`.slice(0, 200);
+  } catch {
+    // a user without a name, as in some containers
+    return hostname();
+  }
+}

@@ -1,0 +1,180 @@
+import { randomBytes } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
+import type { ServiceSpec } from "@creel/shared/api/services";
+import type { Task } from "@creel/shared/api/tasks";
+import { withoutDigest } from "@creel/shared/image-reference";
+import { RUN_LABEL } from "@creel/shared/stack";
+import { type Command, Option } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { withIds } from "../../compose/changes.ts";
+import { clusterName } from "../../compose/convert/names.ts";
+import { keepAsText } from "../../compose/convert/text.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { environment } from "../../options/key-values.ts";
+import { shellWords } from "../../options/shell-words.ts";
+import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
+import { followSize, forwardInput, resize } from "../container/terminal.ts";
+import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
+import { loadFiles, projectOf } from "./files.ts";
+import { stackFilter } from "./objects.ts";
+import { askForPaths, prepare, sendValues } from "./prepare.ts";
+
+const POLL_MS = 50;
+/** How long a task may be without a node, and how long its end may take to reach the managers. */
+const UNPLACED_MS = 5_000;
+const END_MS = 60_000;
+const ENDED = ["complete", "failed", "rejected", "shutdown", "orphaned"];
+const MAX_NAME = 63;
+
+type RunOptions = CommandOptions & { entrypoint?: string; build?: boolean };
+
+/** `creel stack run` */
+export function run(command: Command, bind: Bind): void {
+  commandOptions(
+    command
+      .argument("<service>", "by its name in the compose file")
+      .argument("[command...]", "default: that of the service"),
+  )
+    .option("--entrypoint <command>", "in place of the service's")
+    .option("--build", "run the service as the files describe it now, not as it was deployed")
+    .addOption(new Option("--rm").hideHelp())
+    .addOption(new Option("--no-deps").hideHelp())
+    .action(bind(runOnce));
+  examples(
+    command,
+    "creel stack run web ./manage.py shell",
+    "creel stack run -T db pg_dump -h db app > app.sql",
+  );
+}
+
+async function runOnce(context: Context, key: string, words: string[], o: RunOptions): Promise<void> {
+  const { client } = context;
+  const spec = oneOff(await specOf(context, key, o), key, words, o);
+  const { ID } = await client.call("POST /services/create", { query: { resolveImage: "never" }, body: spec });
+  const interrupt = new AbortController();
+  const stop = () => interrupt.abort();
+  try {
+    process.once("SIGINT", stop);
+    const task = await waitForTask(context, ID, ["starting", ...ENDED], interrupt.signal).finally(() =>
+      process.off("SIGINT", stop),
+    );
+    if (task.Status.State !== "starting")
+      exitForFailure(context, new Error(task.Status.Err ?? task.Status.Message));
+    await attachAndStart(context, task, hasTerminal(o));
+    const { Status } = await waitForTask(context, ID, ENDED, AbortSignal.timeout(END_MS));
+    const status = Status.ContainerStatus?.ExitCode ?? 0;
+    if (Status.State !== "complete" && (status <= 0 || Status.Err?.includes("): ")))
+      context.warn(Status.Err ?? Status.Message);
+    if (Status.State !== "complete") throw new Exit(status > 0 ? status : 1);
+  } finally {
+    // else the managers remove it, a minute after its end
+    await client.call("DELETE /services/:id", { params: { id: ID } }).catch(() => {});
+  }
+}
+
+/** The service as it is deployed. One that is not, such as that of an inactive profile, as the files describe it. */
+async function specOf(context: Context, key: string, o: RunOptions): Promise<ServiceSpec> {
+  const { client } = context;
+  const stack = await projectOf(context, o);
+  const services = await client.call("GET /services", { query: stackFilter(stack) });
+  const deployed = services.find(({ Spec }) => [clusterName(stack, key), key].includes(Spec.Name));
+  if (deployed && !o.build) return deployed.Spec;
+  const files = loadFiles(context, o, { services: [key] });
+  if (services.length === 0) throw invalid(`stack ${stack} is not deployed: run creel up first`);
+  const paths = await askForPaths(context, stack, files);
+  if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
+  const prepared = await prepare(context, stack, files, [key], paths, { quiet: true, build: o.build });
+  const { Spec, ImageID } = prepared.services[0]!;
+  const container = Spec.TaskTemplate.ContainerSpec;
+  if (ImageID) container.Image = await prepared.lookups.pin("", withoutDigest(container.Image));
+  const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
+  for (const id of prepared.values.keys()) if (!parts.includes(id)) prepared.values.delete(id);
+  await sendValues(context, prepared.values, 0);
+  return withIds(Spec, prepared.objects) as unknown as ServiceSpec;
+}
+
+/** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets no requests. */
+function oneOff(
+  { Name, Labels, TaskTemplate: task }: ServiceSpec,
+  key: string,
+  words: string[],
+  o: RunOptions,
+): ServiceSpec {
+  const { ContainerSpec: container } = task;
+  const kept = Object.entries(Labels ?? {}).filter(
+    ([name]) => name.startsWith("com.docker.stack.") || name === "creel.volumes",
+  );
+  const labels = { ...Object.fromEntries(kept), [RUN_LABEL]: key };
+  const suffix = `-run-${randomBytes(3).toString("hex")}`;
+  const Command = o.entrypoint === undefined ? container.Command : shellWords(o.entrypoint);
+  return {
+    Name: Name.slice(0, MAX_NAME - suffix.length) + suffix,
+    Labels: labels,
+    Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    TaskTemplate: {
+      ...task,
+      RestartPolicy: { Condition: "none" },
+      Networks: task.Networks?.map((network) => ({ ...network, Aliases: [] })),
+      ContainerSpec: {
+        ...container,
+        Labels: labels,
+        Hostname: "",
+        Command,
+        Args: words.length > 0 || o.entrypoint !== undefined ? words : container.Args,
+        Env: [...(container.Env ?? []), ...(environment(o.env) ?? []).map(keepAsText)],
+        User: o.user ?? container.User,
+        Dir: o.workdir ?? container.Dir,
+        TTY: hasTerminal(o),
+        OpenStdin: true,
+        Healthcheck: { Test: ["NONE"] },
+        RunOptions: {
+          ...container.RunOptions,
+          StartedByClient: true,
+          ...(o.entrypoint === "" && { ClearEntrypoint: true }),
+        },
+      },
+    },
+  };
+}
+
+async function waitForTask(
+  { client }: Context,
+  service: string,
+  states: string[],
+  signal: AbortSignal,
+): Promise<Task> {
+  for (const start = Date.now(); ; await delay(POLL_MS, undefined, { signal })) {
+    const tasks = await client.call("GET /tasks", {
+      query: { filters: JSON.stringify({ service: [service] }) },
+    });
+    const task = tasks.find(({ Status }) => states.includes(Status.State));
+    if (task) return task;
+    const unplaced = tasks.find(({ Status }) => Status.State === "pending" && Status.Err);
+    if (unplaced && Date.now() - start > UNPLACED_MS) throw invalid(unplaced.Status.Err!);
+  }
+}
+
+/** Resolves at the end of the container's output. */
+async function attachAndStart(context: Context, task: Task, tty: boolean): Promise<void> {
+  const client = context.client.ofTask(task.ID);
+  const params = { id: task.Status.ContainerStatus!.ContainerID };
+  const query = { stream: true, stdin: true, stdout: true, stderr: true };
+  const { socket, head } = await client.upgrade("POST /containers/:id/attach", { params, query });
+  const input = forwardInput(socket, tty);
+  const output = copyOutput(socket, head, tty).catch(ignoreDisconnect);
+  output.catch(() => {});
+  const stop = tty ? followSize(client, "containers", params.id) : forwardSignals(client, params.id);
+  try {
+    await client
+      .call("POST /containers/:id/start", { params })
+      .catch((error: unknown) => exitForFailure(context, error));
+    if (tty) await resize(client, "containers", params.id);
+    await output;
+  } finally {
+    input.restore();
+    stop();
+    socket.destroy();
+  }
+}

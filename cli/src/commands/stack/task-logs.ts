@@ -1,0 +1,32 @@
+import { Writable } from "node:stream";
+import type { Context } from "../../context.ts";
+import { demultiplex } from "../../rest/frames.ts";
+
+const LINES = 20;
+const TIMEOUT_MS = 10_000;
+
+/** The last lines of a task's log under a heading; none if it has written nothing, or its node does not answer. */
+export async function lastLogLines({ client }: Context, id: string, name: string): Promise<string[]> {
+  let text = "";
+  const sink = new Writable({
+    write(chunk, _, done) {
+      text += chunk;
+      done();
+    },
+  });
+  try {
+    const query = { stdout: true, stderr: true, tail: `${LINES}` };
+    const stream = await client.open("GET /tasks/:id/logs", {
+      params: { id },
+      query,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
+    if (stream.headers["content-type"] === "application/vnd.docker.raw-stream")
+      for await (const chunk of stream) text += chunk;
+    else await demultiplex(stream, sink, sink);
+  } catch {
+    // the cause of the failure is shown without them
+  }
+  const lines = text.trimEnd().split(/\r?\n/).slice(-LINES);
+  return text.trim() === "" ? [] : [`The last lines of ${name}:`, ...lines.map((line) => `  | ${line}`)];
+}

@@ -1,0 +1,106 @@
+import type { DeployBody, StackService } from "@creel/shared/api/stacks";
+import { dependenciesOf } from "../dependencies.ts";
+import type { LoadedStack } from "../load.ts";
+import type { Model } from "../model.ts";
+import type { Place } from "../paths.ts";
+import { originOf } from "../problems.ts";
+import { conditionsOn, useJobMode } from "./jobs.ts";
+import { clusterName } from "./names.ts";
+import { useKeysOfOneMachine } from "./one-machine.ts";
+import { usePlaces, type Values } from "./places.ts";
+import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
+
+const CONDITIONS = {
+  service_started: "started",
+  service_healthy: "healthy",
+  service_completed_successfully: "completed",
+} as const;
+
+/** A service of a deployment, with its key in the compose file. */
+export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: StackServiceSpec };
+
+/** Adds what a compose file means beyond `docker stack` to the specs of these services. */
+export function deployedServices(
+  specs: StackSpecs,
+  { model, positions }: LoadedStack,
+  keys: string[],
+  places: ReadonlyMap<string, Place>,
+  values: Values,
+): DeployedService[] {
+  return keys.map((key) => {
+    const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
+    useKeysOfOneMachine(Spec, key, model, specs.name);
+    const isJob = useJobMode(Spec, key, model);
+    usePlaces(Spec, places, values);
+    if (isJob === "no" && mayOverlap(Spec, key, model)) {
+      Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };
+      Spec.RollbackConfig ??= Spec.UpdateConfig;
+    }
+    const DependsOn = [...dependenciesOf(model.services[key]!, model.services)].map(
+      ([other, { condition, restart }]) => ({
+        Service: clusterName(specs.name, other),
+        Condition: CONDITIONS[condition ?? "service_started"],
+        Restart: restart ?? false,
+      }),
+    );
+    return {
+      key,
+      Spec,
+      DependsOn,
+      Origin: originOf(`services.${key}`, positions),
+      MayKeepRunning: isJob === "maybe",
+    };
+  });
+}
+
+/** Whether a new task starts before the old one stops: for servers that are only built, and have nothing that two would fight for. */
+function mayOverlap(
+  { TaskTemplate: { ContainerSpec }, UpdateConfig }: StackServiceSpec,
+  key: string,
+  model: Model,
+): boolean {
+  const { image, ports = [], expose = [], network_mode, labels, deploy } = model.services[key]!;
+  const hasRoute = Object.keys({ ...labels, ...deploy?.labels }).some((label) =>
+    label.startsWith("creel.http."),
+  );
+  const isServer = ports.length + expose.length + conditionsOn(key, model).length > 0 || hasRoute;
+  const writes =
+    ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) || ContainerSpec.Devices;
+  const isExclusive =
+    writes ||
+    network_mode ||
+    deploy?.placement?.max_replicas_per_node ||
+    ports.some(({ mode }) => mode === "host");
+  return !image && !UpdateConfig && isServer && !isExclusive;
+}
+
+/** The objects that these services need. Of a whole stack, all secrets and configs are created, also unused ones. */
+export function deployBody(
+  specs: StackSpecs,
+  services: DeployedService[],
+  values: Values,
+  isPartial: boolean,
+): DeployBody {
+  const tasks = services.map(({ Spec }) => Spec.TaskTemplate);
+  const networks = new Set(tasks.flatMap(({ Networks }) => Networks.map(({ Target }) => Target)));
+  const usedBy = (all: StackServiceSpec[], name: string) =>
+    all.some(
+      ({
+        TaskTemplate: {
+          ContainerSpec: { Secrets = [], Configs = [] },
+        },
+      }) => [...Secrets, ...Configs].some((use) => (use.SecretName ?? use.ConfigName) === name),
+    );
+  const chosen = services.map(({ Spec }) => Spec);
+  const files = (all: FileSpec[]) =>
+    all
+      .filter(({ Name }) => !isPartial || usedBy(chosen, Name) || !usedBy(specs.services, Name))
+      .map(({ Data, ...spec }) => ({ ...spec, Value: values.add(Buffer.from(Data ?? "", "base64")) }));
+  return {
+    Networks: specs.networks.filter(({ Name }) => networks.has(Name)),
+    Secrets: files(specs.secrets),
+    Configs: files(specs.configs),
+    Services: services.map(({ key: _, ...service }) => service as StackService),
+    Partial: isPartial,
+  };
+}

@@ -1,0 +1,93 @@
+// The keys of compose files that are meant for one machine, and that `docker stack` ignores.
+import type { RunOptions } from "@creel/shared/api/task-options";
+import { joinedBy } from "../dependencies.ts";
+import type { Model, Service } from "../model.ts";
+import { bytes } from "../read/values.ts";
+import { clusterName } from "./names.ts";
+import type { StackServiceSpec } from "./specs.ts";
+
+/** The keys that need managers which carry deployments through. */
+export const NEWER_KEYS = [
+  "build",
+  "cgroup",
+  "cgroup_parent",
+  "container_name",
+  "cpu_shares",
+  "cpuset",
+  "depends_on",
+  "device_cgroup_rules",
+  "domainname",
+  "links",
+  "mem_reservation",
+  "mem_swappiness",
+  "memswap_limit",
+  "network_mode",
+  "oom_kill_disable",
+  "runtime",
+  "userns_mode",
+  "uts",
+  "volumes_from",
+];
+
+/** Gives the spec of the service `key` the meaning of these keys in a cluster. */
+export function useKeysOfOneMachine(
+  spec: StackServiceSpec,
+  key: string,
+  { services }: Model,
+  stack: string,
+): void {
+  const service = services[key]!;
+  const task = spec.TaskTemplate;
+  const joined = new Map(
+    joinedBy(service, services).map(([kind, other]) => [kind, clusterName(stack, other)]),
+  );
+  const options = runOptionsOf(service, joined);
+  if (Object.keys(options).length > 0) task.ContainerSpec.RunOptions = options;
+  const isJoined = Object.values(services).some((other) =>
+    joinedBy(other, services).some(([kind, name]) => kind === "ipc" && name === key),
+  );
+  if (isJoined && task.ContainerSpec.IpcMode !== "host") task.ContainerSpec.IpcMode = "shareable";
+
+  const linkNames = Object.values(services)
+    .flatMap(({ links = [] }) => links.map((link) => link.split(":")))
+    .flatMap(([name, alias]) => (name === key && alias ? alias : []));
+  const names = [...(service.container_name ? [service.container_name] : []), ...linkNames];
+  for (const network of task.Networks)
+    network.Aliases = [
+      ...network.Aliases!,
+      ...new Set(names.filter((name) => !network.Aliases!.includes(name))),
+    ];
+  if (service.network_mode === "host" || options.NoNetwork || options.NetworkOf) {
+    // as with docker compose, ports are not published
+    task.Networks = service.network_mode === "host" ? [{ Target: "host" }] : [];
+    spec.EndpointSpec = { Mode: "", Ports: [] };
+  }
+}
+
+function runOptionsOf(service: Service, joined: Map<string, string>): RunOptions {
+  const size = (text: string | undefined) =>
+    text === undefined ? undefined : text === "-1" ? -1 : bytes(text) || undefined;
+  const { entrypoint } = service;
+  const options: RunOptions = {
+    CpuShares: service.cpu_shares || undefined,
+    CpusetCpus: service.cpuset,
+    MemoryReservation: size(service.mem_reservation),
+    MemorySwap: size(service.memswap_limit),
+    MemorySwappiness: service.mem_swappiness,
+    OomKillDisable: service.oom_kill_disable,
+    BlkioWeight: service.blkio_config?.weight,
+    DeviceCgroupRules: service.device_cgroup_rules,
+    Domainname: service.domainname,
+    UtsMode: service.uts,
+    CgroupnsMode: service.cgroup,
+    CgroupParent: service.cgroup_parent,
+    UsernsMode: service.userns_mode === "host" ? "host" : undefined,
+    Runtime: service.runtime === "runc" ? undefined : service.runtime,
+    ClearEntrypoint: entrypoint?.length === 0,
+    NoNetwork: service.network_mode === "none",
+    NetworkOf: joined.get("network_mode"),
+    PidOf: joined.get("pid"),
+    IpcOf: joined.get("ipc"),
+  };
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value || value === 0));
+}

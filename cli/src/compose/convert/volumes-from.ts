@@ -1,0 +1,39 @@
+import { volumesSource } from "../dependencies.ts";
+import type { Model, Mount } from "../model.ts";
+
+/**
+ * Gives services the mounts of those in their `volumes_from`. Volumes without a name get one, so that they are shared, and their
+ * users run on one node. `imageVolumes`: the VOLUME paths of a service's image.
+ */
+export function shareVolumes(model: Model, imageVolumes: (service: string) => string[]): void {
+  const { services } = model;
+  const done = new Set<string>();
+  const take = (key: string) => {
+    const service = services[key]!;
+    if (done.has(key)) return;
+    done.add(key);
+    for (const entry of service.volumes_from ?? []) {
+      const { service: other, readOnly } = volumesSource(entry, services);
+      take(other!);
+      const isFree = ({ target }: Mount) => !service.volumes?.some((own) => own.target === target);
+      const shared = named(other!)
+        .filter(isFree)
+        .map((mount) => (readOnly ? { ...mount, read_only: true } : mount));
+      service.volumes = [...(service.volumes ?? []), ...shared];
+    }
+  };
+  const named = (key: string): Mount[] => {
+    const own = services[key]!.volumes ?? [];
+    const ofImage = imageVolumes(key).filter((path) => !own.some(({ target }) => target === path));
+    services[key]!.volumes = [...own, ...ofImage.map((target): Mount => ({ type: "volume", target }))].map(
+      (mount) => {
+        if (mount.type !== "volume" || mount.source !== undefined) return mount;
+        const source = `${key}${mount.target.replace(/[^a-zA-Z0-9.]+/g, "-")}`;
+        model.volumes[source] ??= {};
+        return { ...mount, source };
+      },
+    );
+    return services[key]!.volumes!.filter(({ type }) => type !== "tmpfs");
+  };
+  for (const key of Object.keys(services)) take(key);
+}

@@ -1,0 +1,273 @@
+import { basename, dirname, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { readText } from "@creel/shared/text";
+import { parseEnvFile } from "./env-file.ts";
+import { type Environment, fileErrorText } from "./environment.ts";
+import { resolveExtends, type ServiceFile } from "./extends.ts";
+import { mergeModels, withoutPath } from "./merge.ts";
+import type { Include, Model, Service } from "./model.ts";
+import type { Problems, SourcePosition } from "./problems.ts";
+import { composeFile } from "./read/file.ts";
+import { isText, Scope } from "./read/schema.ts";
+import { expand, type Lookup, substitute } from "./variables.ts";
+import type { Node } from "./yaml/node.ts";
+import { parseYaml } from "./yaml/parse.ts";
+import { takeTags } from "./yaml/tags.ts";
+
+const MAX_FILES = 200;
+const KINDS = ["services", "networks", "volumes", "secrets", "configs"] as const;
+
+/** What all files of a stack share while they are read. */
+export interface Sources {
+  environment: Environment;
+  problems: Problems;
+  /** Do not substitute variables. */
+  raw: boolean;
+  positions: Map<string, SourcePosition>;
+  /** The paths that were written relative to a file or to the home folder, each as it was written. */
+  localPaths: Map<string, string>;
+  /** The files read so far. */
+  count: number;
+}
+
+interface ProjectFiles {
+  paths: string[];
+  /** Default: that of the first file. */
+  folder?: string | undefined;
+  /** Default: `.env` in the folder, if it exists. */
+  envFiles?: string[] | undefined;
+  name?: string | undefined;
+}
+
+interface LoadedFile extends ServiceFile {
+  model: Partial<Model>;
+  cleared: string[][];
+}
+
+/** A name without the characters that a stack's cannot have. */
+export function normalName(name: string): string {
+  return name
+    .toLowerCase()
+    .replace(/[^a-z0-9_-]/g, "")
+    .replace(/^[_-]+/, "");
+}
+
+/** Compose files that are merged, with their folder and variables: those of the command line, or those of one `include`. */
+export class Project {
+  readonly folder: string;
+  readonly #sources: Sources;
+  readonly #paths: string[];
+  readonly #parent: Project | undefined;
+  readonly #variables = new Map<string, string | null>();
+  readonly #extendedFiles = new Map<string, LoadedFile | undefined>();
+  /** The project of each service that was included. */
+  readonly #owners = new Map<string, Project>();
+  readonly #givenName: string | undefined;
+  #name: string;
+
+  constructor(sources: Sources, { paths, folder, envFiles, name }: ProjectFiles, parent?: Project) {
+    const { environment } = sources;
+    const first = paths[0] ?? "compose.yaml";
+    this.#sources = sources;
+    this.#paths = paths;
+    this.#parent = parent;
+    this.folder =
+      folder ?? (first === "-" ? environment.folder : dirname(resolve(environment.folder, first)));
+    this.#givenName = name;
+    this.#name = normalName(basename(this.folder));
+    const known: Lookup = (key) => this.fromEnvironment(key) ?? this.fromEnvFile(key);
+    for (const path of envFiles ?? [resolve(this.folder, ".env")])
+      for (const [key, value] of this.#readKeyValues("", path, envFiles !== undefined, known))
+        this.#variables.set(key, value);
+  }
+
+  /** A variable as the files see it. */
+  readonly lookup: Lookup = (name) => {
+    if (name !== "COMPOSE_PROJECT_NAME") return this.fromEnvironment(name) ?? this.fromEnvFile(name);
+    return this.#givenName ?? (this.fromEnvironment(name) || this.fromEnvFile(name) || this.#name);
+  };
+
+  fromEnvironment(name: string): string | undefined {
+    return this.#parent ? this.#parent.lookup(name) : this.#sources.environment.env[name];
+  }
+
+  fromEnvFile(name: string): string | undefined {
+    return this.#variables.get(name) ?? undefined;
+  }
+
+  /** Reads and merges the files, with what they include. */
+  read(position?: SourcePosition): Partial<Model> {
+    const { problems, positions } = this.#sources;
+    let model: Partial<Model> = {};
+    for (const path of this.#paths) {
+      const file = this.#readFile(path, this.folder, position);
+      if (file === undefined) continue;
+      const { include = [], ...own } = file.model;
+      for (const [i, each] of include.entries())
+        model = this.#withIncluded(model, each, file.positions.get(`include[${i}]`));
+      const included = Object.fromEntries(
+        [...this.#owners.keys()].flatMap((name) =>
+          model.services?.[name] ? [[name, model.services[name]]] : [],
+        ),
+      );
+      const open = (other: string, at: SourcePosition | undefined) => this.#extendedFile(other, at);
+      const services = resolveExtends(file, open, problems, included);
+      for (const cleared of file.cleared) model = withoutPath(model, cleared);
+      model = mergeModels(model, { ...own, services });
+      for (const [key, at] of file.positions) positions.set(key, at);
+    }
+    return model;
+  }
+
+  /** The services with the values of their `env_file` and `label_file`, and of variables without a value. */
+  withEnvFiles(services: Record<string, Service>): Record<string, Service> {
+    return Object.fromEntries(
+      Object.entries(services).map(([name, each]) => [
+        name,
+        (this.#owners.get(name) ?? this).#withEnvFiles(name, each),
+      ]),
+    );
+  }
+
+  #withIncluded(
+    model: Partial<Model>,
+    { path, project_directory, env_file }: Include,
+    position: SourcePosition | undefined,
+  ): Partial<Model> {
+    const { problems, environment } = this.#sources;
+    for (let outer: Project | undefined = this; outer; outer = outer.#parent) {
+      const again = outer.#paths.find((each) => path.includes(resolve(environment.folder, each)));
+      if (again === undefined) continue;
+      problems.add(position, "include", `${again} includes itself`);
+      return model;
+    }
+    const project = new Project(
+      this.#sources,
+      { paths: path, folder: project_directory, envFiles: env_file },
+      this,
+    );
+    const other = project.read(position);
+    for (const name of Object.keys(other.services ?? {}))
+      this.#owners.set(name, project.#owners.get(name) ?? project);
+    for (const [name, service] of Object.entries(other.services ?? {})) {
+      if (service.build) service.build.context ??= project.folder;
+      if (model.services?.[name] && !isDeepStrictEqual(model.services[name], service))
+        problems.add(
+          position,
+          "include",
+          `${path[0]} has a service ${name}, as another file has`,
+          "rename one of them",
+        );
+    }
+    return mergeModels(model, Object.fromEntries(KINDS.map((kind) => [kind, other[kind] ?? {}])));
+  }
+
+  #extendedFile(path: string, position: SourcePosition | undefined): LoadedFile | undefined {
+    if (!this.#extendedFiles.has(path))
+      this.#extendedFiles.set(path, this.#readFile(path, dirname(path), position, false));
+    return this.#extendedFiles.get(path);
+  }
+
+  /** `folder`: the base of relative paths in the file. */
+  #readFile(
+    path: string,
+    folder: string,
+    position: SourcePosition | undefined,
+    hasName = true,
+  ): LoadedFile | undefined {
+    const { problems, environment, raw, localPaths } = this.#sources;
+    if (++this.#sources.count > MAX_FILES)
+      return problems.add(position, "", `a stack can have at most ${MAX_FILES} compose files`);
+    const text = this.#readText(path, position);
+    const root = text === undefined ? undefined : parseYaml(path, text, problems);
+    if (root === undefined) return undefined;
+    if (root.kind !== "dict")
+      return problems.add(root.position, "", "a compose file must be a mapping with the key services");
+    if (hasName) this.#takeName(root.entries.get("name")?.node);
+    const { node, cleared } = takeTags(root);
+    const scope = new Scope(problems, {
+      folder,
+      home: environment.env.HOME ?? environment.env.USERPROFILE,
+      localPaths,
+    });
+    const model = composeFile(raw ? node : substitute(node, this.lookup, problems), scope) ?? {};
+    return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
+  }
+
+  #takeName(node: Node | undefined): void {
+    const name = node && isText(node) ? expand(node.value, this.lookup, () => {}) : "";
+    if (typeof name === "string" && name !== "") this.#name = normalName(name);
+  }
+
+  #readText(path: string, position: SourcePosition | undefined): string | undefined {
+    const { environment, problems } = this.#sources;
+    try {
+      return this.#decode(path, environment.read(path === "-" ? path : resolve(environment.folder, path)));
+    } catch (error) {
+      return problems.add(position, "", `cannot read ${path}: ${fileErrorText(error)}`);
+    }
+  }
+
+  #decode(file: string, data: Buffer): string | undefined {
+    const found = readText(data);
+    if ("text" in found) return found.text;
+    const { message, ...position } = found.problem;
+    return this.#sources.problems.add({ file, ...position }, "", message);
+  }
+
+  #withEnvFiles(name: string, service: Service): Service {
+    const { env_file, label_file, profiles: _, ...rest } = service;
+    const result: Service = rest;
+    const filled = (values: Record<string, string | null>) =>
+      Object.fromEntries(
+        Object.entries(values).map(([key, value]) => [key, value ?? this.lookup(key) ?? null]),
+      );
+    const environment: Record<string, string | null> = {};
+    const known: Lookup = (key) => this.lookup(key) ?? environment[key] ?? undefined;
+    for (const { path, required = true, format } of env_file ?? [])
+      Object.assign(
+        environment,
+        Object.fromEntries(this.#readKeyValues(`services.${name}.env_file`, path, required, known, format)),
+      );
+    Object.assign(environment, service.environment);
+    if (Object.keys(environment).length > 0) result.environment = filled(environment);
+    const labels = (label_file ?? []).flatMap((path) => [
+      ...this.#readKeyValues(`services.${name}.label_file`, path, true, this.lookup),
+    ]);
+    if (label_file)
+      result.labels = {
+        ...Object.fromEntries(labels.map(([key, value]) => [key, value ?? ""])),
+        ...service.labels,
+      };
+    if (service.build?.args) result.build = { ...service.build, args: filled(service.build.args) };
+    return result;
+  }
+
+  #readKeyValues(
+    key: string,
+    path: string,
+    isRequired: boolean,
+    lookup: Lookup,
+    format?: string,
+  ): Map<string, string | null> {
+    const { environment, problems, positions } = this.#sources;
+    try {
+      const text = this.#decode(path, environment.read(path)) ?? "";
+      return format === "raw" ? rawValues(text) : parseEnvFile(path, text, lookup, problems);
+    } catch (error) {
+      const { code = "" } = error as NodeJS.ErrnoException;
+      if (isRequired || !["ENOENT", "ENOTDIR", "EISDIR"].includes(code))
+        problems.add(positions.get(key), key, `cannot read ${path}: ${fileErrorText(error)}`);
+      return new Map();
+    }
+  }
+}
+
+/** Lines of `NAME=value` in which quotes and dollar signs mean nothing. */
+function rawValues(text: string): Map<string, string | null> {
+  const lines = text
+    .split(/\r?\n/)
+    .map((line) => line.trimStart())
+    .filter((line) => line !== "" && !line.startsWith("#"));
+  return new Map(lines.map((line) => line.split(/=(.*)/s)).map(([name, value]) => [name!, value ?? null]));
+}

@@ -1,0 +1,41 @@
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { joinedServices, MAX_SENT_BYTES, sentParts } from "@creel/shared/stack";
+import { type StoreView, stackOf } from "../store/mod.ts";
+import { invalid } from "./validation.ts";
+
+/** The options of `docker run` that give a container access to its node. */
+export function optionsWithHostAccess(options: RunOptions | undefined): string[] {
+  if (!options) return [];
+  return [
+    ...options.deviceCgroupRules.map((rule) => `device-cgroup-rule ${rule}`),
+    ...(options.utsMode ? [`uts=${options.utsMode}`] : []),
+    ...(options.cgroupnsMode === "host" ? ["cgroupns=host"] : []),
+    ...(options.usernsMode ? [`userns=${options.usernsMode}`] : []),
+    ...(options.cgroupParent ? [`cgroup-parent=${options.cgroupParent}`] : []),
+    ...(options.runtime ? [`runtime=${options.runtime}`] : []),
+  ];
+}
+
+/** Refuses sent files that are not stored, and files and namespaces of another stack. */
+export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {
+  const container = spec.task?.container;
+  const stack = stackOf({ spec });
+  for (const name of joinedServices(container)) {
+    const other = view.serviceByName(name);
+    if (!other || stackOf(other) !== stack || name === spec.name)
+      throw invalid(
+        `service ${spec.name} cannot share namespaces with ${name}: its stack has no other service of that name`,
+      );
+  }
+  for (const { source, target, parts } of container?.sent?.files ?? []) {
+    if (!target.startsWith("/")) throw invalid(`the target of ${source} must be an absolute path: ${target}`);
+    if (!parts.every((id) => id.startsWith(`${stack}/`) && view.of(STACK_VALUES).get(id)))
+      throw invalid(`the managers do not have the files of ${source}: send them with creel up`);
+  }
+  const bytes = sentParts(container).reduce((sum, id) => sum + view.of(STACK_VALUES).get(id)!.data.length, 0);
+  // names and modes come on top of the limit, and a folder may be mounted twice
+  if (bytes > 2 * MAX_SENT_BYTES)
+    throw invalid(`the files that are sent with service ${spec.name} have ${bytes} bytes: that is too much`);
+}

@@ -1,0 +1,32 @@
+import { DEPLOYING, levelOf } from "@creel/shared/features";
+import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isDown, type StoreView } from "../store/mod.ts";
+import { nodeAddress } from "./addresses.ts";
+
+const TIMEOUT_MS = 10_000;
+
+/** Which of the paths each node has, by its id. Nodes that are down, do not answer or cannot tell are missing. */
+export async function findPaths(
+  view: StoreView,
+  peers: NodeConnector,
+  paths: string[],
+): Promise<Map<string, string[]>> {
+  const nodes = view
+    .nodes()
+    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level);
+  const answers = await Promise.all(
+    nodes.map(async (node) => {
+      const peer = peers.open<NodeStacksServer>(
+        NodeStacksService,
+        nodeAddress(node),
+        { nodeId: node.id },
+        TIMEOUT_MS,
+      );
+      const answer = await peer.calls.findPaths({ paths }).catch(() => undefined);
+      peer.close();
+      return answer ? [[node.id, answer.paths] as const] : [];
+    }),
+  );
+  return new Map(answers.flat());
+}

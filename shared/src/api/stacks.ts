@@ -1,0 +1,167 @@
+import { NetworkCreateSchema } from "./networks.ts";
+import type { PlanResponse } from "./plan.ts";
+import { maybe, Nanos, type Static, Type } from "./schema.ts";
+import { DataSpecSchema } from "./secrets.ts";
+import { ServiceSpecSchema } from "./service-spec.ts";
+
+const Text = maybe(Type.String({ maxLength: 4_096 }));
+const Flag = maybe(Type.Boolean());
+/** With `Data`, or with the id of one of the stack's values. */
+const FileSchema = Type.Object({ ...DataSpecSchema.fields, Value: Text });
+
+const DependencySchema = Type.Object({
+  Service: Type.String(),
+  Condition: Type.Union([Type.Literal("started"), Type.Literal("healthy"), Type.Literal("completed")]),
+  /** The dependent's tasks are replaced when that service changes. */
+  Restart: Flag,
+});
+
+const StackServiceSchema = Type.Object({
+  /** It names networks, secrets and configs by name. */
+  Spec: ServiceSpecSchema,
+  DependsOn: maybe(Type.Array(DependencySchema)),
+  /** File and line, for errors. */
+  Origin: Text,
+  /** The image that this manager has just built for the service. */
+  ImageID: Text,
+  /** As in the header X-Registry-Auth. */
+  RegistryAuth: maybe(Type.String()),
+  /** A job that may turn out to be a server: it is waited for only for a minute. */
+  MayKeepRunning: Flag,
+});
+/** A service in the body of a deployment. */
+export type StackService = Static<typeof StackServiceSchema>;
+
+const common = {
+  /** Who deploys, unless the connection says so. */
+  Author: maybe(Type.String({ maxLength: 200 })),
+  /** How long a service may be without progress; 0: for ever. */
+  Timeout: Nanos,
+};
+
+/** The body of POST /creel/stacks/{name}/deploy and /plan. Each object has the stack's label. */
+export const DeploySchema = Type.Object({
+  Networks: maybe(Type.Array(NetworkCreateSchema)),
+  Secrets: maybe(Type.Array(FileSchema)),
+  Configs: maybe(Type.Array(FileSchema)),
+  Services: Type.Array(StackServiceSchema),
+  /** Base 64. The id of each is STACK/SHA256 of its data. */
+  Values: maybe(Type.Array(Type.String())),
+  /** Removes the stack's other services. */
+  Prune: Flag,
+  /** These are only some of the stack's services. */
+  Partial: Flag,
+  ...common,
+});
+/** All that a deployment consists of. */
+export type DeployBody = Static<typeof DeploySchema>;
+
+/** The body of POST /creel/stacks/{name}/rollback. */
+export const RollbackSchema = Type.Object({
+  /** The number of the deployment to restore; absent: the one before the current one. */
+  To: maybe(Type.Integer({ minimum: 1 })),
+  /** Leaves jobs as they are. */
+  SkipJobs: Flag,
+  ...common,
+});
+
+/** The body of POST /creel/stacks/{name}/values. */
+export const StackValueSchema = Type.Object({ Data: Type.String() });
+
+/** The body of POST /creel/stacks/{name}/paths. */
+export const PathsSchema = Type.Object({ Paths: Type.Array(Type.String({ maxLength: 4_096 })) });
+
+/** What a client has to know of the nodes before it deploys. */
+export interface StackPaths {
+  /** `Paths`: those of the request that the node has; absent if it cannot tell. Only administrators are told of any. */
+  Nodes: { ID: string; Hostname: string; Paths?: string[] }[];
+  /** The volumes of any node whose names begin with the stack's. */
+  Volumes: string[];
+  /** The managers whose release cannot carry a deployment through. */
+  OutdatedManagers: string[];
+}
+
+/** One thing that a deployment changes. */
+export interface StackChange {
+  Kind: "network" | "secret" | "config" | "service";
+  Name: string;
+  /** Of a service that is updated. */
+  ID?: string;
+  /** `replace`: a service is removed and created again, since it becomes a job or stops being one. */
+  Action: "create" | "update" | "replace" | "remove";
+  /** What differs: fields, the image, files, secrets and configs. */
+  Details: string[];
+}
+
+/** What a deployment does with one service. */
+export interface DeploymentStep {
+  Service: string;
+  /** `waiting`: for its dependencies. `due`: it is about to get its spec. `undone`: it has got its earlier spec back. */
+  State: "waiting" | "due" | "running" | "done" | "failed" | "skipped" | "undone";
+  /** Whether the deployment changes the service. */
+  Changes: boolean;
+  /** The services that it depends on. */
+  DependsOn: string[];
+  Error?: string;
+  /** The task that has failed. */
+  TaskID?: string;
+  Note?: string;
+}
+
+/** A deployment of a stack. Times are RFC 3339. */
+export interface Deployment {
+  Stack: string;
+  Number: number;
+  Author: string;
+  /** The number of the deployment that this one restores. */
+  RollbackTo?: number;
+  State: "queued" | "running" | "completed" | "failed";
+  /** The number of the earlier deployment that this one waits for. */
+  Behind?: number;
+  CreatedAt: string;
+  EndedAt?: string;
+  Changes: StackChange[];
+  Steps: DeploymentStep[];
+  /** Why it has failed, with file and line. */
+  Error?: string;
+  Warnings: string[];
+}
+
+/** The answer to a deployment or rollback. */
+export interface DeployResponse {
+  Deployment: Deployment;
+  /** False if this is the last deployment, which does or did the same. */
+  New: boolean;
+  Warnings: string[];
+}
+
+/** What a deployment would do. */
+export interface StackPlan extends PlanResponse {
+  Changes: StackChange[];
+}
+
+/** The routes of stacks. */
+export interface StackRoutes {
+  /** Starts a deployment, which the managers carry through. */
+  "POST /creel/stacks/:name/deploy": { body: DeployBody; response: DeployResponse };
+  /** Shows what that would do. */
+  "POST /creel/stacks/:name/plan": { body: DeployBody; response: StackPlan };
+  /** Starts a deployment that restores an earlier one. */
+  "POST /creel/stacks/:name/rollback": { body: Static<typeof RollbackSchema>; response: DeployResponse };
+  /** Stores a value that does not fit into the request of a deployment. It waits for that for ten minutes. */
+  "POST /creel/stacks/:name/values": {
+    body: Static<typeof StackValueSchema>;
+    response: { ID: string };
+    status: 201;
+  };
+  /** Tells which nodes have these paths. */
+  "POST /creel/stacks/:name/paths": { body: Static<typeof PathsSchema>; response: StackPaths };
+  /** Returns one deployment. */
+  "GET /creel/stacks/:name/deployments/:number": { response: Deployment };
+  /** Ends a stack's deployments, and removes its history. Its objects stay. */
+  "DELETE /creel/stacks/:name": { status: 204 };
+  /** Lists the deployments of all stacks, or of one; the newest first. */
+  "GET /creel/deployments": { query: { stack?: string }; response: Deployment[] };
+  /** Makes the connection one to a TCP port within a running container. */
+  "POST /creel/containers/:id/forward": { query: { port: number }; status: 101 };
+}

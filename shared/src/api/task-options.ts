@@ -1,0 +1,46 @@
+import { type Static, Type } from "./schema.ts";
+
+const Text = Type.Optional(Type.String());
+const Flag = Type.Optional(Type.Boolean());
+const integer = (minimum: number, maximum?: number) => Type.Optional(Type.Integer({ minimum, maximum }));
+
+/** Options of `docker run` that Docker's services lack. They have the names and meanings of Docker's HostConfig. */
+export const RunOptionsSchema = Type.Object({
+  CpuShares: integer(0),
+  CpusetCpus: Text,
+  MemoryReservation: integer(0),
+  MemorySwap: integer(-1),
+  MemorySwappiness: integer(0, 100),
+  OomKillDisable: Flag,
+  BlkioWeight: integer(0, 1000),
+  DeviceCgroupRules: Type.Optional(Type.Array(Type.String())),
+  Domainname: Text,
+  UtsMode: Text,
+  CgroupnsMode: Text,
+  CgroupParent: Text,
+  UsernsMode: Text,
+  Runtime: Text,
+  /** The image's entrypoint is not used. */
+  ClearEntrypoint: Flag,
+  NoNetwork: Flag,
+  /** A service of the same stack: the task runs beside one of its tasks, shares its network, and ends with it. */
+  NetworkOf: Text,
+  PidOf: Text,
+  IpcOf: Text,
+  /** The node creates the container; a client attaches to it and starts it. */
+  StartedByClient: Flag,
+});
+/** The field `RunOptions` of a service's container. */
+export type RunOptions = Static<typeof RunOptionsSchema>;
+
+/** A file or folder that was sent with a stack. If a volume is mounted at its target, it is kept there. */
+export const SentFilesSchema = Type.Object({
+  /** As the compose file names it. */
+  Source: Type.String(),
+  Target: Type.String(),
+  /** The ids of the stack's values that make up its FileTree (proto/creel/cluster/v1/task_options.proto). */
+  Parts: Type.Array(Type.String()),
+  ReadOnly: Flag,
+});
+/** An item of the field `SentFiles` of a service's container. */
+export type SentFiles = Static<typeof SentFilesSchema>;

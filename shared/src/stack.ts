@@ -1,0 +1,37 @@
+// What clients, managers and workers agree on about stacks.
+import type { ContainerSpec } from "./gen/creel/cluster/v1/objects.ts";
+
+/** The label with the stack of a service, container, network, volume, secret or config. */
+export const STACK_LABEL = "com.docker.stack.namespace";
+/** The label of a job that `creel stack run` has made; its value is the service that the job is a copy of. */
+export const RUN_LABEL = "creel.run";
+/** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
+export const STARTING_LABEL = "creel.dns.starting";
+
+/** The valid names of stacks. */
+export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
+/** The largest value that the managers store for a stack in one piece. */
+export const MAX_VALUE_BYTES = 4 << 20;
+/** The limit for all files that are sent with a stack: each manager has them in memory, for each deployment that differs. */
+export const MAX_SENT_BYTES = 16 << 20;
+/** The limit for their number. */
+export const MAX_SENT_FILES = 10_000;
+/** Where sent files are in the volume that keeps them. The list of those that were sent is beside it, out of the tasks' reach. */
+export const SENT_SUBPATH = "content";
+
+/** The ids of the values with a task's sent files. */
+export function sentParts(container: ContainerSpec | undefined): string[] {
+  return container?.sent?.files.flatMap(({ parts }) => parts) ?? [];
+}
+
+/** The services with whose tasks a task shares namespaces. */
+export function joinedServices(container: ContainerSpec | undefined): string[] {
+  const { networkOf, pidOf, ipcOf } = container?.runOptions ?? {};
+  return [...new Set([networkOf, pidOf, ipcOf])].filter((name): name is string => Boolean(name));
+}
+
+/** The DNS domain in which a stack's services have their names once more. Its tasks look there first. */
+export function stackDomain(stack: string): string {
+  return `${stack}.stack`;
+}

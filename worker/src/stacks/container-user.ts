@@ -1,0 +1,50 @@
+import { connect } from "node:net";
+import { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import type { EngineClient } from "../engine/client.ts";
+import type { Owner } from "./folder.ts";
+
+const MAX_BYTES = 1 << 20;
+const TIMEOUT_MS = 30_000;
+
+/** The ids that a container's process gets. `user`: as in its spec; empty for that of the image. */
+export async function containerUser(client: EngineClient, image: string, user: string): Promise<Owner> {
+  const named = user || ((await client.images.inspect({ ref: image })).config?.user ?? "");
+  const [name = "", group = ""] = named.split(":");
+  if (name === "" || name === "root") return { uid: 0, gid: 0 };
+  if (isNumber(name) && isNumber(group)) return { uid: Number(name), gid: Number(group) };
+  // only containers have files that can be read
+  const spec = ContainerSpec.fromPartial({ image, entrypoint: ["/"], networkMode: "none" });
+  const { id } = await client.containers.create({ name: "", spec });
+  try {
+    const users = await linesOf(client, id, "/etc/passwd");
+    const [, , uid = name, gid = "0"] = users.find((fields) => fields[isNumber(name) ? 2 : 0] === name) ?? [];
+    const groups = group === "" || isNumber(group) ? [] : await linesOf(client, id, "/etc/group");
+    // the container of an unknown user does not start, and says why
+    return {
+      uid: Number(uid) || 0,
+      gid: Number(groups.find((fields) => fields[0] === group)?.[2] ?? (group || gid)) || 0,
+    };
+  } finally {
+    await client.containers.remove({ id, force: true, volumes: true });
+  }
+}
+
+const isNumber = (text: string) => /^\d+$/.test(text);
+
+/** The fields of each line of a file; none if it is missing. The archive's headers are between NULs, and have no such lines. */
+async function linesOf({ containers }: EngineClient, id: string, path: string): Promise<string[][]> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  let text = "";
+  try {
+    for await (const { kind } of containers.readArchive({ id, path }, { signal })) {
+      if (kind?.$case !== "socket") continue;
+      for await (const chunk of connect({ path: kind.value, signal })) {
+        text += chunk;
+        if (text.length > MAX_BYTES) break;
+      }
+    }
+  } catch (error) {
+    if ((error as { status?: number }).status !== 404) throw error;
+  }
+  return text.split(/[\n\0]+/).map((line) => line.split(":"));
+}

@@ -1,0 +1,114 @@
+import { constants, type Stats } from "node:fs";
+import * as fs from "node:fs/promises";
+
+const { O_RDONLY, O_WRONLY, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = constants;
+/** Opens a file without its content, so also a device or a link. Node has no name for it. */
+const O_PATH = 0o10000000;
+const TEMPORARY = ".creel-new";
+
+/** Who owns a file. */
+export interface Owner {
+  uid: number;
+  gid: number;
+}
+
+/**
+ * An open folder in which containers may change anything at any time. Each operation names one entry of it and follows no
+ * link, so none can be led out of it.
+ */
+export class Folder {
+  readonly #handle: fs.FileHandle;
+
+  private constructor(handle: fs.FileHandle) {
+    this.#handle = handle;
+  }
+
+  /** Opens a path that containers cannot change. */
+  static async open(path: string): Promise<Folder> {
+    return new Folder(await fs.open(path, O_RDONLY | O_DIRECTORY));
+  }
+
+  /** Runs `work` in the folder with the last part of `path`; undefined if there is no such folder. */
+  async at<T>(path: string, work: (parent: Folder, name: string) => Promise<T>): Promise<T | undefined> {
+    const [first, ...rest] = path.split("/");
+    if (rest.length === 0) return await work(this, first!);
+    const handle = await fs
+      .open(this.#path(first!), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+      .catch(unless("ENOENT", "ENOTDIR", "ELOOP"));
+    try {
+      return handle && (await new Folder(handle).at(rest.join("/"), work));
+    } finally {
+      await handle?.close();
+    }
+  }
+
+  /** An entry with its data, or the target of a link. A file of more than `maxBytes` has no data. */
+  async read(name: string, maxBytes: number): Promise<{ stats: Stats; data?: Buffer } | undefined> {
+    const handle = await fs.open(this.#path(name), O_PATH | O_NOFOLLOW).catch(unless("ENOENT"));
+    if (!handle) return undefined;
+    try {
+      const stats = await handle.stat();
+      if (stats.isSymbolicLink()) return { stats, data: await fs.readlink(this.#path(name), "buffer") };
+      return stats.isFile() && stats.size <= maxBytes
+        ? { stats, data: await fs.readFile(pathOf(handle)) }
+        : { stats };
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** Replaces an entry by a file, in one step. */
+  async writeFile(name: string, data: Buffer, mode: number, { uid, gid }: Owner): Promise<void> {
+    await this.remove(TEMPORARY);
+    const handle = await fs.open(this.#path(TEMPORARY), O_WRONLY | O_CREAT | O_EXCL, 0o600);
+    try {
+      await handle.writeFile(data);
+      await handle.chown(uid, gid);
+      await handle.chmod(mode);
+    } finally {
+      await handle.close();
+    }
+    await fs.rename(this.#path(TEMPORARY), this.#path(name));
+  }
+
+  async writeLink(name: string, target: Buffer): Promise<void> {
+    await this.remove(name);
+    await fs.symlink(target, this.#path(name));
+  }
+
+  /** Creates a folder unless it exists, and sets its mode and owner. */
+  async writeFolder(name: string, mode: number, { uid, gid }: Owner): Promise<void> {
+    await fs.mkdir(this.#path(name)).catch(unless("EEXIST"));
+    const handle = await fs.open(this.#path(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    try {
+      await handle.chown(uid, gid);
+      await handle.chmod(mode);
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** Removes a file, a link or an empty folder. */
+  async remove(name: string): Promise<void> {
+    await fs.unlink(this.#path(name)).catch(unless("ENOENT", "EISDIR", "EBUSY"));
+    await fs.rmdir(this.#path(name)).catch(unless("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY"));
+  }
+
+  close(): Promise<void> {
+    return this.#handle.close();
+  }
+
+  #path(name: string): string {
+    return `${pathOf(this.#handle)}/${name}`;
+  }
+}
+
+const pathOf = ({ fd }: fs.FileHandle) => `/proc/self/fd/${fd}`;
+
+/** A handler of errors that ignores those with these codes. */
+function unless(...codes: string[]): (error: NodeJS.ErrnoException) => undefined {
+  return (error) => {
+    if (!codes.includes(error.code ?? "")) throw error;
+    return undefined;
+  };
+}

@@ -1,0 +1,101 @@
+import { mkdir, readdir, rm, stat } from "node:fs/promises";
+import { join, posix } from "node:path";
+import { CreelError, Semaphore } from "@creel/shared";
+import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import type { FileWriter, TaskWithFiles } from "../dependencies.ts";
+import type { EngineClient } from "../engine/client.ts";
+import { containerUser } from "./container-user.ts";
+import { Folder } from "./folder.ts";
+import { decodeTree, makeMountPoint, writeTree } from "./tree.ts";
+
+const MAX_NAMED = 3;
+
+/** Writes the files that were sent with a stack: into a task's volumes, or into copies of its own below `dir`. */
+export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
+  /** Tasks may share a volume. */
+  const turns = new Semaphore(1);
+
+  async function writeTo(
+    path: string,
+    task: TaskWithFiles,
+    files: SentFiles,
+    dryRun: boolean,
+  ): Promise<void> {
+    const { spec } = task;
+    const root = await Folder.open(path);
+    try {
+      if (files.parts.length > 0) {
+        const owner = await containerUser(client, spec.image, spec.user);
+        const conflicts = await writeTree(root, decodeTree(task.dataOf(files)), owner, { dryRun });
+        if (conflicts.length > 0) throw conflictError(files, conflicts, path);
+      }
+      // the runtime cannot create them in a mount that is read-only
+      const subpath = volumeOf(task, files)?.subpath ?? SENT_SUBPATH;
+      for (const { target, isFile } of files.readOnly && !dryRun ? await mountsBelow(task, files) : [])
+        await makeMountPoint(root, posix.join(subpath, posix.relative(files.target, target)), isFile);
+    } finally {
+      await root.close();
+    }
+  }
+
+  return {
+    async copy(task) {
+      const mounts: Mount[] = [];
+      for (const [i, files] of task.files.entries()) {
+        if (volumeOf(task, files)) continue;
+        const path = join(dir, task.id, `${i}`);
+        await mkdir(dir, { recursive: true, mode: 0o711 });
+        await mkdir(path, { recursive: true, mode: 0o711 });
+        await writeTo(path, task, files, false);
+        const { target, readOnly } = files;
+        mounts.push(Mount.fromPartial({ type: "bind", source: join(path, SENT_SUBPATH), target, readOnly }));
+      }
+      return mounts;
+    },
+    async fillVolumes(task, { dryRun }) {
+      for (const files of task.files) {
+        const volume = volumeOf(task, files);
+        if (!volume) continue;
+        const { mountpoint } = await client.volumes.inspect({ name: volume.source });
+        await turns.run(() => writeTo(mountpoint, task, files, dryRun));
+      }
+    },
+    remove: (taskId) => rm(join(dir, taskId), { recursive: true, force: true }),
+    tasks: () => readdir(dir).catch(() => []),
+  };
+}
+
+function volumeOf({ spec }: TaskWithFiles, { target }: SentFiles): Mount | undefined {
+  return spec.mounts.find((mount) => mount.type === "volume" && mount.target === target);
+}
+
+/** What is mounted within a sent folder. */
+async function mountsBelow(
+  task: TaskWithFiles,
+  { target: parent }: SentFiles,
+): Promise<{ target: string; isFile: boolean }[]> {
+  const isBelow = ({ target }: { target: string }) =>
+    posix.resolve(target).startsWith(`${posix.resolve(parent)}/`);
+  const isFile = async ({ type, source }: Mount) =>
+    type === "bind" && (await stat(source).catch(() => {}))?.isDirectory() === false;
+  return [
+    ...task.files
+      .filter((files) => isBelow(files) && files.parts.length > 0)
+      .map((files) => ({ target: files.target, isFile: decodeTree(task.dataOf(files))[0]!.type === "file" })),
+    ...task.spec.files.filter(isBelow).map(({ target }) => ({ target, isFile: true })),
+    ...(await Promise.all(
+      task.spec.mounts
+        .filter(isBelow)
+        .map(async (mount) => ({ target: mount.target, isFile: await isFile(mount) })),
+    )),
+  ];
+}
+
+function conflictError({ source }: SentFiles, paths: string[], folder: string): CreelError {
+  const names = paths.slice(0, MAX_NAMED).map((path) => source + path.slice(SENT_SUBPATH.length));
+  const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : "";
+  const message = `${names.join(", ")}${more}: changed both by a task and beside the compose file; to take the file from there, remove it from ${join(folder, SENT_SUBPATH)} on the task's node`;
+  return new CreelError("conflict", { message });
+}

@@ -1,0 +1,76 @@
+import { stat } from "node:fs/promises";
+import { isCreelError, type Logger, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import type { NodeStacksServer } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import { digestOf } from "@creel/shared/image-reference";
+import type { handleUnaryCall } from "@grpc/grpc-js";
+import type { EngineClient } from "../engine/client.ts";
+import type { ImageFetcher } from "../images/fetcher.ts";
+
+/** The repository whose tags keep the images of deployments. No service has this name, so no tag of a user changes its meaning. */
+const KEPT = "creel-history";
+const FETCH_TIMEOUT_MS = 30 * 60_000;
+/** A path on a file server that does not answer counts as existing. */
+const STAT_TIMEOUT_MS = 3_000;
+
+/** The gRPC service with which managers look for paths on this node, and make it keep images. */
+export function nodeStacksService(
+  { images }: EngineClient,
+  fetcher: Pick<ImageFetcher, "ensure">,
+  logger: Logger,
+): NodeStacksServer {
+  const turns = new Semaphore(1);
+  const tagOf = (ref: string) => `${KEPT}:${digestOf(ref)?.split(":")[1]?.slice(0, 32)}`;
+
+  async function keep(ref: string): Promise<boolean> {
+    try {
+      await fetcher.ensure({ ref, auth: undefined, onlyNodes: true }, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+      await images.tag({ source: ref, target: tagOf(ref) });
+      return true;
+    } catch (error) {
+      logger.debug({ image: ref, error: messageOf(error) }, "could not keep an image of a deployment");
+      return false;
+    }
+  }
+
+  async function keepOnly(refs: string[]): Promise<string[]> {
+    const all = await images.list(ListImagesRequest.fromPartial({}));
+    const tags = all.images.flatMap(({ repoTags }) => repoTags).filter((tag) => tag.startsWith(`${KEPT}:`));
+    const missing: string[] = [];
+    for (const ref of refs) if (!tags.includes(tagOf(ref)) && !(await keep(ref))) missing.push(ref);
+    for (const tag of tags.filter((each) => !refs.some((ref) => tagOf(ref) === each))) {
+      // an image that a container uses stays until a later request
+      await images.remove({ ref: tag, force: false, noPrune: true }).catch((error: unknown) => {
+        if (!isCreelError(error)) throw error;
+      });
+    }
+    return missing;
+  }
+
+  return {
+    findPaths: unary(async ({ paths }) => {
+      const found = await Promise.all(paths.map(exists));
+      return { paths: paths.filter((_, i) => found[i]) };
+    }),
+    keepImages: unary(async (request) => ({ missing: await turns.run(() => keepOnly(request.images)) })),
+  };
+}
+
+function exists(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    AbortSignal.timeout(STAT_TIMEOUT_MS).addEventListener("abort", () => resolve(true));
+    stat(path).then(
+      () => resolve(true),
+      () => resolve(false),
+    );
+  });
+}
+
+function unary<Q, A>(work: (request: Q) => Promise<A>): handleUnaryCall<Q, A> {
+  return ({ request }, callback) => {
+    work(request).then(
+      (answer) => callback(null, answer),
+      (error: unknown) => callback(toGrpc(error)),
+    );
+  };
+}
