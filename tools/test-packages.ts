@@ -39,6 +39,8 @@ const wanted = [
   { program: "rsyslogd", packages: ["rsyslog", "rsyslog-openssl"] },
   { program: "journalctl", packages: ["systemd"] },
   { program: "pg_ctlcluster", packages: ["postgresql"] },
+  { program: "restic", packages: ["restic"] },
+  { program: "rsync", packages: ["rsync"] },
   { program: "nginx", packages: ["nginx"] },
   { program: "mmdebstrap", packages: ["mmdebstrap"] },
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },

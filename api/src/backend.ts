@@ -1,6 +1,15 @@
 import type { Duplex } from "node:stream";
 import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
 import type { AlertTest } from "@creel/shared/api/alerts";
+import type {
+  BackupSnapshot,
+  BackupStatus,
+  InitBackupsRequest,
+  RestoreVolumeRequest,
+  SettingsChange,
+} from "@creel/shared/api/backups";
+import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import type { Job } from "@creel/shared/api/jobs";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { SwarmInfo } from "@creel/shared/api/system";
@@ -162,6 +171,8 @@ export interface ClusterBackend {
   backup(): Promise<Uint8Array>;
   /** Makes this node the only manager of the cluster in a backup. Resolves with the node's id once it is ready. */
   restore(request: RestoreRequest): Promise<string>;
+  volumeAdmin(): Promise<VolumeBackend>;
+  jobs(): Promise<Job[]>;
   /** Decrypts the keys of a manager locked by autolock; resolves once the node is ready. */
   unlock(key: string): Promise<void>;
   /** Managers only. `linearizable`: includes every change that was acknowledged before the call. */
@@ -210,6 +221,23 @@ export interface MonitorBackend {
   stats(serviceIds: string[]): Promise<ClusterStats>;
   /** The sum of some series of the nodes' histories; an empty `nodeId` stands for all nodes. */
   history(query: { series: string[]; nodeId: string; minutes: number }): Promise<UsageHistory>;
+}
+
+/** A manager's answers about the cluster's volumes and their backups. Nodes are given by their ids. */
+export interface VolumeBackend {
+  volumes(sizes: boolean): Promise<ClusterVolume[]>;
+  removeVolume(name: string, nodeId: string): Promise<void>;
+  move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted>;
+  status(): Promise<BackupStatus>;
+  /** Resolves with warnings. */
+  init(request: InitBackupsRequest): Promise<string[]>;
+  changeSettings(change: SettingsChange): Promise<void>;
+  snapshots(): Promise<BackupSnapshot[]>;
+  run(kind: "backup" | "verify" | "prune", volumes: string[]): Promise<OperationsStarted>;
+  restore(request: RestoreVolumeRequest): Promise<OperationsStarted>;
+  operations(): Promise<VolumeOperation[]>;
+  operation(id: string): Promise<VolumeOperation>;
+  cancel(id: string): Promise<void>;
 }
 
 /** The copy of the cluster that a plan changes. */

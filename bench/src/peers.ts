@@ -18,6 +18,8 @@ const PACKAGES = {
   "nats-server": "nats-server",
   ip: "iproute2",
   nft: "nftables",
+  rsync: "rsync",
+  sshd: "openssh-server",
 } as const;
 
 /**

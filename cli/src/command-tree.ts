@@ -73,6 +73,11 @@ const stacks = () => import("./commands/stack/stacks.ts");
 const stackHistory = () => import("./commands/stack/history.ts");
 const stackDeploy = () => import("./commands/stack/deploy.ts");
 const backups = () => import("./commands/cluster/backup.ts");
+const volumeBackups = () => import("./commands/backup/backups.ts");
+const backupSettings = () => import("./commands/backup/settings.ts");
+const operations = () => import("./commands/operation/operations.ts");
+const jobList = () => import("./commands/job/list.ts");
+const jobRun = () => import("./commands/job/run.ts");
 const labs = () => import("./commands/cluster/labs.ts");
 
 /** The commands of `creel secret` and `creel config`, which are the same. */
@@ -254,6 +259,32 @@ export const groups: CommandGroup[] = [
     ],
   },
   {
+    name: "backup",
+    summary: "backups of volumes and of the cluster's state",
+    commands: [
+      command(
+        "init",
+        "set up the repository, and nightly backups",
+        async () => (await backupSettings()).init,
+      ),
+      command("ls", "list the backups", async () => (await volumeBackups()).ls, "list"),
+      command("prune", "remove the backups that are not kept", async () => (await volumeBackups()).prune),
+      command(
+        "restore",
+        "restore a volume",
+        async () => (await import("./commands/backup/restore.ts")).restore,
+      ),
+      command("run", "back up now", async () => (await volumeBackups()).run),
+      command(
+        "status",
+        "show the settings, and what has failed",
+        async () => (await backupSettings()).status,
+      ),
+      command("update", "change schedules and retention", async () => (await backupSettings()).update),
+      command("verify", "restore the last backups on trial", async () => (await volumeBackups()).verify),
+    ],
+  },
+  {
     name: "builder",
     summary: "image builds and the build cache",
     commands: [
@@ -339,6 +370,21 @@ export const groups: CommandGroup[] = [
     ],
   },
   {
+    name: "job",
+    summary: "services that run to their end, also by a schedule",
+    commands: [
+      command("history", "list the last runs of a job", async () => (await jobList()).history),
+      command("logs", "show the output of a run", async () => (await jobRun()).logs),
+      command(
+        "ls",
+        "list jobs with their last result and next run",
+        async () => (await jobList()).ls,
+        "list",
+      ),
+      command("run", "run a job now, and show its output", async () => (await jobRun()).run),
+    ],
+  },
+  {
     name: "network",
     summary: "networks",
     commands: [
@@ -372,6 +418,19 @@ export const groups: CommandGroup[] = [
       command("ps", "list the tasks on nodes (default: this one)", async () => (await nodes()).ps),
       command("rm", "remove nodes that are down from the cluster", async () => (await nodes()).rm, "remove"),
       command("update", "change a node's role, availability or labels", async () => (await nodes()).update),
+    ],
+  },
+  {
+    name: "operation",
+    summary: "backups, restores and moves of volumes, as they go on",
+    commands: [
+      command(
+        "cancel",
+        "end operations that have not changed a volume yet",
+        async () => (await operations()).cancel,
+      ),
+      command("ls", "list the last operations", async () => (await operations()).ls, "list"),
+      command("wait", "wait until operations have ended", async () => (await operations()).wait),
     ],
   },
   {
@@ -548,6 +607,11 @@ export const groups: CommandGroup[] = [
       command("create", "create a volume", async () => (await volumes()).create),
       command("inspect", "show all that is known of volumes", async () => (await volumes()).inspect),
       command("ls", "list volumes", async () => (await volumes()).ls, "list"),
+      command(
+        "move",
+        "move a volume and its services to another node",
+        async () => (await import("./commands/volume/move.ts")).move,
+      ),
       command("prune", "remove unused volumes", async () => (await volumes()).prune),
       command("rm", "remove volumes", async () => (await volumes()).rm, "remove"),
     ],

@@ -11,13 +11,14 @@ import {
   systemClock,
   systemRandom,
 } from "@creel/shared";
-import { connectEngine } from "@creel/worker";
+import { connectEngine, recoverVolumes } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
 import { identifyAdmins } from "./audit/origins.ts";
 import type { Bus } from "./bus/mod.ts";
 import type { NodeDependencies } from "./cluster/dependencies.ts";
 import { ClusterNode } from "./cluster/node.ts";
 import { TaskApi } from "./cluster/task-api.ts";
+import { volumeFolders } from "./cluster/volume-steps.ts";
 import type { DaemonConfig } from "./config.ts";
 import { useDefaults } from "./container-defaults.ts";
 import { checkDataFormat } from "./data-format.ts";
@@ -98,6 +99,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       registry,
       dataRoot: config.dataRoot,
       imageSocketDir: join(config.execRoot, "images"),
+      volumes: { ...volumeFolders(config), recovered: () => volumesRecovered },
       clock,
       random,
       logger,
@@ -116,6 +118,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     });
     await engineSupervisor.start();
     cleanups.push(() => engineSupervisor.detach());
+    const volumesRecovered = recoverVolumes({ ...volumeFolders(config), engine, clock, logger });
     const events = new EventHub(engine, cluster, clock, logger);
     cleanups.push(() => events.close());
     cleanups.push(() => cluster.stop());

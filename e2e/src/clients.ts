@@ -35,7 +35,7 @@ const COMPOSE_1 = [
 ];
 
 /** Calls `install` for a folder, once for each `name`, and returns the folder. */
-function installed(name: string, install: (folder: string) => void): string {
+export function installed(name: string, install: (folder: string) => void): string {
   const folder = join(CACHE, name.replace(/[^\w.]+/g, "-"));
   if (existsSync(folder)) return folder;
   const temporary = `${folder}.${process.pid}`;

@@ -156,7 +156,7 @@ describe("the manual", function () {
   it("backup.md: restores the services after the loss of all managers", async () => {
     await newCluster();
     const run = (commands: string, node = "node1") => type({ page: "backup.md", line: 0, node, commands });
-    const [backup, restore, volume, ...more] = commandsOf("backup.md");
+    const [backup, restore, ...more] = commandsOf("backup.md");
     assert.deepEqual(more, []);
     run("docker service create -d --name kept --replicas 2 traefik/whoami");
     const services = run("docker service ls -q | sort");
@@ -166,8 +166,5 @@ describe("the manual", function () {
     type(restore!);
     assert.equal(run("docker service ls -q | sort"), services);
     run("docker service update -d --force kept");
-    run("docker run --rm -v data:/data busybox sh -c 'echo content > /data/file'");
-    type(volume!);
-    assert.equal(run("docker run --rm -v data:/data busybox cat /data/file"), "content\n");
   });
 });

@@ -4,6 +4,7 @@ import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/share
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
+import { VolumeAdmin } from "./backups/admin.ts";
 import { CertificateAuthority } from "./ca/service.ts";
 import { Control } from "./control/control.ts";
 import { DirectAlerts } from "./controllers/alerts/direct.ts";
@@ -72,6 +73,7 @@ export class Manager {
   readonly monitor: Monitor;
   /** Sends the alerts that need no leader. */
   readonly alerts: DirectAlerts;
+  readonly volumeAdmin: VolumeAdmin;
   readonly #options: ManagerOptions;
   readonly #raft: RaftServer;
   readonly #replica: Replica;
@@ -110,6 +112,13 @@ export class Manager {
     this.monitor = new Monitor({ replica, peers, clock });
     this.alerts = new DirectAlerts({ ...common, ...dependencies, raftFacts: () => this.monitor.raftFacts() });
     this.#control = new Control({ ...common, peers });
+    this.volumeAdmin = new VolumeAdmin({
+      nodeId: () => this.nodeId,
+      view: () => replica.linearizableView(),
+      control: (request) => this.control(request),
+      peers,
+      clock,
+    });
     this.#dispatcher = new Dispatcher(common);
     this.#orchestrator = new Orchestrator({
       ...common,

@@ -1,3 +1,5 @@
+export type { VolumeAdmin } from "./backups/admin.ts";
+export { backupStatus, describeVolumes } from "./backups/describe.ts";
 export { isValidAt } from "./ca/expired.ts";
 export {
   type JoinOptions,
@@ -20,3 +22,4 @@ export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
 export { withoutUser, withUser } from "./users/directory.ts";
+export { describeJobs } from "./why/jobs.ts";

@@ -7,6 +7,7 @@ import type {
   TaskSpec,
 } from "./gen/creel/cluster/v1/objects.ts";
 import { hostnameOf } from "./node-name.ts";
+import { hasSchedule } from "./schedule.ts";
 
 /** The feature level of this release, which nodes report. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
 export const FEATURE_LEVEL = 2;
@@ -29,6 +30,13 @@ export interface Feature {
 /** The records of manager/src/volumes. */
 export const VOLUME_RECORDS: Feature = { what: "adopting a volume", level: 1 };
 
+/** Runs of a job other than by its deployment. */
+export const SCHEDULES: Feature = {
+  what: "running a job by a schedule or a command",
+  level: 2,
+  service: hasSchedule,
+};
+
 /** Objects of the kinds that `defineKind` makes. */
 export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 
@@ -43,6 +51,7 @@ const FEATURES: readonly Feature[] = [
     everywhere: true,
     service: ({ endpoint }) => endpoint?.ports.some(({ hostIp }) => hostIp !== ""),
   },
+  SCHEDULES,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },

@@ -3,6 +3,9 @@ import type { Mount } from "./gen/creel/engine/v1/container.ts";
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 2_000;
 
+/** How the names of the volumes begin that a restore or a move fills. */
+export const SCRATCH_PREFIX = "creel-scratch-";
+
 /** Whether the mount is that of a named volume. */
 export function isNamedVolume({ type, source }: Mount): boolean {
   return type === "volume" && source !== "";

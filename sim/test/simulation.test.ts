@@ -15,7 +15,7 @@ describe("a simulation", function () {
   });
 });
 
-describe("past bugs", function () {
+describe("scenarios", function () {
   this.timeout(60_000);
 
   for (const { name, run } of scenarios) {

@@ -17,4 +17,5 @@ export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
 export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";
+export { recoverVolumes, serveVolumes } from "./volumes/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

@@ -40,7 +40,12 @@ export function only(what: string, test: RegExp): (values: string | string[]) =>
 /** Labels by which Creel or the engine is told something. */
 const RESERVED_LABEL = /^(creel\.|com\.docker\.swarm\.)/;
 /** Those of them that affect nothing but the object that has them. */
-const ALLOWED_LABELS = new Set(["creel.drain", "creel.volumes"]);
+const ALLOWED_LABELS = new Set([
+  "creel.drain",
+  "creel.volumes",
+  ...["", ".timezone", ".overlap", ".deadline", ".timeout"].map((option) => `creel.schedule${option}`),
+  ...["", ".dump", ".restore", ".path"].map((option) => `creel.backup${option}`),
+]);
 
 /** Names the labels that the user may not set. */
 export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {

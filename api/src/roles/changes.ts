@@ -31,6 +31,8 @@ export async function checkChange(
       return await checkUpdate(scope, images, kind.value);
     case "removeService":
       return scope.checkOwns("remove the service", view.service(kind.value)?.spec);
+    case "runJob":
+      return scope.checkOwns("run the job", view.service(kind.value)?.spec);
     case "createNetwork":
       return checkNetwork(scope, kind.value.spec!);
     case "removeNetwork":

@@ -10,6 +10,7 @@ import { onlyMethods, override } from "../override.ts";
 import { checkChange } from "./changes.ts";
 import { limitedEngine } from "./limited-engine.ts";
 import { limitedMonitor } from "./limited-monitor.ts";
+import { limitedVolumes } from "./limited-volumes.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
@@ -60,6 +61,8 @@ function limitedCluster(
       managerStatus: (id) => cluster.managerStatus(id),
       stuck: (id) => cluster.stuck(id),
       monitor: async () => limitedMonitor(await cluster.monitor(), () => scopeOf(cluster)),
+      jobs: () => cluster.jobs(),
+      volumeAdmin: async () => limitedVolumes(await cluster.volumeAdmin(), await scopeOf(cluster)),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       plan: (change) => cluster.plan((planned) => change(limited(planned))),

@@ -21,6 +21,8 @@ export interface NodeDependencies {
   dataRoot: string;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
+  /** The folders of backups, restores and moves; `recovered` resolves when what an earlier creeld has left of them is undone. */
+  volumes: { dir: string; runDir: string; recovered(): Promise<void> };
   clock: Clock;
   random: Random;
   logger: Logger;

@@ -29,6 +29,7 @@ import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
 import { serveNodePaths } from "./node-paths.ts";
 import { CertificateRenewal } from "./renewal.ts";
+import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
 const POLL_MS = 50;
@@ -56,6 +57,7 @@ export class Member {
   #manager: Manager | undefined;
   #worker: Worker | undefined;
   #images: ImageExchange | undefined;
+  #stopVolumeSteps: () => Promise<void> = async () => {};
   readonly #renewal: CertificateRenewal;
   #saveRetry: Timer | undefined;
   readonly #reconciler: Reconciler;
@@ -180,6 +182,7 @@ export class Member {
     this.#renewal.stop();
     this.#saveRetry?.cancel();
     await this.#reconciler.stop();
+    await this.#stopVolumeSteps();
     await this.#worker?.stop();
     this.#images?.stop();
     await this.#stopManager();
@@ -233,6 +236,13 @@ export class Member {
     this.#worker = worker;
     this.#images = images;
     images.serve(this.#server);
+    this.#stopVolumeSteps = serveVolumeSteps(this.#dependencies, {
+      server: this.#server,
+      identity: this.identity,
+      images,
+      manager: () => this.#manager,
+      describeNode: () => worker.refreshDescription(),
+    });
     this.#server.add(
       NodeStreamsService,
       nodeStreams(

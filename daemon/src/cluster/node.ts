@@ -13,7 +13,15 @@ import type {
   PlannedCluster,
   RestoreRequest,
 } from "@creel/api";
-import { joinCluster, type Manager, newCluster, recertify, restoreCluster } from "@creel/manager";
+import {
+  describeJobs,
+  joinCluster,
+  type Manager,
+  newCluster,
+  recertify,
+  restoreCluster,
+  type VolumeAdmin,
+} from "@creel/manager";
 import {
   CreelError,
   isCreelError,
@@ -25,6 +33,7 @@ import {
   type Why,
 } from "@creel/shared";
 import type { AlertTest } from "@creel/shared/api/alerts";
+import type { Job } from "@creel/shared/api/jobs";
 import type { Audit } from "@creel/shared/api/users";
 import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -33,12 +42,13 @@ import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { Identity } from "@creel/shared/tls";
 import { readAllNodes } from "../audit/nodes.ts";
 import { managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
-import { decodeBackup, encodeBackup } from "./backup-file.ts";
+import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { findOnThisNode } from "./image-exchange.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type StoredIdentity } from "./membership-files.ts";
+import { clusterBackup } from "./volume-steps.ts";
 
 const DATA_PATH_PORT = 4789;
 /** For a new member to get a session with the leader. */
@@ -235,12 +245,16 @@ export class ClusterNode implements ClusterBackend {
   }
 
   async backup(): Promise<Uint8Array> {
-    const manager = await this.#requireManager();
-    const state = await manager.snapshot();
-    const { id, unlockKey } = manager.view().cluster();
-    return encodeBackup(
-      { clusterId: id, nodeId: manager.nodeId, state },
-      unlockKey,
+    return await clusterBackup(await this.#requireManager(), this.#dependencies.clock.now());
+  }
+
+  async volumeAdmin(): Promise<VolumeAdmin> {
+    return (await this.#requireManager()).volumeAdmin;
+  }
+
+  async jobs(): Promise<Job[]> {
+    return describeJobs(
+      await (await this.#requireManager()).linearizableView(),
       this.#dependencies.clock.now(),
     );
   }

@@ -23,6 +23,7 @@ import type { StoreView } from "../store/mod.ts";
 import { updateCluster } from "./cluster.ts";
 import { deploy, forgetStack, storeStackValue } from "./deployments/requests.ts";
 import { featuresOfRequest } from "./features.ts";
+import { runJob } from "./jobs.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
@@ -197,6 +198,8 @@ export function proposalFor(request: ControlRequest, context: RequestContext): P
       return storeStackValue(kind.value);
     case "forgetStack":
       return forgetStack(kind.value, context);
+    case "runJob":
+      return runJob(kind.value, context);
     case "updateNode":
       return updateNode(kind.value, context);
     case "removeNode":

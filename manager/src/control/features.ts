@@ -4,6 +4,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  SCHEDULES,
   STORED_KINDS,
   VOLUME_RECORDS,
 } from "@creel/shared/features";
@@ -24,6 +25,8 @@ export function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Fe
     case "deploy":
     case "storeStackValue":
       return [DEPLOYING];
+    case "runJob":
+      return [SCHEDULES];
     case "createNetwork":
       return featuresOfNetwork(kind.value.spec);
     case "updateCluster":

@@ -7,6 +7,7 @@ import {
   type ServiceSpec,
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { checkBackupLabels } from "../backups/labels.ts";
 import {
   findPortClash,
   isIngress,
@@ -16,6 +17,7 @@ import {
   withRequestedPorts,
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
+import { checkSchedule } from "./jobs.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
@@ -25,8 +27,10 @@ import { invalid } from "./validation.ts";
 import { volumeWarnings } from "./volumes.ts";
 
 /** Creates a service. */
-export function createService(spec: ServiceSpec, { view, random }: RequestContext): Proposal {
+export function createService(spec: ServiceSpec, { view, random, clock }: RequestContext): Proposal {
   checkServiceSpec(spec);
+  checkSchedule(spec, undefined, clock.now());
+  checkBackupLabels(spec, undefined);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
   const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(spec, view));
@@ -64,6 +68,8 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       request.rollback ? `service ${request.id} does not have a previous spec` : "spec is missing",
     );
   checkServiceSpec(requested);
+  checkSchedule(requested, existing.spec, clock.now());
+  checkBackupLabels(requested, existing.spec);
   if (requested.name !== existing.spec?.name) {
     throw new CreelError("unsupported", { message: "renaming services is not supported" });
   }

@@ -3,6 +3,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { requireIdle } from "../backups/requests.ts";
 import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
 import {
   canRecordVolumes,
@@ -24,6 +25,7 @@ import type { Proposal, RequestContext } from "./proposal.ts";
 export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestContext): Proposal {
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  requireIdle(view, name);
   const locations = Locations.of(view);
   const copies = locations.copiesOf(name);
   if (copies.length === 0 && locations.servicesOf(name).length === 0 && createdOn(node, name) === undefined)

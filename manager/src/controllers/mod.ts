@@ -3,11 +3,13 @@ import type { Monitor } from "../status/monitor.ts";
 import { Alerts } from "./alerts/alerts.ts";
 import type { NamedController } from "./controller.ts";
 import { keptImages } from "./kept-images/kept-images.ts";
+import { VolumeController } from "./volumes/volumes.ts";
 
 /** All controllers: each term of leadership starts with a new set. They do I/O only through the dependencies. */
 export function createControllers(dependencies: ManagerDependencies, monitor: Monitor): NamedController[] {
   return [
     { name: "alerts", controller: new Alerts(() => monitor.health(), dependencies.callWebhook) },
     { name: "kept images", controller: keptImages(dependencies.peers) },
+    { name: "volume operations", controller: new VolumeController(dependencies.peers) },
   ];
 }

@@ -11,8 +11,10 @@ import { reaper } from "./reaper/reaper.ts";
 import { rebalance } from "./rebalance/rebalance.ts";
 import { replicated } from "./replicated/replicated.ts";
 import { restart } from "./restart/restart.ts";
+import { schedules } from "./schedules/schedules.ts";
 import { secretRotation } from "./secret-rotation/secret-rotation.ts";
 import { updater } from "./updater/updater.ts";
+import { volumeHolds } from "./volume-holds/volume-holds.ts";
 import { volumes } from "./volumes/volumes.ts";
 
 export {
@@ -34,10 +36,12 @@ export function createLoops(): NamedLoop[] {
     { name: "replicated", run: replicated },
     { name: "global", run: global },
     { name: "jobs", run: jobs },
+    { name: "schedules", run: schedules() },
     { name: "network keys", run: networkKeys },
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
     { name: "volumes", run: volumes },
+    { name: "volume holds", run: volumeHolds },
     { name: "scheduler", run: scheduler() },
     { name: "secret rotation", run: secretRotation },
     { name: "reaper", run: reaper() },

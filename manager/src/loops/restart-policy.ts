@@ -5,6 +5,7 @@ import {
   type Service,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule } from "@creel/shared/schedule";
 import { hasFailed, type TaskRecord } from "../store/mod.ts";
 
 const DEFAULT_DELAY = 5_000;
@@ -13,18 +14,29 @@ export const STARTUP_PERIOD = 10_000;
 const MAX_BACKOFF = 60_000;
 const MIN_BACKOFF = 1_000;
 const MAX_HISTORY = 100;
+/** Of a job with a schedule, the results and tasks of so many runs are kept. */
+export const KEPT_RUNS = 10;
+
+/** Whether a task is never replaced: a job with a schedule is tried again only as often as its policy says. */
+export function runsOnce({ spec }: Service): boolean {
+  return hasSchedule(spec) && !spec?.task?.restart?.maxAttempts;
+}
 
 /** Whether the restart policy allows replacing a finished task. `slot`: all tasks of the slot, oldest first. */
 export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskRecord, now: Millis): boolean {
   const policy = service.spec?.task?.restart;
   const condition = policy?.condition || "any";
-  if (condition === "none") return false;
+  if (condition === "none" || runsOnce(service)) return false;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;
   if (max === 0) return true;
   const since = policy?.window ? now - policy.window : 0;
   const ends = slot.filter(
-    (t) => t.specVersion === ended.specVersion && endedByItself(t) && t.updatedAt >= since,
+    (t) =>
+      t.specVersion === ended.specVersion &&
+      t.group.jobIteration === ended.group.jobIteration &&
+      endedByItself(t) &&
+      t.updatedAt >= since,
   );
   return Math.max(ends.length, policy?.window ? 0 : restartsBefore(ended) + 1) <= max;
 }
@@ -70,6 +82,7 @@ export function endedWithin(task: TaskRecord, period: Millis): boolean {
 /** Number of finished tasks per slot that the policy needs to evaluate. */
 export function historyNeeded(service: Service): number {
   const max = service.spec?.task?.restart?.maxAttempts ?? 0;
+  if (hasSchedule(service.spec)) return Math.min(KEPT_RUNS * (max + 1), MAX_HISTORY);
   return max === 0 ? 0 : Math.min(max + 1, MAX_HISTORY);
 }
 

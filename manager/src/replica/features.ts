@@ -3,13 +3,15 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  SCHEDULES,
   STORED_KINDS,
 } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 
 /** The features without which a manager does not know these actions. */
 export function featuresOfActions(actions: Action[]): Feature[] {
-  return actions.some(({ kind }) => kind?.$case === "writeObjects") ? [STORED_KINDS] : [];
+  const has = (name: string) => actions.some(({ kind }) => kind?.$case === name);
+  return [...(has("writeObjects") ? [STORED_KINDS] : []), ...(has("setJobStatus") ? [SCHEDULES] : [])];
 }
 
 /** The level from which a manager knows these actions and all fields in them. */

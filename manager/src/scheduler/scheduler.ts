@@ -1,9 +1,12 @@
 import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { joinedServices } from "@creel/shared/stack";
 import {
   type ChangeSet,
+  changesOf,
   inBatches,
   isWanted,
   occupiesNode,
@@ -11,7 +14,7 @@ import {
   type TaskGroup,
   type TaskRecord,
 } from "../store/mod.ts";
-import { dataMounts, dataVolumes } from "../volumes/mod.ts";
+import { dataMounts, dataVolumes, isHolding } from "../volumes/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { besideNeighbours } from "./neighbours.ts";
@@ -69,6 +72,8 @@ export function scheduler(): Scheduler {
 /** Whether a change may have freed resources, so that pending tasks fit. */
 function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
+  const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
+  if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // the label of volumes that are only caches may have been added
   for (const { before, after } of changed.services.values())
     if (before && after && dataMounts(after.spec).length < dataMounts(before.spec).length) return true;

@@ -6,9 +6,13 @@ import {
   createdOn,
   dataMounts,
   dataVolumes,
+  isHolding,
   isOnEachNode,
   Locations,
   newCopy,
+  replacementOf,
+  replacementText,
+  restoreOffer,
   stateOf,
   userName,
 } from "../volumes/mod.ts";
@@ -35,6 +39,8 @@ export class VolumePlacement {
     const service = this.#view.service(task.serviceId);
     const names = dataVolumes(this.#view, task);
     if (!service || names.length === 0) return undefined;
+    const hold = names.flatMap((name) => replacementOf(this.#view, name) ?? []).find(isHolding);
+    if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
     const [first, ...others] = located;
     if (!first) return isPerNode(service) ? undefined : this.#nodesForNew(service);
@@ -177,9 +183,15 @@ function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
 function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
   const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
   const ids = new Set(present.map(({ nodeId }) => nodeId));
-  if (present.length === 0) return { ids, text: missingText(view, name, copies[0]!) };
+  if (present.length === 0) {
+    const offer = restoreOffer(view, name, copies[0]!);
+    return { ids, text: `${missingText(view, name, copies[0]!)}${offer && `; or ${offer}`}` };
+  }
+  const otherwise =
+    restoreOffer(view, name, present[0]!) ||
+    "remove it with docker node rm --force to start with an empty volume";
   const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId)))
-    ? ", which is down: start it, or remove it with docker node rm --force to start with an empty volume"
+    ? `, which is down: start it, or ${otherwise}`
     : "";
   return {
     ids,

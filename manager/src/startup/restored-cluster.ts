@@ -1,10 +1,12 @@
 import type { Clock, Random } from "@creel/shared";
-import { Snapshot } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { Snapshot, type StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { type Cluster, type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { Identity } from "@creel/shared/tls";
 import { DEFAULT_CERT_LIFE_MS, issueCertificate, newCertificateRequest } from "../ca/certificates.ts";
 import { signerOf, trustedRoots } from "../ca/root-rotation.ts";
 import { Store } from "../store/mod.ts";
+import { ended, isActive } from "../volumes/mod.ts";
 
 /** A cluster from a backup, and the identity of the only manager that it begins with. */
 export interface RestoredCluster {
@@ -60,5 +62,19 @@ export function stateOfOnlyManager(
     const role = isManager ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
     return { ...node, spec: { ...node.spec!, role }, manager: isManager ? manager : undefined };
   });
-  return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes }).finish() };
+  const objects = snapshot.objects.map(withoutOperation);
+  return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes, objects }).finish() };
+}
+
+/** A move or a restore that was under way at the time of the backup must not happen again. */
+function withoutOperation(object: StoredObject): StoredObject {
+  const operation = object.kind === OPERATIONS.name ? OPERATIONS.decode(object.value) : undefined;
+  if (!operation || !isActive(operation)) return object;
+  const over = ended(
+    operation,
+    false,
+    "the cluster was restored from a backup of that time",
+    operation.phaseSince,
+  );
+  return { ...object, value: OPERATIONS.put(over).value! };
 }

@@ -7,6 +7,7 @@ import type {
   PutNetwork,
   PutNode,
   PutService,
+  SetJobStatus,
   SetNodeStatus,
   SetRebalance,
   SetUpdateStatus,
@@ -18,6 +19,7 @@ import {
   type ServiceSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule } from "@creel/shared/schedule";
 import { findAttachment } from "./apply-attachments.ts";
 import { findMissingReference } from "./apply-secrets.ts";
 import { isNameTaken } from "./cow-table.ts";
@@ -126,6 +128,8 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
   }
   const sameTask = isDeepStrictEqual(existing.spec?.task, spec.task);
   const sameVersion = sameTask && isDeepStrictEqual(portsOf(existing.spec), portsOf(spec));
+  // a change of a job with a schedule is for its next run
+  const sameRun = sameVersion || (existing.jobStatus?.schedule !== undefined && hasSchedule(spec));
   tx.putService(
     freeze({
       ...existing,
@@ -134,7 +138,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
       specVersion: sameVersion ? existing.specVersion : tx.index,
       previousSpec: service.previousSpec,
       updateStatus,
-      jobStatus: sameVersion ? existing.jobStatus : nextIteration(tx, existing),
+      jobStatus: sameRun ? existing.jobStatus : nextIteration(tx, existing),
     }),
   );
 }
@@ -145,7 +149,14 @@ const portsOf = (spec: ServiceSpec | undefined) => taskPorts(spec?.endpoint?.por
 function nextIteration(tx: Transaction, service: Service): JobStatus | undefined {
   const mode = service.spec?.mode?.$case;
   if (mode !== "replicatedJob" && mode !== "globalJob") return undefined;
-  return { iteration: (service.jobStatus?.iteration ?? 0) + 1, lastExecution: tx.time };
+  return { iteration: (service.jobStatus?.iteration ?? 0) + 1, lastExecution: tx.time, schedule: undefined };
+}
+
+export function setJobStatus(tx: Transaction, { serviceId, ifVersion, status }: SetJobStatus): Outcome {
+  const existing = tx.tables.services.get(serviceId);
+  if (!existing?.jobStatus || !status) return deny("no_such_service", { id: serviceId });
+  if (!versionMatches(existing, ifVersion)) return deny("out_of_sequence");
+  tx.putService(freeze({ ...existing, meta: metaOf(tx, existing), jobStatus: status }));
 }
 
 export function removeService(tx: Transaction, id: string): Outcome {

@@ -1,4 +1,16 @@
 export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./copies.ts";
+export { restoreOffer, seriesOf } from "./last-backup.ts";
 export { Locations } from "./locations.ts";
 export { dataMounts, dataVolumes, isOnEachNode, isTemplate, userName } from "./names.ts";
+export {
+  concerns,
+  ended,
+  isActive,
+  isHolding,
+  operationsIn,
+  replacedCopies,
+  replacementOf,
+  replacementText,
+  replacesData,
+} from "./operations.ts";
 export { canRecordVolumes, putVolume } from "./records.ts";

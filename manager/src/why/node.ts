@@ -6,6 +6,7 @@ import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../sch
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { failureText, newCause, stopText, taskName } from "./format.ts";
 import { unavailableText } from "./placement.ts";
+import { volumeCauses } from "./volumes.ts";
 
 const TASKS_NAMED = 3;
 
@@ -19,6 +20,8 @@ export function whyNode(view: StoreView, node: Node, now: Millis): Why {
     ...availabilityCauses(view, node, live),
     ...movedTasks(view, node),
     ...failures(view, tasks, now),
+    // the backups of the cluster's state are the managers' work
+    ...volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
     ...reservations(node, tasks.filter(occupiesNode)),
   ];
   causes.sort((a, b) => b.at - a.at);

@@ -2,6 +2,7 @@ import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
+import { hasSchedule } from "@creel/shared/schedule";
 import {
   hasFailed,
   isFinished,
@@ -14,8 +15,10 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { failureText, newCause, nodeName, taskName } from "./format.ts";
+import { scheduleCauses } from "./jobs.ts";
 import { awaitedPortText, stuckText } from "./stuck.ts";
 import { movesTasks, pastCauses, presentCauses } from "./task.ts";
+import { volumeCauses } from "./volumes.ts";
 
 const TASKS_NAMED = 3;
 /** Of one answer, the newest first. */
@@ -32,7 +35,9 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
     ),
   );
   causes.push(
-    ...emptySlots(view, service, tasks),
+    ...(hasSchedule(service.spec) ? [] : emptySlots(view, service, tasks)),
+    ...scheduleCauses(service),
+    ...volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
     ...updateCauses(view, service),
     ...takenPorts(view, service),
     ...networksInClear(view, service),

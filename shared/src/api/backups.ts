@@ -1,3 +1,5 @@
+import { maybe, type Static, StringMap, Type } from "./schema.ts";
+
 /** How a backup was made of one moment. `idle`: no container wrote to the volume. */
 export type BackupMethod = "snapshot" | "dump" | "pause" | "idle" | "state";
 
@@ -22,7 +24,7 @@ export interface Retention {
   Monthly: number;
 }
 
-/** When backups are made, and how long they are kept. The body of `POST /creel/backups/settings` has those that change. */
+/** When backups are made, and how long they are kept. */
 export interface BackupSettings {
   /** As in a crontab, or "off". */
   Schedule: string;
@@ -33,18 +35,38 @@ export interface BackupSettings {
   MaxPauseMs: number;
 }
 
-/** The body of `POST /creel/backups/init`. */
-export interface InitBackupsRequest extends Partial<Omit<BackupSettings, "Keep">> {
+const Count = maybe(Type.Integer({ minimum: 0, maximum: 100_000 }));
+
+/** The settings that change. */
+export const SettingsChangeSchema = Type.Object({
+  Schedule: maybe(Type.String()),
+  VerifySchedule: maybe(Type.String()),
+  TimeZone: maybe(Type.String()),
+  Keep: maybe(
+    Type.Object({
+      Last: maybe(Type.Integer({ minimum: 1, maximum: 100_000 })),
+      Daily: Count,
+      Weekly: Count,
+      Monthly: Count,
+    }),
+  ),
+  MaxPauseMs: maybe(Type.Integer({ minimum: 1_000, maximum: 24 * 3_600_000 })),
+});
+export type SettingsChange = Static<typeof SettingsChangeSchema>;
+
+/** A repository, with its credentials and settings. */
+export const InitBackupsSchema = Type.Object({
   /** As restic names it. */
-  Repository: string;
-  Password: string;
+  Repository: Type.String(),
+  Password: Type.String(),
   /** The credentials of the storage, as restic reads them from its environment. */
-  Env?: Record<string, string>;
+  Env: maybe(StringMap),
   /** For SFTP: a private key, and lines of known_hosts. */
-  SSHKey?: string;
-  SSHKnownHosts?: string;
-  Keep?: Partial<Retention>;
-}
+  SSHKey: maybe(Type.String()),
+  SSHKnownHosts: maybe(Type.String()),
+  ...SettingsChangeSchema.fields,
+});
+export type InitBackupsRequest = Static<typeof InitBackupsSchema>;
 
 /** The answer of `GET /creel/backups`. It has no credentials, and asks neither nodes nor the repository. */
 export interface BackupStatus {
@@ -70,20 +92,18 @@ export interface BackupSnapshot {
   ClusterID: string;
 }
 
-/** The body of `POST /creel/backups/run` and `/creel/backups/verify`. */
-export interface RunBackupsRequest {
-  /** Absent or empty: all that are included, and the cluster's state. */
-  Volumes?: string[];
-}
+/** No volumes: all that are included, and the cluster's state. */
+export const RunBackupsSchema = Type.Object({ Volumes: maybe(Type.Array(Type.String())) });
 
-/** The body of `POST /creel/backups/restore`. */
-export interface RestoreVolumeRequest {
-  Volume: string;
+/** What to restore, and where. */
+export const RestoreVolumeSchema = Type.Object({
+  Volume: Type.String(),
   /** Default: the last one. */
-  Snapshot?: string;
+  Snapshot: maybe(Type.String()),
   /** The volume that gets the data; default: the same. */
-  To?: string;
-  Node?: string;
-  /** The host name of the node whose data is meant, if several have data under this name. */
-  From?: string;
-}
+  To: maybe(Type.String()),
+  Node: maybe(Type.String()),
+  /** The host name of the node whose data is meant, if several have had data under this name. */
+  From: maybe(Type.String()),
+});
+export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;

@@ -1,7 +1,22 @@
-import type { BackupResult } from "./backups.ts";
+import type {
+  BackupResult,
+  BackupSnapshot,
+  BackupStatus,
+  InitBackupsRequest,
+  RestoreVolumeRequest,
+  RunBackupsSchema,
+  SettingsChange,
+} from "./backups.ts";
+import { maybe, type Static, Type } from "./schema.ts";
 
 /** Whether a volume's data can be used. `unknown`: its node has not connected to the managers yet. */
-export type ClusterVolumeState = "present" | "unknown" | "node down" | "node removed" | "missing" | "replaced";
+export type ClusterVolumeState =
+  | "present"
+  | "unknown"
+  | "node down"
+  | "node removed"
+  | "missing"
+  | "replaced";
 
 /** A named volume of one node: an item of `GET /creel/volumes` (`?sizes=1` has the nodes measure them). */
 export interface ClusterVolume {
@@ -25,13 +40,13 @@ export interface ClusterVolume {
   Activity: string;
 }
 
-/** The body of `POST /creel/volumes/{name}/move`. Nodes are given by name or id. */
-export interface MoveVolumeRequest {
+/** Where a volume goes. Nodes are given by name or id. */
+export const MoveVolumeSchema = Type.Object({
   /** Absent: the managers choose. */
-  Node?: string;
+  Node: maybe(Type.String()),
   /** Needed if several nodes have data under this name. */
-  From?: string;
-}
+  From: maybe(Type.String()),
+});
 
 /** Work on volumes that the managers carry through: an item of `GET /creel/operations`, newest first. Times are RFC 3339. */
 export interface VolumeOperation {
@@ -54,5 +69,36 @@ export interface VolumeOperation {
 /** The answer of routes that start operations. */
 export interface OperationsStarted {
   Operations: VolumeOperation[];
-  Warnings: string[];
+}
+
+/** The routes of the cluster's volumes, their backups, and the operations on them. */
+export interface ClusterVolumeRoutes {
+  /** Lists the named volumes of all nodes. With `sizes`, the nodes measure them. */
+  "GET /creel/volumes": { query: { sizes?: boolean }; response: ClusterVolume[] };
+  /** Removes a volume of any node, unless it has the data of a service. */
+  "DELETE /creel/volumes/:name": { query: { node?: string }; status: 204 };
+  /** Starts to move a volume, and those that the same tasks mount, to another node. */
+  "POST /creel/volumes/:name/move": { body: Static<typeof MoveVolumeSchema>; response: OperationsStarted };
+  /** The settings of backups, and what has failed. */
+  "GET /creel/backups": { response: BackupStatus };
+  /** Lists the backups in the repository. */
+  "GET /creel/backups/snapshots": { response: BackupSnapshot[] };
+  /** Opens or creates the repository. There is a warning for each node that cannot use it. */
+  "POST /creel/backups/init": { body: InitBackupsRequest; response: { Warnings: string[] } };
+  /** Changes schedules and retention. */
+  "POST /creel/backups/settings": { body: SettingsChange; status: 204 };
+  /** Starts backups. */
+  "POST /creel/backups/run": { body: Static<typeof RunBackupsSchema>; response: OperationsStarted };
+  /** Starts to restore the last backups on trial. */
+  "POST /creel/backups/verify": { body: Static<typeof RunBackupsSchema>; response: OperationsStarted };
+  /** Starts to remove the backups that the retention does not keep. */
+  "POST /creel/backups/prune": { response: OperationsStarted };
+  /** Starts a restore. */
+  "POST /creel/backups/restore": { body: RestoreVolumeRequest; response: OperationsStarted };
+  /** Lists the operations under way, and the last ones that have ended. */
+  "GET /creel/operations": { response: VolumeOperation[] };
+  /** Returns an operation. */
+  "GET /creel/operations/:id": { response: VolumeOperation };
+  /** Ends an operation that has not changed a volume yet. */
+  "POST /creel/operations/:id/cancel": { status: 204 };
 }

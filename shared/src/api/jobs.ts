@@ -29,7 +29,12 @@ export interface Job {
   Runs: JobRun[];
 }
 
-/** The answer of `POST /creel/jobs/{id}/run`. */
-export interface JobStarted {
-  Iteration: number;
+/** The routes of jobs. */
+export interface JobRoutes {
+  /** Lists the jobs with their last runs. */
+  "GET /creel/jobs": { response: Job[] };
+  /** Returns a job with its last runs. */
+  "GET /creel/jobs/:id": { response: Job };
+  /** Starts a run, unless one is under way. */
+  "POST /creel/jobs/:id/run": { response: { Iteration: number } };
 }

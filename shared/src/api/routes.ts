@@ -1,6 +1,8 @@
 import type { AlertRoutes } from "./alerts.ts";
+import type { ClusterVolumeRoutes } from "./cluster-volumes.ts";
 import type { ContainerRoutes } from "./containers.ts";
 import type { ImageRoutes } from "./images.ts";
+import type { JobRoutes } from "./jobs.ts";
 import type { NetworkRoutes } from "./networks.ts";
 import type { NodeRoutes } from "./nodes.ts";
 import type { OverviewRoutes } from "./overview.ts";
@@ -30,6 +32,7 @@ export interface Routes
   extends AlertRoutes,
     ContainerRoutes,
     ImageRoutes,
+    JobRoutes,
     NetworkRoutes,
     NodeRoutes,
     OverviewRoutes,
@@ -45,6 +48,7 @@ export interface Routes
     UserRoutes,
     UsageRoutes,
     VolumeRoutes,
+    ClusterVolumeRoutes,
     WhyRoutes {}
 
 /** Method and path of a route. */

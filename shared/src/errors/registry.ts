@@ -425,6 +425,19 @@ export const ERRORS = {
     text: "the cluster is already being rebalanced: {moves} tasks have yet to move",
     hint: "wait until they have moved, then try again",
   },
+  operation_failed: { status: 409, grpc: PRECONDITION, text: "{message}" },
+  no_such_operation: { status: 404, grpc: NOT_FOUND, text: "no such operation: {id}" },
+  no_such_backup: {
+    status: 404,
+    grpc: NOT_FOUND,
+    text: "{message}",
+    hint: "creel backup ls lists the backups",
+  },
+  backups_not_set_up: {
+    status: 409,
+    grpc: PRECONDITION,
+    text: "the cluster has no repository for backups: run creel backup init",
+  },
   volume_data_missing: {
     status: 409,
     grpc: PRECONDITION,

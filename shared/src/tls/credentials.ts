@@ -54,7 +54,8 @@ class RenewableChannelCredentials extends ChannelCredentials {
   }
 }
 
-function verifyServer(clusterId: string | undefined, expected: ExpectedPeer): VerifyOptions {
+/** Accepts only a node of the cluster that matches `expected`. */
+export function verifyServer(clusterId: string | undefined, expected: ExpectedPeer): VerifyOptions {
   return {
     checkServerIdentity(_name: string, certificate: PeerCertificate) {
       const found = identityOfCertificate(certificate, systemClock.now());

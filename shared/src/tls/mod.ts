@@ -24,3 +24,4 @@ export {
   type Rule,
   type Rules,
 } from "./server.ts";
+export { connectForTransfer } from "./transfer.ts";

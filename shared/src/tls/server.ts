@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import type { AddressInfo, Socket } from "node:net";
-import { createServer } from "node:tls";
+import { createServer, type TLSSocket } from "node:tls";
 import {
   Server,
   ServerCredentials,
@@ -16,6 +16,7 @@ import type { NodeRole } from "../gen/creel/cluster/v1/objects.ts";
 import { contextOptions } from "./credentials.ts";
 import { Guests } from "./guests.ts";
 import { type IdentitySource, identityOfCertificate, type PeerIdentity, roleName } from "./identity.ts";
+import { TRANSFER_PROTOCOL } from "./transfer.ts";
 
 /** Who may call a method: anyone, even without a certificate, or nodes with one of these roles. */
 export type Rule = "anyone" | readonly NodeRole[];
@@ -83,6 +84,7 @@ export class ClusterServer {
   readonly #rules = new Map<string, Rule>();
   #stopListening: () => void = () => {};
   #roleOf: RoleOf;
+  #onTransfer: (socket: TLSSocket, nodeId: string) => void = (socket) => socket.destroy();
 
   constructor(options: ClusterServerOptions) {
     this.#options = options;
@@ -109,6 +111,11 @@ export class ClusterServer {
     for (const server of [this.#members, this.#guests]) server.removeService(service);
   }
 
+  /** Hands the connections of `connectForTransfer` to `listener`, with the node that has made each. */
+  onTransfer(listener: (socket: TLSSocket, nodeId: string) => void): void {
+    this.#onTransfer = listener;
+  }
+
   /** Sets how current roles are looked up. By default, as on workers, the role in the certificate counts. */
   setRoles(roleOf: RoleOf = byCertificate): void {
     this.#roleOf = roleOf;
@@ -123,10 +130,16 @@ export class ClusterServer {
     // the connections that the gRPC servers get are encrypted already
     const members = this.#members.createConnectionInjector(ServerCredentials.createInsecure());
     const guests = this.#guests.createConnectionInjector(ServerCredentials.createInsecure());
-    const tls = { requestCert: true, rejectUnauthorized: false, ALPNProtocols: ["h2"], noDelay: true };
+    const tls = {
+      requestCert: true,
+      rejectUnauthorized: false,
+      ALPNProtocols: ["h2", TRANSFER_PROTOCOL],
+      noDelay: true,
+    };
     const listener = createServer({ ...contextOptions(identity), ...tls }, (socket) => {
       socket.on("error", () => socket.destroy());
       this.#handshakes.release(socket);
+      if (socket.alpnProtocol === TRANSFER_PROTOCOL) return this.#acceptTransfer(socket);
       if (!socket.authorized) this.#guestSockets.add(socket);
       (socket.authorized ? members : guests).injectConnection(socket);
     });
@@ -174,6 +187,15 @@ export class ClusterServer {
         });
       });
     await Promise.all([shutDown(this.#members), shutDown(this.#guests)]);
+  }
+
+  #acceptTransfer(socket: TLSSocket): void {
+    const { clock, identity } = this.#options;
+    const peer = socket.authorized && identityOfCertificate(socket.getPeerCertificate(), clock.now());
+    // a node that vanishes must not leave its connection open
+    socket.setKeepAlive(true, MAX_GUEST_MS);
+    if (peer && peer.clusterId === identity.current().clusterId) this.#onTransfer(socket, peer.nodeId);
+    else socket.destroy();
   }
 
   #authorizer(): ServerInterceptor {

@@ -1,4 +1,5 @@
 import { demotedWhilePartitioned } from "./demoted-while-partitioned.ts";
+import { eachTimeRunsOnce } from "./each-time-runs-once.ts";
 import { endedTasksDoNotCount } from "./ended-tasks-do-not-count.ts";
 import { firstManagerReturns } from "./first-manager-returns.ts";
 import { followsLabels } from "./follows-labels.ts";
@@ -13,4 +14,5 @@ export const scenarios: Scenario[] = [
   endedTasksDoNotCount,
   followsLabels,
   returnsToItsVolume,
+  eachTimeRunsOnce,
 ];

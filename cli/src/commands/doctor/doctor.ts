@@ -14,6 +14,7 @@ import { checkDisk } from "./disk.ts";
 import type { Finding } from "./finding.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
+import { checkPrograms } from "./programs.ts";
 
 const DATA_ROOT = "/var/lib/creel";
 
@@ -45,6 +46,7 @@ async function checkMachine(context: Context, o: { dataRoot?: string }): Promise
     ...checkCgroups(),
     ...(await checkPorts(isHere && daemon.isActive)),
     ...checkDisk(dataRoot),
+    ...checkPrograms(),
     ...checkClock(daemon instanceof Error ? undefined : daemon.date),
     ...checkDaemon(daemon, VERSION),
   ];

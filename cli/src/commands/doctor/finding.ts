@@ -1,6 +1,16 @@
 /** The result of one check. `missing`: required but absent; `poor`: works with limitations. */
 export interface Finding {
-  area: "kernel" | "cgroups" | "ports" | "disk" | "clock" | "versions" | "daemon" | "nodes" | "paths";
+  area:
+    | "kernel"
+    | "cgroups"
+    | "ports"
+    | "disk"
+    | "programs"
+    | "clock"
+    | "versions"
+    | "daemon"
+    | "nodes"
+    | "paths";
   name: string;
   status: "ok" | "poor" | "missing" | "unknown";
   found: string;

@@ -8,6 +8,7 @@ import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { findNode } from "./find.ts";
+import { moveVolumesOff, warnOfStoppedServices } from "./move-volumes.ts";
 
 interface UpdateOptions {
   availability?: string;
@@ -66,15 +67,23 @@ function withOptions(spec: NodeSpec, o: UpdateOptions): NodeSpec {
 }
 
 export function drain(command: Command, bind: Bind): void {
-  command.argument("<node...>").action(
-    bind((context: Context, names: string[]) =>
-      forEachName(context, names, async (name) => {
-        await updateNode(context, name, (spec) => ({ ...spec, Availability: "drain" }));
-        return name;
-      }),
-    ),
-  );
-  examples(command, "creel node drain node2", "creel node drain node2 node3");
+  command
+    .argument("<node...>")
+    .option("--move-volumes", "first move the volumes of its services to other nodes")
+    .action(
+      bind((context: Context, names: string[], o: { moveVolumes?: boolean }) =>
+        forEachName(context, names, async (name) => {
+          if (o.moveVolumes && context.planning)
+            throw invalid("a plan cannot move volumes: leave out --move-volumes");
+          const { ID } = await findNode(context, name);
+          if (o.moveVolumes) await moveVolumesOff(context, ID);
+          await updateNode(context, name, (spec) => ({ ...spec, Availability: "drain" }));
+          if (!context.planning) await warnOfStoppedServices(context, ID);
+          return name;
+        }),
+      ),
+    );
+  examples(command, "creel node drain node2", "creel node drain --move-volumes node2 node3");
 }
 
 export const promote = (command: Command, bind: Bind) =>

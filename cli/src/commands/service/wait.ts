@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { isScheduled } from "@creel/shared/schedule";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
@@ -87,7 +88,11 @@ async function waitForConvergence(
   for (;;) {
     const found = await fetchProgress(context, id, nodes, o.rollback ?? false);
     if (found === undefined) return `service ${id} is gone`;
-    const { progress, name, state } = found;
+    const { progress, name, state, scheduled } = found;
+    if (scheduled) {
+      statusLines.finish([`Job ${name} runs at the times of its schedule: see creel job ls`]);
+      return undefined;
+    }
     const now = Date.now();
     if (progress.advanced > mostAdvanced || state !== previousState) {
       previousState = state;
@@ -144,7 +149,9 @@ export async function fetchProgress({ client }: Context, id: string, nodes: Node
   if (service === undefined) return undefined;
   await nodes.load(tasks);
   const progress = progressOf(service, tasks, current, (node) => nodes.get(node), isRollback);
-  return { progress, name: service.Spec.Name, state: service.UpdateStatus?.State ?? "" };
+  const scheduled =
+    service.JobStatus && isScheduled(service.Spec.Labels, service.Spec.TaskTemplate?.ContainerSpec?.Labels);
+  return { progress, scheduled, name: service.Spec.Name, state: service.UpdateStatus?.State ?? "" };
 }
 
 /** Host names of nodes, loaded when a new node appears. */

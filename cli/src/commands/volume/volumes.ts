@@ -2,6 +2,7 @@ import type { Volume } from "@creel/shared/api/volumes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
@@ -14,6 +15,7 @@ import {
   listOptions,
 } from "../../output/listing.ts";
 import { definePrune } from "../prune.ts";
+import { listClusterVolumes } from "./cluster-list.ts";
 
 const view: ListView<Volume> = {
   fields: {
@@ -37,14 +39,19 @@ export function ls(command: Command, bind: Bind): void {
   listOptions(filterOption(command, "dangling, driver, label, name"), {
     trunc: false,
     quiet: "print only names",
-  }).action(
-    bind(async ({ client, print }: Context, o: ListOptions & { filter?: string[] }) => {
-      const { Volumes } = await client.call("GET /volumes", { query: filterQuery(o.filter) });
-      const volumes = (Volumes ?? []).sort((a, b) => (a.Name < b.Name ? -1 : 1));
-      for (const line of await formatList(volumes, view, { ...o, trunc: false })) print(line);
-    }),
-  );
-  examples(command, "creel volume ls -q --filter dangling=true");
+  })
+    .option("--cluster", "the named volumes of all nodes, with their services and last backups")
+    .action(
+      bind(async (context: Context, o: ListOptions & { filter?: string[]; cluster?: boolean }) => {
+        if (o.cluster && o.filter) throw invalid("--cluster has no filters");
+        if (o.cluster) return await listClusterVolumes(context, o);
+        const { client, print } = context;
+        const { Volumes } = await client.call("GET /volumes", { query: filterQuery(o.filter) });
+        const volumes = (Volumes ?? []).sort((a, b) => (a.Name < b.Name ? -1 : 1));
+        for (const line of await formatList(volumes, view, { ...o, trunc: false })) print(line);
+      }),
+    );
+  examples(command, "creel volume ls -q --filter dangling=true", "creel volume ls --cluster");
 }
 
 export function create(command: Command, bind: Bind): void {
@@ -88,10 +95,20 @@ export function rm(command: Command, bind: Bind): void {
   command
     .argument("<volume...>")
     .option("-f, --force", "no error if the object does not exist")
+    .option("--node <node>", "remove the volumes of another node of the cluster")
     .action(
-      bind((context: Context, names: string[], o: { force?: boolean }) =>
+      bind((context: Context, names: string[], o: { force?: boolean; node?: string }) =>
         forEachName(context, names, async (name) => {
-          await context.client.call("DELETE /volumes/:name", { params: { name }, query: { force: o.force } });
+          if (o.node !== undefined)
+            await context.client.call("DELETE /creel/volumes/:name", {
+              params: { name },
+              query: { node: o.node },
+            });
+          else
+            await context.client.call("DELETE /volumes/:name", {
+              params: { name },
+              query: { force: o.force },
+            });
           return name;
         }),
       ),

@@ -12,6 +12,7 @@ import {
   Cluster,
   Config,
   GenericResource,
+  JobStatus,
   Meta,
   Network,
   Node,
@@ -69,6 +70,7 @@ export interface Action {
     | { $case: "removeTasks"; value: RemoveTasks }
     | { $case: "setNodeStatus"; value: SetNodeStatus }
     | { $case: "setUpdateStatus"; value: SetUpdateStatus }
+    | { $case: "setJobStatus"; value: SetJobStatus }
     | { $case: "allocateService"; value: AllocateService }
     | { $case: "allocateNode"; value: AllocateNode }
     | { $case: "allocateNetwork"; value: AllocateNetwork }
@@ -271,6 +273,12 @@ export interface SetNodeStatus {
 /** Absent: no rebalance is in progress. */
 export interface SetRebalance {
   rebalance: Rebalance | undefined;
+}
+
+export interface SetJobStatus {
+  serviceId: string;
+  ifVersion: number;
+  status: JobStatus | undefined;
 }
 
 export interface SetUpdateStatus {
@@ -476,6 +484,9 @@ export const Action: MessageFns<Action> = {
       case "setUpdateStatus":
         SetUpdateStatus.encode(message.kind.value, writer.uint32(122).fork()).join();
         break;
+      case "setJobStatus":
+        SetJobStatus.encode(message.kind.value, writer.uint32(682).fork()).join();
+        break;
       case "allocateService":
         AllocateService.encode(message.kind.value, writer.uint32(130).fork()).join();
         break;
@@ -653,6 +664,14 @@ export const Action: MessageFns<Action> = {
             }
 
             message.kind = { $case: "setUpdateStatus", value: SetUpdateStatus.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 85: {
+            if (tag !== 682) {
+              break;
+            }
+
+            message.kind = { $case: "setJobStatus", value: SetJobStatus.decode(reader, reader.uint32()) };
             continue;
           }
           case 16: {
@@ -841,6 +860,10 @@ export const Action: MessageFns<Action> = {
         ? { $case: "setUpdateStatus", value: SetUpdateStatus.fromJSON(object.setUpdateStatus) }
         : isSet(object.set_update_status)
         ? { $case: "setUpdateStatus", value: SetUpdateStatus.fromJSON(object.set_update_status) }
+        : isSet(object.setJobStatus)
+        ? { $case: "setJobStatus", value: SetJobStatus.fromJSON(object.setJobStatus) }
+        : isSet(object.set_job_status)
+        ? { $case: "setJobStatus", value: SetJobStatus.fromJSON(object.set_job_status) }
         : isSet(object.allocateService)
         ? { $case: "allocateService", value: AllocateService.fromJSON(object.allocateService) }
         : isSet(object.allocate_service)
@@ -933,6 +956,8 @@ export const Action: MessageFns<Action> = {
       obj.setNodeStatus = SetNodeStatus.toJSON(message.kind.value);
     } else if (message.kind?.$case === "setUpdateStatus") {
       obj.setUpdateStatus = SetUpdateStatus.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "setJobStatus") {
+      obj.setJobStatus = SetJobStatus.toJSON(message.kind.value);
     } else if (message.kind?.$case === "allocateService") {
       obj.allocateService = AllocateService.toJSON(message.kind.value);
     } else if (message.kind?.$case === "allocateNode") {
@@ -1058,6 +1083,12 @@ export const Action: MessageFns<Action> = {
       case "setUpdateStatus": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "setUpdateStatus", value: SetUpdateStatus.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "setJobStatus": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "setJobStatus", value: SetJobStatus.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -3921,6 +3952,117 @@ export const SetRebalance: MessageFns<SetRebalance> = {
     const message = createBaseSetRebalance();
     message.rebalance = (object.rebalance !== undefined && object.rebalance !== null)
       ? Rebalance.fromPartial(object.rebalance)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSetJobStatus(): SetJobStatus {
+  return { serviceId: "", ifVersion: 0, status: undefined };
+}
+
+export const SetJobStatus: MessageFns<SetJobStatus> = {
+  encode(message: SetJobStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.ifVersion !== 0) {
+      writer.uint32(16).uint64(message.ifVersion);
+    }
+    if (message.status !== undefined) {
+      JobStatus.encode(message.status, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetJobStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetJobStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ifVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.status = JobStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): SetJobStatus {
+    return {
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      ifVersion: isSet(object.ifVersion)
+        ? globalThis.Number(object.ifVersion)
+        : isSet(object.if_version)
+        ? globalThis.Number(object.if_version)
+        : 0,
+      status: isSet(object.status) ? JobStatus.fromJSON(object.status) : undefined,
+    };
+  },
+
+  toJSON(message: SetJobStatus): unknown {
+    const obj: any = {};
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.ifVersion !== 0) {
+      obj.ifVersion = Math.round(message.ifVersion);
+    }
+    if (message.status !== undefined) {
+      obj.status = JobStatus.toJSON(message.status);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<SetJobStatus>): SetJobStatus {
+    return SetJobStatus.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SetJobStatus>): SetJobStatus {
+    const message = createBaseSetJobStatus();
+    message.serviceId = object.serviceId ?? "";
+    message.ifVersion = object.ifVersion ?? 0;
+    message.status = (object.status !== undefined && object.status !== null)
+      ? JobStatus.fromPartial(object.status)
       : undefined;
     return message;
   },

@@ -41,6 +41,9 @@ export interface ControlRequest {
     | //
     /** id */
     { $case: "removeService"; value: string }
+    | //
+    /** the service's id; the reply's id is the run's iteration */
+    { $case: "runJob"; value: string }
     | { $case: "updateNode"; value: UpdateNode }
     | { $case: "removeNode"; value: RemoveNode }
     | { $case: "deploy"; value: Deploy }
@@ -243,6 +246,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeService":
         writer.uint32(34).string(message.kind.value);
         break;
+      case "runJob":
+        writer.uint32(682).string(message.kind.value);
+        break;
       case "updateNode":
         UpdateNode.encode(message.kind.value, writer.uint32(42).fork()).join();
         break;
@@ -344,6 +350,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "removeService", value: reader.string() };
+            continue;
+          }
+          case 85: {
+            if (tag !== 682) {
+              break;
+            }
+
+            message.kind = { $case: "runJob", value: reader.string() };
             continue;
           }
           case 5: {
@@ -520,6 +534,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "removeService", value: globalThis.String(object.removeService) }
         : isSet(object.remove_service)
         ? { $case: "removeService", value: globalThis.String(object.remove_service) }
+        : isSet(object.runJob)
+        ? { $case: "runJob", value: globalThis.String(object.runJob) }
+        : isSet(object.run_job)
+        ? { $case: "runJob", value: globalThis.String(object.run_job) }
         : isSet(object.updateNode)
         ? { $case: "updateNode", value: UpdateNode.fromJSON(object.updateNode) }
         : isSet(object.update_node)
@@ -602,6 +620,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.updateService = UpdateService.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeService") {
       obj.removeService = message.kind.value;
+    } else if (message.kind?.$case === "runJob") {
+      obj.runJob = message.kind.value;
     } else if (message.kind?.$case === "updateNode") {
       obj.updateNode = UpdateNode.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNode") {
@@ -669,6 +689,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeService": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "removeService", value: object.kind.value };
+        }
+        break;
+      }
+      case "runJob": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "runJob", value: object.kind.value };
         }
         break;
       }

@@ -303,6 +303,8 @@ export const CauseKind = {
   /** CAUSE_NODE_UNFIT - the node no longer satisfies the service's constraints */
   CAUSE_NODE_UNFIT: 8,
   CAUSE_REBALANCE: 9,
+  /** CAUSE_VOLUME - its volume is moved or restored (detail) */
+  CAUSE_VOLUME: 85,
   /** CAUSE_SURPLUS - another task of the same slot is running */
   CAUSE_SURPLUS: 10,
   CAUSE_SERVICE_REMOVED: 11,
@@ -324,6 +326,7 @@ export namespace CauseKind {
   export type CAUSE_NODE_REMOVED = typeof CauseKind.CAUSE_NODE_REMOVED;
   export type CAUSE_NODE_UNFIT = typeof CauseKind.CAUSE_NODE_UNFIT;
   export type CAUSE_REBALANCE = typeof CauseKind.CAUSE_REBALANCE;
+  export type CAUSE_VOLUME = typeof CauseKind.CAUSE_VOLUME;
   export type CAUSE_SURPLUS = typeof CauseKind.CAUSE_SURPLUS;
   export type CAUSE_SERVICE_REMOVED = typeof CauseKind.CAUSE_SERVICE_REMOVED;
   export type CAUSE_ENDED = typeof CauseKind.CAUSE_ENDED;
@@ -362,6 +365,9 @@ export function causeKindFromJSON(object: any): CauseKind {
     case 9:
     case "CAUSE_REBALANCE":
       return CauseKind.CAUSE_REBALANCE;
+    case 85:
+    case "CAUSE_VOLUME":
+      return CauseKind.CAUSE_VOLUME;
     case 10:
     case "CAUSE_SURPLUS":
       return CauseKind.CAUSE_SURPLUS;
@@ -400,6 +406,8 @@ export function causeKindToJSON(object: CauseKind): string {
       return "CAUSE_NODE_UNFIT";
     case CauseKind.CAUSE_REBALANCE:
       return "CAUSE_REBALANCE";
+    case CauseKind.CAUSE_VOLUME:
+      return "CAUSE_VOLUME";
     case CauseKind.CAUSE_SURPLUS:
       return "CAUSE_SURPLUS";
     case CauseKind.CAUSE_SERVICE_REMOVED:
@@ -833,6 +841,28 @@ export interface JobStatus {
   iteration: number;
   /** time of that change */
   lastExecution: number;
+  /** loops/schedules. With it, `iteration` counts runs and not changes. */
+  schedule: JobSchedule | undefined;
+}
+
+export interface JobSchedule {
+  /** the pattern and the time zone that `handled_until` is for */
+  times: string;
+  handledUntil: number;
+  /** the last ones, in the order of their ends */
+  runs: JobRun[];
+}
+
+export interface JobRun {
+  /** 0: it was skipped or missed */
+  iteration: number;
+  /** 0: a user has started it */
+  scheduledAt: number;
+  startedAt: number;
+  endedAt: number;
+  /** JobResult of shared/src/api/jobs.ts */
+  result: string;
+  message: string;
 }
 
 export interface EndpointSpec {
@@ -6653,7 +6683,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
 };
 
 function createBaseJobStatus(): JobStatus {
-  return { iteration: 0, lastExecution: 0 };
+  return { iteration: 0, lastExecution: 0, schedule: undefined };
 }
 
 export const JobStatus: MessageFns<JobStatus> = {
@@ -6663,6 +6693,9 @@ export const JobStatus: MessageFns<JobStatus> = {
     }
     if (message.lastExecution !== 0) {
       writer.uint32(16).int64(message.lastExecution);
+    }
+    if (message.schedule !== undefined) {
+      JobSchedule.encode(message.schedule, writer.uint32(682).fork()).join();
     }
     return writer;
   },
@@ -6696,6 +6729,14 @@ export const JobStatus: MessageFns<JobStatus> = {
             message.lastExecution = longToNumber(reader.int64());
             continue;
           }
+          case 85: {
+            if (tag !== 682) {
+              break;
+            }
+
+            message.schedule = JobSchedule.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6716,6 +6757,7 @@ export const JobStatus: MessageFns<JobStatus> = {
         : isSet(object.last_execution)
         ? globalThis.Number(object.last_execution)
         : 0,
+      schedule: isSet(object.schedule) ? JobSchedule.fromJSON(object.schedule) : undefined,
     };
   },
 
@@ -6727,6 +6769,9 @@ export const JobStatus: MessageFns<JobStatus> = {
     if (message.lastExecution !== 0) {
       obj.lastExecution = Math.round(message.lastExecution);
     }
+    if (message.schedule !== undefined) {
+      obj.schedule = JobSchedule.toJSON(message.schedule);
+    }
     return obj;
   },
 
@@ -6737,6 +6782,275 @@ export const JobStatus: MessageFns<JobStatus> = {
     const message = createBaseJobStatus();
     message.iteration = object.iteration ?? 0;
     message.lastExecution = object.lastExecution ?? 0;
+    message.schedule = (object.schedule !== undefined && object.schedule !== null)
+      ? JobSchedule.fromPartial(object.schedule)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseJobSchedule(): JobSchedule {
+  return { times: "", handledUntil: 0, runs: [] };
+}
+
+export const JobSchedule: MessageFns<JobSchedule> = {
+  encode(message: JobSchedule, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.times !== "") {
+      writer.uint32(10).string(message.times);
+    }
+    if (message.handledUntil !== 0) {
+      writer.uint32(16).int64(message.handledUntil);
+    }
+    for (const v of message.runs) {
+      JobRun.encode(v!, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JobSchedule {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJobSchedule();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.times = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.handledUntil = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.runs.push(JobRun.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): JobSchedule {
+    return {
+      times: isSet(object.times) ? globalThis.String(object.times) : "",
+      handledUntil: isSet(object.handledUntil)
+        ? globalThis.Number(object.handledUntil)
+        : isSet(object.handled_until)
+        ? globalThis.Number(object.handled_until)
+        : 0,
+      runs: globalThis.Array.isArray(object?.runs) ? object.runs.map((e: any) => JobRun.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: JobSchedule): unknown {
+    const obj: any = {};
+    if (message.times !== "") {
+      obj.times = message.times;
+    }
+    if (message.handledUntil !== 0) {
+      obj.handledUntil = Math.round(message.handledUntil);
+    }
+    if (message.runs?.length) {
+      obj.runs = message.runs.map((e) => JobRun.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<JobSchedule>): JobSchedule {
+    return JobSchedule.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<JobSchedule>): JobSchedule {
+    const message = createBaseJobSchedule();
+    message.times = object.times ?? "";
+    message.handledUntil = object.handledUntil ?? 0;
+    message.runs = object.runs?.map((e) => JobRun.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseJobRun(): JobRun {
+  return { iteration: 0, scheduledAt: 0, startedAt: 0, endedAt: 0, result: "", message: "" };
+}
+
+export const JobRun: MessageFns<JobRun> = {
+  encode(message: JobRun, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.iteration !== 0) {
+      writer.uint32(8).uint64(message.iteration);
+    }
+    if (message.scheduledAt !== 0) {
+      writer.uint32(16).int64(message.scheduledAt);
+    }
+    if (message.startedAt !== 0) {
+      writer.uint32(24).int64(message.startedAt);
+    }
+    if (message.endedAt !== 0) {
+      writer.uint32(32).int64(message.endedAt);
+    }
+    if (message.result !== "") {
+      writer.uint32(42).string(message.result);
+    }
+    if (message.message !== "") {
+      writer.uint32(50).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JobRun {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJobRun();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.iteration = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.scheduledAt = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.startedAt = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.endedAt = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.result = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): JobRun {
+    return {
+      iteration: isSet(object.iteration) ? globalThis.Number(object.iteration) : 0,
+      scheduledAt: isSet(object.scheduledAt)
+        ? globalThis.Number(object.scheduledAt)
+        : isSet(object.scheduled_at)
+        ? globalThis.Number(object.scheduled_at)
+        : 0,
+      startedAt: isSet(object.startedAt)
+        ? globalThis.Number(object.startedAt)
+        : isSet(object.started_at)
+        ? globalThis.Number(object.started_at)
+        : 0,
+      endedAt: isSet(object.endedAt)
+        ? globalThis.Number(object.endedAt)
+        : isSet(object.ended_at)
+        ? globalThis.Number(object.ended_at)
+        : 0,
+      result: isSet(object.result) ? globalThis.String(object.result) : "",
+      message: isSet(object.message) ? globalThis.String(object.message) : "",
+    };
+  },
+
+  toJSON(message: JobRun): unknown {
+    const obj: any = {};
+    if (message.iteration !== 0) {
+      obj.iteration = Math.round(message.iteration);
+    }
+    if (message.scheduledAt !== 0) {
+      obj.scheduledAt = Math.round(message.scheduledAt);
+    }
+    if (message.startedAt !== 0) {
+      obj.startedAt = Math.round(message.startedAt);
+    }
+    if (message.endedAt !== 0) {
+      obj.endedAt = Math.round(message.endedAt);
+    }
+    if (message.result !== "") {
+      obj.result = message.result;
+    }
+    if (message.message !== "") {
+      obj.message = message.message;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<JobRun>): JobRun {
+    return JobRun.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<JobRun>): JobRun {
+    const message = createBaseJobRun();
+    message.iteration = object.iteration ?? 0;
+    message.scheduledAt = object.scheduledAt ?? 0;
+    message.startedAt = object.startedAt ?? 0;
+    message.endedAt = object.endedAt ?? 0;
+    message.result = object.result ?? "";
+    message.message = object.message ?? "";
     return message;
   },
 };

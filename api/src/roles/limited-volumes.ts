@@ -1,0 +1,24 @@
+import type { VolumeBackend } from "../backend.ts";
+import { onlyMethods } from "../override.ts";
+import type { Scope } from "./scope.ts";
+
+/** The cluster's volumes and backups, to read. The cause of a failed dump has a service's output, which a deployer sees only of their own. */
+export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBackend {
+  const methods: Partial<VolumeBackend> =
+    scope.user.role === "viewer"
+      ? {
+          volumes: (sizes) => admin.volumes(sizes),
+          status: () => admin.status(),
+          operations: () => admin.operations(),
+          operation: (id) => admin.operation(id),
+          snapshots: () => admin.snapshots(),
+        }
+      : {
+          volumes: async (sizes) => (await admin.volumes(sizes)).filter(({ Name }) => scope.ownsName(Name)),
+          status: async () => ({ ...(await admin.status()), Problems: [] }),
+          operations: async () =>
+            (await admin.operations()).filter(({ Volumes }) => Volumes.some((name) => scope.ownsName(name))),
+          snapshots: async () => (await admin.snapshots()).filter(({ Volume }) => scope.ownsName(Volume)),
+        };
+  return onlyMethods(methods, (call) => scope.refuse(`do this with volumes: ${call}`));
+}

@@ -1,0 +1,25 @@
+import { CreelError } from "@creel/shared";
+import type { ApiContext } from "../context.ts";
+import type { RouteTable } from "../http/route-table.ts";
+import { findService } from "../map/find.ts";
+
+/** Jobs with their schedules and last runs. */
+export function jobRoutes(routes: RouteTable, { cluster }: ApiContext): void {
+  const serviceNamed = async (name: string) => findService(await cluster.view({ linearizable: true }), name);
+
+  routes.add("GET /creel/jobs", "read:job", () => cluster.jobs());
+
+  routes.add("GET /creel/jobs/:id", "read:job", async ({ params }) => {
+    const { id, spec } = await serviceNamed(params.id);
+    const job = (await cluster.jobs()).find(({ ID }) => ID === id);
+    if (!job) throw new CreelError("invalid_parameter", { message: `service ${spec?.name} is not a job` });
+    return job;
+  });
+
+  routes.add("POST /creel/jobs/:id/run", "deploy:job", async ({ params }) => {
+    const { id } = await cluster.control({
+      kind: { $case: "runJob", value: (await serviceNamed(params.id)).id },
+    });
+    return { Iteration: Number(id) };
+  });
+}

@@ -1,0 +1,85 @@
+import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { Exit, errorText } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { type FollowOptions, follow, followOptions, interruptible, poll } from "../operation/follow.ts";
+
+interface Options extends FollowOptions {
+  snapshot?: string;
+  to?: string;
+  node?: string;
+  from?: string;
+  lost?: boolean;
+}
+
+/** `creel backup restore` */
+export function restore(command: Command, bind: Bind): void {
+  followOptions(command)
+    .argument("[volume]")
+    .option("--snapshot <id>", "a backup of creel backup ls (default: the last)")
+    .option("--to <volume>", "restore into this volume, and leave the other as it is")
+    .option("--node <node>", "default: the volume's node, or if that is gone, one that suits its services")
+    .option("--from <node>", "the node whose data is meant, if several have had data under this name")
+    .option("--lost", "restore all volumes of services whose data is missing or on a node that is down")
+    .action(
+      bind(async (context: Context, Volume: string | undefined, o: Options) => {
+        if (o.lost && (Volume ?? o.snapshot ?? o.to ?? o.from) !== undefined)
+          throw invalid(
+            "--lost restores the last backups of all lost volumes: it takes no volume, --snapshot, --to or --from",
+          );
+        if (o.lost) return await restoreLost(context, o);
+        if (Volume === undefined) throw invalid("name a volume, or use --lost");
+        const body = { Volume, Snapshot: o.snapshot, To: o.to, Node: o.node, From: o.from };
+        await follow(
+          context,
+          (await context.client.call("POST /creel/backups/restore", { body })).Operations,
+          o,
+        );
+      }),
+    );
+  examples(
+    command,
+    "creel backup restore db-data",
+    "creel backup restore db-data --snapshot 4f2a91c0 --to db-yesterday",
+    "creel backup restore --lost",
+  );
+}
+
+async function restoreLost(context: Context, o: Options): Promise<void> {
+  const { client } = context;
+  let volumes: ClusterVolume[] = [];
+  await interruptible(context, "nothing was restored", async (signal) => {
+    let said = false;
+    volumes = await poll(signal, async () => {
+      const all = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
+      const awaited = all.find(({ State }) => State === "unknown");
+      if (awaited && !said) context.warn(`Waiting to see whether ${awaited.Node} comes back.`);
+      said = true;
+      return awaited ? undefined : all;
+    });
+  });
+  const lost = volumes.filter(
+    ({ State, PerNode }) => State !== "present" && !(PerNode && State.startsWith("node")),
+  );
+  if (lost.length === 0) return context.print("No service has lost a volume.");
+  const operations: VolumeOperation[] = [];
+  let refused = false;
+  for (const { Name, Node } of lost) {
+    const hasSeveral = volumes.filter((volume) => volume.Name === Name).length > 1;
+    const body = { Volume: Name, Node: o.node, From: hasSeveral ? Node : undefined };
+    try {
+      const { Operations } = await client.call("POST /creel/backups/restore", { body });
+      // a volume has one restore at a time
+      if (hasSeveral) await follow(context, Operations);
+      else operations.push(Operations[0]!);
+    } catch (error) {
+      if (error instanceof Exit && error.status !== 1) throw error;
+      if (!(error instanceof Exit)) context.warn(`${Name}: ${errorText(error)}`);
+      refused = true;
+    }
+  }
+  await follow(context, operations, o);
+  if (refused) throw new Exit(1);
+}

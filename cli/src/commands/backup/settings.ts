@@ -1,0 +1,148 @@
+import type { SettingsChange } from "@creel/shared/api/backups";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { parseEnvFile } from "../../compose/env-file.ts";
+import { Problems } from "../../compose/problems.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { readTextFile } from "../../options/text-files.ts";
+import { parseDuration, parseWholeNumber } from "../../options/values.ts";
+import { ago } from "../../output/format.ts";
+import { backupText } from "../volume/cluster-list.ts";
+
+interface SettingsOptions {
+  schedule?: string;
+  verifySchedule?: string;
+  timezone?: string;
+  keepLast?: number;
+  keepDaily?: number;
+  keepWeekly?: number;
+  keepMonthly?: number;
+  /** Nanoseconds. */
+  maxPause?: number;
+}
+
+interface InitOptions extends SettingsOptions {
+  passwordFile: string;
+  envFile?: string;
+  sshKey?: string;
+  sshKnownHosts?: string;
+}
+
+/** `creel backup init` */
+export function init(command: Command, bind: Bind): void {
+  command
+    .argument("<repository>", "/FOLDER that all nodes share, sftp:USER@HOST:/FOLDER or s3:HOST/BUCKET")
+    .requiredOption("--password-file <file>", "password that encrypts the backups")
+    .option("--env-file <file>", "credentials of the storage, such as AWS_ACCESS_KEY_ID=…")
+    .option("--ssh-key <file>", "private key for sftp (default: that of root on each node)")
+    .option("--ssh-known-hosts <file>", "keys of the sftp server, as ssh-keyscan prints them");
+  settingsOptions(command).action(
+    bind(async (context: Context, Repository: string, o: InitOptions) => {
+      const body = {
+        Repository,
+        // as restic reads such a file
+        Password: readTextFile(o.passwordFile).trim(),
+        Env: o.envFile === undefined ? {} : variablesIn(o.envFile),
+        SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),
+        SSHKnownHosts: o.sshKnownHosts && readTextFile(o.sshKnownHosts),
+        ...changeOf(o),
+      };
+      const { Warnings } = await context.client.call("POST /creel/backups/init", { body });
+      await printStatus(context);
+      context.print("Keep the password in another place: without it, nobody can read the backups.");
+      for (const warning of Warnings) context.warn(`WARNING: ${warning}`);
+    }),
+  );
+  examples(
+    command,
+    "creel backup init s3:s3.example.com/backups --password-file password --env-file credentials",
+    "creel backup init sftp:backup@storage:/creel --password-file password --ssh-key key --ssh-known-hosts hosts",
+  );
+}
+
+/** `creel backup update` */
+export function update(command: Command, bind: Bind): void {
+  settingsOptions(command).action(
+    bind(async (context: Context, o: SettingsOptions) => {
+      await context.client.call("POST /creel/backups/settings", { body: changeOf(o) });
+      await printStatus(context);
+    }),
+  );
+  examples(command, "creel backup update --schedule '0 */6 * * *' --keep-daily 30");
+}
+
+/** `creel backup status` */
+export function status(command: Command, bind: Bind): void {
+  command.action(
+    bind(async (context: Context) => {
+      if (!(await printStatus(context))) throw new Exit(1);
+    }),
+  );
+  examples(command, "creel backup status");
+  command.addHelpText(
+    "after",
+    "\nExit status: 1 if backups are not set up, or the last attempt at one has failed.",
+  );
+}
+
+/** Returns whether all is well. */
+async function printStatus({ client, print }: Context): Promise<boolean> {
+  const {
+    Repository,
+    Settings,
+    NextRun,
+    NextVerify,
+    State,
+    Problems: problems,
+  } = await client.call("GET /creel/backups");
+  if (!Settings) {
+    print("Nothing is backed up: creel backup init sets a repository up.");
+    return false;
+  }
+  const { Last, Daily, Weekly, Monthly } = Settings.Keep;
+  const times = (pattern: string, next?: string) =>
+    next ? `${pattern} (${Settings.TimeZone}), next at ${next.slice(0, 19)}Z` : pattern;
+  print(`Repository:     ${Repository}`);
+  print(`Backups:        ${times(Settings.Schedule, NextRun)}`);
+  print(`Verification:   ${times(Settings.VerifySchedule, NextVerify)}`);
+  print(
+    `Kept:           the last ${Last}, and one for each of ${Daily} days, ${Weekly} weeks and ${Monthly} months`,
+  );
+  print(`Longest pause:  ${Settings.MaxPauseMs / 1000} s`);
+  print(
+    `Last backup:    ${backupText(State)}${State.VerifiedAt ? `, verified ${ago(State.VerifiedAt)}` : ""}`,
+  );
+  for (const problem of problems) print(`Problem:        ${problem}`);
+  return problems.length === 0;
+}
+
+function settingsOptions(command: Command): Command {
+  return command
+    .option("--schedule <times>", 'when to back up, as in a crontab, or off (default: "0 3 * * *")')
+    .option("--verify-schedule <times>", 'when to restore on trial, or off (default: "0 5 * * 0")')
+    .option("--timezone <zone>", "time zone of the schedules (default: UTC)")
+    .option("--keep-last <count>", "keep the newest backups of each volume (default: 5)", parseWholeNumber)
+    .option("--keep-daily <days>", "and one for each of so many days (default: 7)", parseWholeNumber)
+    .option("--keep-weekly <weeks>", "and weeks (default: 4)", parseWholeNumber)
+    .option("--keep-monthly <months>", "and months (default: 6)", parseWholeNumber)
+    .option("--max-pause <duration>", "longest pause of a task for a backup (default: 1m)", parseDuration);
+}
+
+function changeOf(o: SettingsOptions): SettingsChange {
+  return {
+    Schedule: o.schedule,
+    VerifySchedule: o.verifySchedule,
+    TimeZone: o.timezone,
+    Keep: { Last: o.keepLast, Daily: o.keepDaily, Weekly: o.keepWeekly, Monthly: o.keepMonthly },
+    MaxPauseMs: o.maxPause === undefined ? undefined : Math.round(o.maxPause / 1e6),
+  };
+}
+
+/** A file that a shell can also read, for restic itself: with `export` and quotes or without. */
+function variablesIn(path: string): Record<string, string> {
+  const problems = new Problems();
+  const found = parseEnvFile(path, readTextFile(path), (name) => process.env[name], problems);
+  problems.throwIfAny();
+  return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
+}

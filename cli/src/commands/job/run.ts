@@ -1,0 +1,102 @@
+import type { Task } from "@creel/shared/api/tasks";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { Exit, errorText } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { parseWholeNumber } from "../../options/values.ts";
+import { demultiplex, write } from "../../rest/frames.ts";
+import { interruptible, poll } from "../operation/follow.ts";
+
+const HAS_RUN = ["running", "complete", "failed", "shutdown"];
+
+/** `creel job run` */
+export function run(command: Command, bind: Bind): void {
+  command
+    .argument("<job>")
+    .option("-d, --detach", "print the number of the run, and do not wait for it")
+    .action(
+      bind(async (context: Context, id: string, o: { detach?: boolean }) => {
+        const { ID, Name } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
+        const { Iteration } = await context.client.call("POST /creel/jobs/:id/run", { params: { id: ID } });
+        if (o.detach) return context.print(String(Iteration));
+        await interruptible(context, `the job goes on: see creel job logs ${Name}`, (signal) =>
+          followRun(context, ID, Iteration, signal),
+        );
+      }),
+    );
+  examples(command, "creel job run report");
+  command.addHelpText(
+    "after",
+    "\nIt prints the job's output. Exit status: 0 if the run succeeds, otherwise 1.",
+  );
+}
+
+/** `creel job logs` */
+export function logs(command: Command, bind: Bind): void {
+  command
+    .argument("<job>")
+    .option("--run <number>", "a run of creel job history (default: the last)", parseWholeNumber)
+    .action(
+      bind(async (context: Context, id: string, o: { run?: number }) => {
+        const { ID, Name, Runs } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
+        const iteration = o.run ?? Runs.find(({ Iteration }) => Iteration > 0)?.Iteration;
+        if (iteration === undefined) throw invalid(`job ${Name} has not run yet`);
+        const tasks = await tasksOf(context, ID, iteration);
+        if (tasks.length === 0) throw invalid(`job ${Name} has no tasks of run ${iteration}`);
+        for (const task of tasks.filter(hasLog)) await printLog(context, task);
+      }),
+    );
+  examples(command, "creel job logs report", "creel job logs --run 12 report");
+}
+
+async function followRun(
+  context: Context,
+  id: string,
+  iteration: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const logs = new Map<string, Promise<void>>();
+  const waits = new Set<string>();
+  const run = await poll(signal, async () => {
+    const { Name, Runs } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
+    for (const task of await tasksOf(context, id, iteration)) {
+      const { State, Err = "" } = task.Status;
+      if (State === "pending" && Err !== "" && !waits.has(Err)) context.warn(`job ${Name} waits: ${Err}`);
+      waits.add(Err);
+      if (!hasLog(task) || logs.has(task.ID)) continue;
+      const warn = (error: unknown) => void (signal.aborted || context.warn(errorText(error)));
+      logs.set(task.ID, printLog(context, task, signal).catch(warn));
+    }
+    const found = Runs.find(({ Iteration }) => Iteration === iteration);
+    const { Result = "replaced", Message = "a later run has begun" } = found ?? {};
+    return Result === "running" ? undefined : { Name, Result, Message };
+  });
+  await Promise.all(logs.values());
+  if (run.Result === "succeeded") return;
+  context.warn(`job ${run.Name} ${run.Result === "replaced" ? "was replaced" : run.Result}: ${run.Message}`);
+  throw new Exit(1);
+}
+
+async function tasksOf({ client }: Context, id: string, iteration: number): Promise<Task[]> {
+  const tasks = await client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [id] }) } });
+  const ofRun = tasks.filter(({ JobIteration }) => JobIteration?.Index === iteration);
+  return ofRun.sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+}
+
+function hasLog({ Status }: Task): boolean {
+  return HAS_RUN.includes(Status.State) && Boolean(Status.ContainerStatus?.ContainerID);
+}
+
+/** With `signal`, it follows the log until the task ends. */
+async function printLog({ client }: Context, { ID: id }: Task, signal?: AbortSignal): Promise<void> {
+  const query = { stdout: true, stderr: true, follow: signal !== undefined };
+  const stream = await client.open("GET /tasks/:id/logs", {
+    params: { id },
+    query,
+    ...(signal && { signal }),
+  });
+  if (stream.headers["content-type"] !== "application/vnd.docker.raw-stream")
+    return await demultiplex(stream, process.stdout, process.stderr);
+  for await (const chunk of stream) await write(process.stdout, chunk as Buffer);
+}

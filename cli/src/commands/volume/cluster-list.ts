@@ -1,0 +1,39 @@
+import type { BackupResult } from "@creel/shared/api/backups";
+import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
+import type { Context } from "../../context.ts";
+import { ago, humanSize } from "../../output/format.ts";
+import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
+
+const view: ListView<ClusterVolume> = {
+  fields: {
+    Name: ({ Name }) => Name,
+    Node: ({ Node }) => Node,
+    Size: ({ Size }) => (Size < 0 ? "-" : humanSize(Size)),
+    Services: ({ Services }) => Services.join(","),
+    LastBackup: ({ Backup, Included, Services }) =>
+      Backup.At || Included || Backup.Error ? backupText(Backup) : Services.length > 0 ? "excluded" : "-",
+    Status: ({ State, Activity }) => Activity || (State === "present" ? "" : State),
+  },
+  headings: {
+    Name: "VOLUME NAME",
+    Node: "NODE",
+    Size: "SIZE",
+    Services: "SERVICES",
+    LastBackup: "LAST BACKUP",
+    Status: "STATUS",
+  },
+  columns: ["Name", "Node", "Size", "Services", "LastBackup", "Status"],
+  quiet: "Name",
+};
+
+/** `creel volume ls --cluster` */
+export async function listClusterVolumes({ client, print }: Context, o: ListOptions): Promise<void> {
+  const volumes = await client.call("GET /creel/volumes", { query: { sizes: !o.quiet } });
+  for (const line of await formatList(volumes, view, o)) print(line);
+}
+
+/** When the last backup was made, and whether anything has failed since. */
+export function backupText({ At, Method, Error: error, VerifyError }: BackupResult): string {
+  const last = At ? `${ago(At)} (${Method})` : "never";
+  return `${last}${error ? ", last try failed" : ""}${VerifyError ? ", does not restore" : ""}`;
+}

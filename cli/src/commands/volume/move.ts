@@ -1,0 +1,30 @@
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { type FollowOptions, follow, followOptions } from "../operation/follow.ts";
+
+/** `creel volume move` */
+export function move(command: Command, bind: Bind): void {
+  followOptions(command)
+    .argument("<volume>")
+    .argument("[node]", "default: the node with the fewest tasks that suits its services")
+    .option("--from <node>", "the node whose volume is meant, if several have data under this name")
+    .action(
+      bind(
+        async (
+          context: Context,
+          name: string,
+          node: string | undefined,
+          o: FollowOptions & { from?: string },
+        ) => {
+          const body = { Node: node, From: o.from };
+          const { Operations } = await context.client.call("POST /creel/volumes/:name/move", {
+            params: { name },
+            body,
+          });
+          await follow(context, Operations, o);
+        },
+      ),
+    );
+  examples(command, "creel volume move db-data node2");
+}

@@ -1,0 +1,152 @@
+import assert from "node:assert/strict";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../../../tools/src/root.ts";
+import { creel, docker } from "../../src/cli.ts";
+import { joinCluster } from "../../src/cluster-setup.ts";
+import {
+  assertDatabase,
+  BALANCED,
+  DUMP_LABELS,
+  FolderRepository,
+  forgetRowsAfter,
+  operationsEnded,
+  query,
+  removeReplaced,
+  startPgbench,
+  volumesOnDisk,
+} from "../../src/database/backups.ts";
+import { Ledger } from "../../src/database/ledger.ts";
+import { useLab } from "../../src/fixture.ts";
+import { commandsOf } from "../../src/manual.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { until } from "../../src/wait.ts";
+
+const LONG = process.env.CREEL_TEST_LONG !== undefined;
+const SLOW = { timeout: 400_000 };
+
+describe("PostgreSQL under pgbench is backed up, restored and moved", function () {
+  this.timeout(900_000);
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  let ledger: Ledger;
+  let repository: FolderRepository;
+  const other = (node: string) => (node === "node1" ? "node2" : "node1");
+  const ok = async (...args: string[]) => {
+    const { code, stdout, stderr } = await creel(fixture.lab).run(args, SLOW);
+    assert.equal(code, 0, stdout + stderr);
+    return stdout;
+  };
+
+  before(async () => {
+    ledger = await Ledger.start(fixture.lab);
+    await ledger.verify();
+    await startPgbench(fixture.lab);
+    repository = new FolderRepository(fixture.lab);
+    await repository.init();
+  });
+  afterEach(async () => {
+    await operationsEnded(fixture.lab);
+    await removeReplaced(fixture.lab);
+    await ledger.verify();
+    assert.equal(await query(fixture.lab, BALANCED), "t");
+  });
+  after(() => ledger?.client.stop());
+
+  it("it moves to the other node, and back with a drain", async () => {
+    const from = ledger.home;
+    assert.match(
+      await ok("volume", "move", "ledger_data", other(from)),
+      /moved from node\d to node\d; its tasks stood still/,
+    );
+    assert.equal(ledger.home, other(from));
+    assert.deepEqual(volumesOnDisk(fixture.lab, from), []);
+    await ledger.verify();
+    await ok("node", "drain", "--move-volumes", other(from));
+    await ok("node", "update", "--availability", "active", other(from));
+    assert.equal(ledger.home, from);
+  });
+
+  it("its backup opens with plain restic, and a restore keeps what it replaces", async () => {
+    const { lab } = fixture;
+    const { home } = ledger;
+    const rows = [...ledger.client.committed];
+    assert.match(await ok("backup", "run", "ledger_data"), /backed up as \w{8}, with a pause/);
+    assert.match(
+      await ok("volume", "ls", "--cluster"),
+      new RegExp(`ledger_data +${home} +[\\d.]+MB +ledger_db +.* ago \\(pause\\)`),
+    );
+    const plain = join(lab.dir, "plain");
+    repository.restic("restore", "latest", "--tag", "volume=ledger_data", "--target", plain);
+    await assertDatabase(lab, home, join(plain, "_data"), rows);
+    rmSync(plain, { recursive: true });
+
+    await query(lab, "insert into rows values (-1)");
+    const later = [...ledger.client.committed];
+    const [, kept] =
+      /what it has replaced is in volume (\S+)/.exec(await ok("backup", "restore", "ledger_data")) ?? [];
+    forgetRowsAfter(ledger, rows.length);
+    assert.equal(await query(lab, "select count(*) from rows where id = -1"), "0");
+    await assertDatabase(lab, home, kept!, later);
+  });
+
+  if (LONG)
+    it("a dump by pg_dump restores, on trial and in earnest", async () => {
+      const update = (...args: string[]) =>
+        docker(fixture.lab).ok("service", "update", "-d", ...args, "ledger_db");
+      await update(...DUMP_LABELS.flatMap((label) => ["--label-add", label]));
+      try {
+        const count = ledger.client.committed.length;
+        assert.match(await ok("backup", "run", "ledger_data"), /by its dump command/);
+        assert.match(await ok("backup", "verify", "ledger_data"), /restores/);
+        await ok("backup", "restore", "ledger_data");
+        forgetRowsAfter(ledger, count);
+      } finally {
+        await update("--label-rm", "creel.backup.dump", "--label-rm", "creel.backup.restore");
+      }
+    });
+
+  it("all machines are lost: the manual's page brings back services, secrets, images and data", async () => {
+    const { lab } = fixture;
+    const count = ledger.client.committed.length;
+    assert.match(
+      await ok("backup", "run"),
+      /^ledger_data: backed up.*\ncluster state: backed up.*\nold backups: /,
+    );
+    for (const { name } of lab.nodes) await lab.kill(name);
+    forgetRowsAfter(ledger, count);
+    for (const { name } of lab.nodes) {
+      rmSync(join(lab.dir, name, "data"), { recursive: true });
+      await lab.restart(name);
+    }
+    takeOffline(lab);
+    writeFileSync(join(lab.dir, "credentials"), "");
+    const blocks = commandsOf("recovery.md").map(({ commands }) => commands);
+    assert.equal(blocks.length, 3);
+    for (const block of blocks) {
+      const script = block.replace("s3:s3.example.com/backups", repository.path);
+      const env = [
+        `PATH=${join(root, "bin")}:${process.env.PATH}`,
+        `DOCKER_HOST=unix://${lab.socket("node1")}`,
+        `HOME=${lab.dir}`,
+      ];
+      const { code, stdout, stderr } = lab.exec("node1", ["env", "-C", lab.dir, ...env, "sh", "-ec", script]);
+      assert.equal(code, 0, `${script}${stdout}${stderr}`);
+      if (!script.includes("join-token")) continue;
+      await joinCluster(lab, "node2", "worker");
+      await until(
+        "the database waits",
+        async () => /creel backup restore ledger_data/.test(await ok("why", "service", "ledger_db")),
+        120_000,
+        500,
+      );
+      for (const { name } of lab.nodes)
+        assert.ok(!existsSync(ledger.dataOn(name)), "it has started with an empty volume");
+    }
+    const token = () => creel(lab).ok("exec", "ledger_app.1", "cat", "/run/secrets/token");
+    assert.equal(await until("the application runs", token, 120_000, 500), "first");
+    const down = (await docker(lab).ok("node", "ls", "--format", "{{.ID}} {{.Status}}")).match(
+      /^\w+(?= Down)/gm,
+    );
+    await ok("node", "rm", ...(down ?? []));
+  });
+});

@@ -1,0 +1,309 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { removeServices } from "../../src/cleanup.ts";
+import { creel, docker } from "../../src/cli.ts";
+import { FolderRepository, operationsEnded, volumesOnDisk } from "../../src/database/backups.ts";
+import { useLab } from "../../src/fixture.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { CREATE_FILES } from "../../src/sample-files.ts";
+import { treeOf } from "../../src/tree.ts";
+import { until } from "../../src/wait.ts";
+
+const LONG = process.env.CREEL_TEST_LONG !== undefined;
+
+describe("jobs by schedule, and moves and backups of volumes", function () {
+  this.timeout(600_000);
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  let repository: FolderRepository;
+  const run = (...args: string[]) => creel(fixture.lab).run(args, { timeout: 400_000 });
+  const ok = async (...args: string[]) => {
+    const { code, stdout, stderr } = await run(...args);
+    assert.equal(code, 0, stdout + stderr);
+    return stdout.trimEnd();
+  };
+  const fails = async (expected: RegExp, ...args: string[]) => {
+    const { code, stdout, stderr } = await run(...args);
+    assert.equal(code, 1, stdout + stderr);
+    assert.match(stderr, expected);
+  };
+  const dataOf = (node: string, volume: string) =>
+    join(fixture.lab.dir, node, "data/volumes", volume, "_data");
+  const stopping = "trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
+
+  /** Starts a service whose volumes are made on node1, with a file `file` each. */
+  async function service(
+    name: string,
+    volumes: string[],
+    options: string[] = [],
+    script = stopping,
+  ): Promise<void> {
+    for (const volume of volumes) {
+      await fixture.lab.rest("node1").post("/volumes/create", { Name: volume });
+      writeFileSync(join(dataOf("node1", volume), "file"), `of ${volume}\n`);
+    }
+    const mounts = volumes.flatMap((volume, i) => [
+      "--mount",
+      `type=volume,source=${volume},target=/data${i || ""}`,
+    ]);
+    const known = async () =>
+      (await ok("volume", "ls", "--cluster", "-q")).split("\n").includes(volumes.at(-1)!);
+    await until("the managers know the volumes", known, 60_000, 500);
+    await ok("service", "create", "-q", "--name", name, ...mounts, ...options, "busybox", "sh", "-c", script);
+  }
+
+  before(async () => {
+    takeOffline(fixture.lab);
+    await loadEverywhere(fixture.lab, [await busyboxImage()]);
+    repository = new FolderRepository(fixture.lab);
+    await fails(/run creel backup init/, "backup", "run");
+    await repository.init();
+  });
+  afterEach(async () => {
+    await removeServices(fixture.lab);
+    await operationsEnded(fixture.lab);
+  });
+
+  it("a job runs at the times of its schedule and on command, not when it is deployed", async () => {
+    const job = (name: string, schedule: string) => [
+      "service",
+      "create",
+      "--name",
+      name,
+      "--mode",
+      "replicated-job",
+      "--label",
+      `creel.schedule=${schedule}`,
+      "busybox",
+    ];
+    await fails(/creel.schedule="0 0 30 2 \*": this time never comes/, ...job("never", "0 0 30 2 *"), "true");
+    assert.match(
+      await ok(...job("leap", "0 0 29 2 *"), "sh", "-c", "echo out; echo err >&2; exit 3"),
+      /runs at the times/,
+    );
+    await ok(...job("often", "*/2 * * * * *"), "echo", "tick");
+    const history = async () => (await ok("job", "history", "often")).match(/^\d+(?= .* succeeded)/gm) ?? [];
+    const [last] = await until(
+      "two runs",
+      () => history().then((runs) => runs.length >= 2 && runs),
+      120_000,
+      1_000,
+    );
+    await ok("service", "update", "--label-add", "creel.schedule=0 0 29 2 *", "often");
+    assert.equal(await ok("job", "logs", "--run", last!, "often"), "tick");
+    assert.match(await ok("job", "ls"), /leap +0 0 29 2 \* +never +- +\d{4}-02-29T00:00:00Z/);
+
+    const { code, stdout, stderr } = await run("job", "run", "leap");
+    assert.deepEqual([code, stdout], [1, "out\n"]);
+    assert.match(stderr, /^err\njob leap failed: its task failed on node\d: exit 3\n$/);
+    assert.match(await ok("why", "service", "leap"), /its last run failed: .*exit 3/);
+  });
+
+  it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change", async () => {
+    const { lab } = fixture;
+    // as it stops: a change that keeps size and time, and a link that becomes a file of its own
+    const late =
+      "cd /data; touch -r file /tmp/t; echo OF files > file; touch -r /tmp/t file; rm hard; echo new > hard; cp -a /data/text /data1; exit 0";
+    await service("keeper", ["files", "more"], [], `trap '${late}' TERM; while :; do sleep 1 & wait; done`);
+    await docker(lab).ok(
+      "run",
+      "--rm",
+      "--privileged",
+      "-v",
+      "files:/made",
+      "busybox",
+      "sh",
+      "-c",
+      CREATE_FILES.replace(/&& echo name > 'new\nline'|&& echo name > 'ünïcode'/g, ""),
+    );
+    execFileSync("setfattr", ["-n", "user.note", "-v", "kept", join(dataOf("node1", "files"), "noted")]);
+    utimesSync(join(dataOf("node1", "files"), "file"), 1e9, 1e9);
+    // keeps the source, for the comparison
+    await docker(lab).ok("create", "--name", "old", "-v", "files:/data", "busybox", "true");
+
+    const answers = await Promise.all([
+      run("volume", "move", "-d", "files", "node2"),
+      run("volume", "move", "-d", "more", "node2"),
+    ]);
+    const [first, second] = answers.sort((a, b) => a.code - b.code);
+    assert.match(second!.stderr, /are being moved to node2|is on node2 already/);
+    assert.match(
+      await ok("operation", "wait", first!.stdout.trim()),
+      /moved from node1 to node2; node1 keeps its old copy \(container old has/,
+    );
+    assert.equal(readFileSync(join(dataOf("node2", "files"), "file"), "utf8"), "OF files\n");
+    assert.deepEqual(treeOf(dataOf("node2", "files")), treeOf(dataOf("node1", "files")));
+    assert.equal(readFileSync(join(dataOf("node2", "more"), "text"), "utf8"), "text\n");
+    assert.match(
+      await ok("service", "ps", "--no-trunc", "-f", "desired-state=running", "keeper"),
+      /node2 +Running +Running/,
+    );
+
+    await fails(/has the data of service keeper/, "volume", "rm", "--node", "node2", "files");
+    await ok("node", "update", "--availability", "pause", "node1");
+    await fails(/node1 is drained or paused/, "volume", "move", "files", "node1");
+    await ok("node", "update", "--availability", "active", "node1");
+    assert.match(
+      (await run("node", "drain", "node2")).stderr,
+      /WARNING: keeper cannot run while node2 is drained/,
+    );
+    await ok("node", "update", "--availability", "active", "node2");
+  });
+
+  it("a dump counts only if its command succeeds, and is restored by the service's command", async () => {
+    const labels = [
+      "creel.backup.dump=cat /data/file; ! ls /data/fail",
+      "creel.backup.restore=cat > /data/read",
+    ];
+    await fails(/a dump needs both labels/, "service", "create", "--label", labels[0]!, "busybox");
+    await service(
+      "dumper",
+      ["dumped"],
+      labels.flatMap((label) => ["--label", label]),
+    );
+    assert.match(await ok("backup", "run", "dumped"), /by its dump command/);
+    writeFileSync(join(dataOf("node1", "dumped"), "fail"), "");
+    await fails(/dumped: backup failed: the dump command failed with exit 1/, "backup", "run", "dumped");
+    assert.match(
+      await ok("why", "service", "dumper"),
+      /the last backup of volume dumped failed: the dump command/,
+    );
+    assert.equal((await run("backup", "status")).code, 1);
+    assert.match(await ok("backup", "ls", "dumped"), /^SNAPSHOT.*\n\w{8} +dumped +\S+ +node1 +dump$/);
+    await ok("backup", "restore", "dumped", "--to", "again", "--node", "node2");
+    assert.deepEqual(readdirSync(dataOf("node2", "again")), ["read"]);
+    assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
+  });
+
+  it("a wrong password, or a repository that is gone, is an error with its cause", async () => {
+    const wrong = join(fixture.lab.dir, "wrong");
+    writeFileSync(wrong, "battery\n");
+    await fails(
+      /the password of the repository .* is wrong/,
+      "backup",
+      "init",
+      repository.path,
+      "--password-file",
+      wrong,
+    );
+    await service("plain", ["plain"]);
+    renameSync(repository.path, `${repository.path}.away`);
+    try {
+      await fails(/there is no repository at .*, as node1 sees it/, "backup", "run", "plain");
+    } finally {
+      renameSync(`${repository.path}.away`, repository.path);
+    }
+  });
+
+  it("a damaged backup fails its trial and its restore, which leaves the volume as it is", async () => {
+    await service("hurt", ["hurt"]);
+    const packs = () =>
+      readdirSync(join(repository.path, "data"), { recursive: true, encoding: "utf8" }).filter((name) =>
+        name.includes("/"),
+      );
+    const before = packs();
+    await ok("backup", "run", "hurt");
+    assert.match(await ok("backup", "verify", "hurt"), /backup \w{8} restores/);
+    const added = packs()
+      .filter((name) => !before.includes(name))
+      .map((name) => join(repository.path, "data", name));
+    const contents = added.map((path) => readFileSync(path));
+    for (const path of added) writeFileSync(path, Buffer.alloc(statSync(path).size));
+    try {
+      await fails(/hurt: verify failed/, "backup", "verify", "hurt");
+      assert.match(await ok("volume", "ls", "--cluster"), /hurt .* does not restore/);
+      const task = await ok("service", "ps", "-q", "hurt");
+      await fails(/hurt: restore failed: .*the data is where it was/, "backup", "restore", "hurt");
+      assert.equal(await ok("service", "ps", "-q", "hurt"), task);
+      assert.equal(readFileSync(join(dataOf("node1", "hurt"), "file"), "utf8"), "of hurt\n");
+    } finally {
+      for (const [i, path] of added.entries()) writeFileSync(path, contents[i]!);
+    }
+  });
+
+  if (!LONG) return;
+
+  it("backups come by their schedule, without excluded volumes, and only as many are kept as the retention says", async () => {
+    await service("nightly", ["nightly"]);
+    await service("cache", ["cache"], ["--label", "creel.backup=false"]);
+    const keep = ["--keep-last", "2", "--keep-daily", "0", "--keep-weekly", "0", "--keep-monthly", "0"];
+    await ok(
+      "backup",
+      "update",
+      "--schedule",
+      "*/20 * * * * *",
+      "--verify-schedule",
+      "*/20 * * * * *",
+      ...keep,
+    );
+    const done = async (what: RegExp) => ((await ok("operation", "ls")).match(what) ?? []).length;
+    await until(
+      "three backups and a trial",
+      async () =>
+        (await done(/backup +nightly .* succeeded/g)) >= 3 &&
+        (await done(/verify +nightly .* succeeded/g)) >= 1,
+      480_000,
+      3_000,
+    );
+    await ok("backup", "update", "--schedule", "off", "--verify-schedule", "off");
+    await operationsEnded(fixture.lab);
+    assert.equal((await ok("backup", "ls", "-q", "nightly", "cache")).split("\n").length, 2);
+    assert.deepEqual(
+      JSON.parse(repository.restic("snapshots", "--json", "--tag", "creel-unfinished")) ?? [],
+      [],
+    );
+    assert.match(await ok("volume", "ls", "--cluster"), /cache .* excluded/);
+  });
+
+  it("a move whose task does not start keeps the source", async () => {
+    await service(
+      "picky",
+      ["picky"],
+      ["--restart-delay", "100ms", "--env", "ON={{.Node.Hostname}}"],
+      `[ $ON = node1 ] || exit 7; ${stopping}`,
+    );
+    await fails(
+      /the data is on node2 now, but service picky fails: exit 7; node1 keeps the data/,
+      "volume",
+      "move",
+      "picky",
+      "node2",
+    );
+    assert.ok(existsSync(join(dataOf("node1", "picky"), "file")));
+    await ok("service", "scale", "picky=0");
+    await until("the old copy is adopted", () => ok("volume", "adopt", "picky", "node1"));
+    await ok("service", "scale", "picky=1");
+  });
+
+  it("a volume that was removed under its service is not backed up empty, and why offers its backup", async () => {
+    await service("bereft", ["bereft"]);
+    await ok("backup", "run", "bereft");
+    await ok("service", "scale", "bereft=0");
+    await until("the volume is removed", () => docker(fixture.lab).ok("volume", "rm", "bereft"));
+    await docker(fixture.lab).ok("volume", "create", "bereft");
+    await fails(/the data of volume bereft is missing on node1/, "backup", "run", "bereft");
+    await ok("service", "scale", "-d", "bereft=1");
+    await until(
+      "why offers the backup",
+      async () =>
+        /restore its backup of .* UTC: creel backup restore bereft/.test(
+          await ok("why", "service", "bereft"),
+        ),
+      60_000,
+      500,
+    );
+    await ok("backup", "restore", "--lost");
+    assert.equal(await ok("exec", "bereft", "cat", "/data/file"), "of bereft");
+    assert.ok(!volumesOnDisk(fixture.lab, "node1").some((name) => name.startsWith("bereft.")));
+  });
+});

@@ -1,0 +1,227 @@
+import { type Clock, CreelError, isCreelError, messageOf } from "@creel/shared";
+import type {
+  BackupSnapshot,
+  BackupStatus,
+  InitBackupsRequest,
+  RestoreVolumeRequest,
+  SettingsChange,
+} from "@creel/shared/api/backups";
+import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { requireFeatures, STORED_KINDS } from "@creel/shared/features";
+import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { checkRepository } from "@creel/shared/repository";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isReady, type StoreView } from "../store/mod.ts";
+import { createdOn, ended, isActive, operationsIn } from "../volumes/mod.ts";
+import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
+import { recordedHoldings } from "./inventory.ts";
+import { backupsOf, draft, moveOf, numbered, requireIdle, restoreOf, verificationsOf } from "./requests.ts";
+import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
+import { doStep } from "./steps.ts";
+
+const ATTEMPTS = 10;
+const MEASURE_TIMEOUT_MS = 30_000;
+const REPOSITORY_TIMEOUT_MS = 600_000;
+
+/** What {@link VolumeAdmin} needs of its manager. */
+export interface AdminOptions {
+  nodeId(): string;
+  /** With every acknowledged change. */
+  view(): Promise<StoreView>;
+  control(request: ControlRequest): Promise<unknown>;
+  peers: NodeConnector;
+  clock: Clock;
+}
+
+/** Answers users' requests about the cluster's volumes and their backups, on any manager. */
+export class VolumeAdmin {
+  readonly #options: AdminOptions;
+
+  constructor(options: AdminOptions) {
+    this.#options = options;
+  }
+
+  /** With `sizes`, the nodes measure their volumes; those of a node that does not answer have none. */
+  async volumes(sizes: boolean): Promise<ClusterVolume[]> {
+    const view = await this.#options.view();
+    const volumes = describeVolumes(view);
+    const asked = view
+      .nodes()
+      .filter((node) => sizes && isReady(node) && volumes.some(({ NodeID }) => NodeID === node.id));
+    const step = { kind: { $case: "listVolumes", value: {} } } as const;
+    await Promise.allSettled(
+      asked.map(async (node) => {
+        const { numbers } = await doStep(this.#options.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
+        for (const volume of volumes)
+          if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
+            volume.Size = numbers[volume.Name]!;
+      }),
+    );
+    return volumes;
+  }
+
+  /** Removes a node's volume that no service needs. */
+  async removeVolume(name: string, nodeId: string): Promise<void> {
+    const view = await this.#options.view();
+    const node = view.node(nodeId);
+    if (!node || createdOn(node, name) === undefined) throw new CreelError("no_such_volume", { name });
+    requireIdle(view, name);
+    const [user] = recordedHoldings(view, name).find((each) => each.nodeId === nodeId)?.services ?? [];
+    if (user)
+      throw new CreelError("volume_in_use", {
+        message: `volume ${name} has the data of service ${user.spec!.name}`,
+      });
+    await doStep(this.#options.peers, node, { kind: { $case: "removeVolume", value: name } });
+  }
+
+  move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
+    return this.#start((view) => [moveOf(view, name, nodes, this.#options.clock.now())]);
+  }
+
+  async status(): Promise<BackupStatus> {
+    return backupStatus(await this.#options.view());
+  }
+
+  /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
+  async init(request: InitBackupsRequest): Promise<string[]> {
+    const { clock, nodeId } = this.#options;
+    const repository: Repository = {
+      location: request.Repository,
+      password: request.Password,
+      env: request.Env ?? {},
+      sshKey: request.SSHKey ?? "",
+      sshKnownHosts: request.SSHKnownHosts ?? "",
+    };
+    checkRepository(repository);
+    const configOf = (view: StoreView) =>
+      withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
+    const before = await this.#options.view();
+    requireFeatures([STORED_KINDS], before.nodes());
+    configOf(before);
+    const open = async (id: string, create: boolean) =>
+      (await this.#inRepository(before, id, repository, { $case: "openRepository", value: { create } }))
+        .message;
+    const id = await open(nodeId(), true);
+    const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId());
+    const warnings = await Promise.all(
+      others.map(async (node) => {
+        const other = (found: string) => (found === id ? "" : "it has another repository at this location");
+        const cause = await open(node.id, false).then(other, messageOf);
+        return cause && `volumes on ${hostnameOf(node)} cannot be backed up: ${cause}`;
+      }),
+    );
+    await this.#write((view) => {
+      const old = configIn(view);
+      const outdated =
+        old?.repository?.location === repository.location ? [] : view.of(BACKUP_RECORDS).list();
+      const put = BACKUP_CONFIGS.put({ ...configOf(view), repository }, old?.meta?.version ?? ABSENT);
+      return [put, ...outdated.map((record) => BACKUP_RECORDS.remove(record.id))];
+    });
+    return warnings.filter((warning) => warning !== "");
+  }
+
+  changeSettings(change: SettingsChange): Promise<void> {
+    return this.#write((view) => {
+      const config = requireConfig(view);
+      return [
+        BACKUP_CONFIGS.put(withSettings(config, change, this.#options.clock.now()), config.meta?.version),
+      ];
+    });
+  }
+
+  async snapshots(): Promise<BackupSnapshot[]> {
+    return (await this.#snapshots()).map(describeSnapshot);
+  }
+
+  /** Starts backups, verifications or the removal of old backups. No `names`: all. */
+  run(kind: "backup" | "verify" | "prune", names: string[]): Promise<OperationsStarted> {
+    return this.#start((view) => {
+      requireConfig(view);
+      if (kind === "prune") return [draft("prune")];
+      const drafts = kind === "backup" ? backupsOf(view, names) : verificationsOf(view, names);
+      if (drafts.length === 0)
+        throw new CreelError("no_such_backup", { message: "the cluster has made no backup yet" });
+      return drafts;
+    });
+  }
+
+  /** `request.Node` is a node's id. */
+  async restore(request: RestoreVolumeRequest): Promise<OperationsStarted> {
+    const snapshots = await this.#snapshots();
+    return await this.#start((view) => [restoreOf(view, request, snapshots, this.#options.clock.now())]);
+  }
+
+  /** Newest first. */
+  async operations(): Promise<VolumeOperation[]> {
+    const view = await this.#options.view();
+    return operationsIn(view)
+      .reverse()
+      .map((operation) => describeOperation(view, operation));
+  }
+
+  async operation(id: string): Promise<VolumeOperation> {
+    const view = await this.#options.view();
+    return describeOperation(view, operationIn(view, id));
+  }
+
+  /** Ends an operation that has not changed a volume yet. */
+  cancel(id: string): Promise<void> {
+    return this.#write((view) => {
+      const operation = operationIn(view, id);
+      if (operation.phase > Phase.PHASE_FINISHING) {
+        const message = `operation ${id} has ${isActive(operation) ? "begun to switch over, and ends by itself" : "ended"}`;
+        throw new CreelError("conflict", { message });
+      }
+      const cancelled = ended(operation, false, "it was cancelled", this.#options.clock.now());
+      return [OPERATIONS.put(cancelled, operation.meta?.version)];
+    });
+  }
+
+  async #snapshots() {
+    const view = await this.#options.view();
+    const kind = { $case: "listSnapshots", value: {} } as const;
+    return (await this.#inRepository(view, this.#options.nodeId(), requireConfig(view).repository!, kind))
+      .snapshots;
+  }
+
+  #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
+    return doStep(
+      this.#options.peers,
+      view.node(nodeId)!,
+      { repository, kind },
+      { timeoutMs: REPOSITORY_TIMEOUT_MS },
+    );
+  }
+
+  async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {
+    let ids: string[] = [];
+    await this.#write((view) => {
+      const added = numbered(view, draftsIn(view), this.#options.clock.now());
+      ids = added.ids;
+      return added.writes;
+    });
+    const view = await this.#options.view();
+    return { Operations: ids.map((id) => describeOperation(view, operationIn(view, id))) };
+  }
+
+  /** Makes the writes, and checks the request again if another one was faster. */
+  async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return void (await this.#options.control(write(writesIn(await this.#options.view()))));
+      } catch (error) {
+        if (attempt === ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
+      }
+    }
+  }
+}
+
+function operationIn(view: StoreView, id: string): Operation {
+  const operation = view.of(OPERATIONS).get(id);
+  if (!operation) throw new CreelError("no_such_operation", { id });
+  return operation;
+}

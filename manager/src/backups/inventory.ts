@@ -1,0 +1,110 @@
+import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
+import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { isDown, isPerNode, isReady, type StoreView } from "../store/mod.ts";
+import { createdOn, Locations, seriesOf, stateOf } from "../volumes/mod.ts";
+import { isExcluded, mountsOf } from "./labels.ts";
+
+/** A named volume of one node, with all that the managers know of it. */
+export interface Holding {
+  name: string;
+  nodeId: string;
+  hostname: string;
+  /** Undefined for a volume that no service has used there. */
+  copy: VolumeCopy | undefined;
+  /** As `VolumeCopy.createdAt`. */
+  createdAt: number;
+  state: ClusterVolumeState;
+  services: Service[];
+  /** Whether the regular backups include it. */
+  included: boolean;
+  /** The name of its backups. */
+  series: string;
+}
+
+/** The copies of a volume that hold the data of services. */
+export function recordedHoldings(view: StoreView, name: string): Holding[] {
+  const locations = Locations.of(view);
+  const copies = locations.copiesOf(name).filter(({ settled }) => settled);
+  return copies.map((copy) => {
+    const users = Object.keys(copy.users).flatMap(
+      (user) => view.serviceByName(user.replace(/\.(\d+|\*)$/, "")) ?? [],
+    );
+    const candidates = new Set([...users, ...(copies.length === 1 ? locations.servicesOf(name) : [])]);
+    const services = [...candidates].filter((service) => mountsOf(service, name).length > 0);
+    return {
+      name,
+      nodeId: copy.nodeId,
+      hostname: copy.hostname,
+      copy,
+      createdAt: copy.createdAt,
+      state: stateOn(view.node(copy.nodeId), stateOf(view, name, copy)),
+      services,
+      included: services.length > 0 && !isExcluded(services, name),
+      series: seriesOf(view, name, copy.hostname),
+    };
+  });
+}
+
+/** The recorded copies of all volumes, by name. */
+export function allRecordedHoldings(view: StoreView): Holding[] {
+  return [...Locations.of(view).names()].sort().flatMap((name) => recordedHoldings(view, name));
+}
+
+/** The volumes that nodes report beside the recorded ones. */
+export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
+  const known = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
+  return view
+    .nodes()
+    .flatMap((node) =>
+      (node.description?.volumes ?? [])
+        .filter((name) => !known.has(`${node.id} ${name}`))
+        .map((name) => otherHolding(node, name)),
+    );
+}
+
+/** What a user means by a volume's name: its recorded copies, or else the volumes that nodes have under it. */
+export function holdingsNamed(view: StoreView, name: string): Holding[] {
+  const recorded = recordedHoldings(view, name);
+  if (recorded.length > 0 || name.startsWith(SCRATCH_PREFIX)) return recorded;
+  const nodes = view.nodes().filter((node) => createdOn(node, name) !== undefined);
+  return nodes.map((node) => ({ ...otherHolding(node, name), ...(nodes.length === 1 && { series: name }) }));
+}
+
+/** Whether the volume belongs to its node, as those of global services do. */
+export function isPerNodeHolding({ services }: Holding): boolean {
+  return services.some(isPerNode);
+}
+
+/** The other recorded volumes that have to be on the same node, because the same tasks mount them; also by way of further ones. */
+export function companionsOf(view: StoreView, holding: Holding): Holding[] {
+  const all = allRecordedHoldings(view).filter(({ name }) => name !== holding.name);
+  const isOnlyOne = (each: Holding) => each.series === each.name;
+  const belongTogether = (a: Holding, b: Holding) =>
+    a.services.some((service) => b.services.includes(service)) &&
+    (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
+      [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
+  const found = new Set([holding]);
+  for (const known of found) for (const other of all) if (belongTogether(known, other)) found.add(other);
+  return [...found].slice(1);
+}
+
+function otherHolding(node: Node, name: string): Holding {
+  return {
+    name,
+    nodeId: node.id,
+    hostname: hostnameOf(node),
+    copy: undefined,
+    createdAt: createdOn(node, name)!,
+    state: stateOn(node, "present"),
+    services: [],
+    included: false,
+    series: `${name}@${hostnameOf(node)}`,
+  };
+}
+
+function stateOn(node: Node | undefined, state: ClusterVolumeState): ClusterVolumeState {
+  if (!node || isReady(node)) return state;
+  return isDown(node) ? "node down" : "unknown";
+}

@@ -1,0 +1,47 @@
+import { CreelError } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type NodeVolumesServer,
+  NodeVolumesService,
+  type Step,
+  type StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { requireSteps } from "./targets.ts";
+
+/** Nodes end a step that makes no progress; this is for one that makes too little. */
+const STEP_TIMEOUT_MS = 48 * 3_600_000;
+
+/** How a step is watched. */
+export interface StepOptions {
+  signal?: AbortSignal;
+  timeoutMs?: number;
+  onProgress?(text: string): void;
+}
+
+/** Has a node do a step. */
+export async function doStep(
+  peers: NodeConnector,
+  node: Node,
+  step: Pick<Step, "kind"> & Partial<Step>,
+  { onProgress, ...options }: StepOptions = {},
+): Promise<StepResult> {
+  requireSteps(node);
+  const addr = nodeAddress(node);
+  const peer = peers.open<NodeVolumesServer>(NodeVolumesService, addr, { nodeId: node.id }, STEP_TIMEOUT_MS);
+  try {
+    const request = { operationId: "", version: 0, repository: undefined, ...step };
+    for await (const { progress, result } of peer.calls.do(request, {
+      timeoutMs: STEP_TIMEOUT_MS,
+      ...options,
+    })) {
+      if (result) return result;
+      onProgress?.(progress);
+    }
+    options.signal?.throwIfAborted();
+    throw new CreelError("remote_unreachable", { addr, message: "the step has ended without a result" });
+  } finally {
+    peer.close();
+  }
+}

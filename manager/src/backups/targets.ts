@@ -1,0 +1,73 @@
+// Which nodes can get a volume.
+import { CreelError, type Millis } from "@creel/shared";
+import { levelOf } from "@creel/shared/features";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { explainTask } from "../scheduler/mod.ts";
+import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
+import { isActive, Locations, operationsIn } from "../volumes/mod.ts";
+import type { Holding } from "./inventory.ts";
+
+/** The feature level from which nodes do the steps of operations. */
+const STEPS_LEVEL = 2;
+
+type Needs = Pick<Holding, "name" | "services" | "nodeId">;
+
+/** Whether the node's release does the steps of operations. */
+export function doesSteps(node: Node): boolean {
+  return levelOf(node) >= STEPS_LEVEL;
+}
+
+/** Throws unless the node's release does the steps of operations. */
+export function requireSteps(node: Node): void {
+  if (!doesSteps(node))
+    throw new CreelError("nodes_outdated", {
+      what: "backing up, restoring or moving a volume",
+      nodes: hostnameOf(node),
+    });
+}
+
+/** Throws unless the node can get these volumes, and run their services. */
+export function requireTarget(view: StoreView, nodeId: string, volumes: Needs[], now: Millis): void {
+  const node = view.node(nodeId);
+  if (!node) throw new CreelError("no_such_node", { id: nodeId });
+  const message = obstacle(view, node, volumes, now);
+  if (message !== "") throw new CreelError("conflict", { message });
+}
+
+/** Of the other nodes that can get these volumes, the one with the least to do. */
+export function chooseTarget(view: StoreView, volumes: Needs[], now: Millis): string {
+  const arriving = operationsIn(view).filter(isActive);
+  const load = ({ id }: Node) =>
+    view.recordsOnNode(id).filter(isLive).length + arriving.filter(({ toNodeId }) => toNodeId === id).length;
+  const nodes = view.nodes().filter((node) => acceptsTasks(node) && node.id !== volumes[0]!.nodeId);
+  const obstacles: string[] = [];
+  for (const node of nodes.sort((a, b) => load(a) - load(b))) {
+    const text = obstacle(view, node, volumes, now);
+    if (text === "") return node.id;
+    obstacles.push(text);
+  }
+  const cause = obstacles.slice(0, 3).join("; ") || "no other node is active";
+  throw new CreelError("conflict", { message: `no node can get volume ${volumes[0]!.name}: ${cause}` });
+}
+
+function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): string {
+  const name = hostnameOf(node);
+  if (!isReady(node)) return `${name} is down`;
+  if (!doesSteps(node)) return `${name} needs a newer release of Creel`;
+  const taken = volumes.find((volume) =>
+    Locations.of(view)
+      .copiesOf(volume.name)
+      .some(({ nodeId }) => nodeId === node.id),
+  );
+  if (taken) return `${name} has a volume ${taken.name} with the data of other tasks`;
+  for (const { id, spec, ports } of new Set(volumes.flatMap(({ services }) => services))) {
+    if (!acceptsTasks(node))
+      return `${name} is drained or paused, so service ${spec!.name} could not run there`;
+    const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec!.task, ports };
+    const [refused] = explainTask(view, task, now).refused;
+    if (refused) return `service ${spec!.name} could not run on ${name}: ${refused.text}`;
+  }
+  return "";
+}

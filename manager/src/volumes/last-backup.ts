@@ -1,0 +1,19 @@
+import { timeText } from "@creel/shared/cron";
+import type { VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import type { StoreView } from "../store/mod.ts";
+import { Locations } from "./locations.ts";
+
+/** The name under which the backups of a copy are kept. It follows a volume that moves, unless several nodes have one. */
+export function seriesOf(view: StoreView, name: string, hostname: string): string {
+  return Locations.of(view).copiesOf(name).length > 1 ? `${name}@${hostname}` : name;
+}
+
+/** How to get the data of a lost copy back from its last backup; empty if it has none. */
+export function restoreOffer(view: StoreView, name: string, { hostname }: VolumeCopy): string {
+  const series = seriesOf(view, name, hostname);
+  const last = view.of(BACKUP_RECORDS).get(series)?.last;
+  if (!last) return "";
+  const time = `${timeText(last.time).slice(0, 16).replace("T", " ")} UTC`;
+  return `restore its backup of ${time}: creel backup restore ${name}${series === name ? "" : ` --from ${hostname}`}`;
+}

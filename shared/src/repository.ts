@@ -1,0 +1,33 @@
+import { CreelError } from "./errors/error.ts";
+import type { Repository } from "./gen/creel/cluster/v1/volumes.ts";
+
+/** The variables by which restic gets credentials and its way to the storage. Others could have it run any program. */
+const VARIABLES =
+  /^((AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE|RESTIC_REST|RESTIC_AWS)_\w+|RESTIC_(COMPRESSION|PACK_SIZE|CACERT)|SSL_CERT_(FILE|DIR)|(https?|no)_proxy|(HTTPS?|NO)_PROXY)$/;
+const LOCATION = /^(\/|(s3|sftp|rest|b2|azure|gs|swift|rclone):.|local:\/)/;
+const SFTP = /^sftp:(\/\/([\w.-]+@)?([\w.-]+|\[[\da-f:]+\])(:\d+)?\/|([\w.-]+@)?\w[\w.-]*:)/i;
+const MAX_BYTES = 64 << 10;
+
+/** The location of a repository of backups without the password that it may contain. */
+export function shownRepository(location: string): string {
+  return location.replace(/(:\/\/[^/:@]*):[^/]*@/, "$1:***@");
+}
+
+/** Throws unless restic can be given this repository. */
+export function checkRepository(repository: Repository): void {
+  const { location, password, env, sshKey, sshKnownHosts } = repository;
+  const refuse = (message: string) => new CreelError("invalid_parameter", { message });
+  const texts = [location, password, sshKey, sshKnownHosts, ...Object.entries(env).flat()].join("");
+  if (texts.length > MAX_BYTES || texts.includes("\0"))
+    throw refuse("the repository's location and credentials must be text of at most 64 KiB");
+  if (!LOCATION.test(location) || (location.startsWith("sftp:") && !SFTP.test(location)))
+    throw refuse(
+      `${shownRepository(location)} is no repository: write /FOLDER, sftp:USER@HOST:/FOLDER or s3:HOST/BUCKET`,
+    );
+  if (password === "") throw refuse("the repository needs a password");
+  if ((sshKey || sshKnownHosts) && !location.startsWith("sftp:"))
+    throw refuse("keys of SSH are only for sftp:");
+  const unknown = Object.keys(env).find((name) => !VARIABLES.test(name));
+  if (unknown)
+    throw refuse(`${unknown} is not one of restic's variables for credentials, such as AWS_ACCESS_KEY_ID`);
+}

@@ -1,0 +1,101 @@
+// The side of a move that gets the data.
+import { writeFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import type { Duplex } from "node:stream";
+import { CreelError } from "@creel/shared";
+import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { connectForTransfer } from "@creel/shared/tls";
+import { failure, type StepContext } from "./environment.ts";
+import { flush, lastLines, outputOf, requireProgram, runProgram } from "./programs.ts";
+import { scratchFor } from "./scratch.ts";
+import { prefetch } from "./unpack.ts";
+import { dataVolume, findVolume, requireRoom, requireUnused, withinRoom } from "./volume.ts";
+
+/** rsync's "remote shell": it joins rsync to the descriptor 3, which creeld joins to the other node. */
+const SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
+/** Owners, modes, times to the nanosecond, links, ACLs, extended attributes and holes. */
+const OPTIONS = [
+  "-aHAXS",
+  "--numeric-ids",
+  "--modify-window=-1",
+  "--force",
+  "--blocking-io",
+  "--timeout=60",
+  "-e",
+  SHELL,
+];
+/** rsync's exit statuses for files that changed or vanished under it, and for a lost connection. */
+const CHANGED = [23, 24];
+const CUT_OFF = [5, 10, 12, 30, 35];
+
+/** One pass from another node's volume into the operation's scratch volume, which is on disk afterwards. */
+export function copy(outer: StepContext, request: Copy): Promise<void> {
+  return withinRoom(outer, async (context) => {
+    const { bytes, changed, allChanged, labels } = request.offered!;
+    requireProgram("rsync");
+    const { mountpoint } = await scratchFor(context, request.volume, { labels, empty: request.first });
+    if (request.first) {
+      if (await findVolume(context, request.volume))
+        await requireUnused(context, await dataVolume(context, request.volume, 0));
+      requireRoom(context, bytes);
+      await prefetch(context, request.prefetch);
+    }
+    const pass = async (options: string[]) => {
+      // A change in place would also reach the other names of a file, which the source may have separated.
+      const linked = await outputOf(context, [
+        "find",
+        mountpoint,
+        "-type",
+        "f",
+        "-links",
+        "+1",
+        "-print",
+        "-quit",
+      ]);
+      await rsync(context, request, [...options, ...(linked ? [] : ["--inplace"])], mountpoint);
+    };
+    // Size and time do not show every change: two may fall into one tick of the clock, and programs set times back.
+    if (changed.length > 0) {
+      const list = join(context.tempDir, "changed");
+      writeFileSync(list, changed);
+      await pass(["--ignore-times", "--from0", `--files-from=${list}`, "--ignore-missing-args"]);
+    }
+    await pass(["--delete", ...(allChanged ? ["--ignore-times"] : [])]);
+    await flush(context, mountpoint);
+  });
+}
+
+async function rsync(context: StepContext, request: Copy, options: string[], to: string) {
+  const { fromAddr: addr, fromNodeId, volume, offered } = request;
+  const socket = await connectForTransfer(addr, context.identity, fromNodeId);
+  try {
+    const { code, errors } = await runProgram(
+      context,
+      ["rsync", ...OPTIONS, ...options, "source::data/", `${to}/`],
+      {
+        onStart(child) {
+          const channel = child.stdio[3] as Duplex;
+          channel.on("error", () => {});
+          socket.once("close", () => channel.end());
+          socket.write(offered!.ticket);
+          socket.pipe(channel).pipe(socket);
+          socket.on("data", () => {
+            if (!request.first || offered!.bytes === 0) return;
+            context.progress(
+              `copying ${volume}: ${Math.min(99, Math.floor((100 * socket.bytesRead) / offered!.bytes))} %`,
+            );
+          });
+        },
+      },
+    );
+    if (code === 0 || (!request.last && CHANGED.includes(code))) return;
+    const message = lastLines(errors.replace(/^rsync error: .*$/gm, "")) || `rsync: exit ${code}`;
+    if (/No space left|quota exceeded/.test(errors))
+      throw failure(`no room on ${hostname()} for volume ${volume}`);
+    if (CUT_OFF.includes(code)) throw new CreelError("remote_unreachable", { addr, message });
+    throw failure(`the copy of volume ${volume} failed: ${message}`);
+  } finally {
+    socket.destroy();
+  }
+}

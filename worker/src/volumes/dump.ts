@@ -1,0 +1,145 @@
+// A service's own commands that write its data as one file, and read that file.
+import { chmodSync, mkdirSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { addAbortSignal } from "node:stream";
+import { isCreelError } from "@creel/shared";
+import type { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { failure, type StepContext, watched } from "./environment.ts";
+import { lastLines } from "./programs.ts";
+
+/** The name of the file in a snapshot. */
+export const DUMP_FILE = "dump";
+const SILENCE_MS = 600_000;
+const MAX_RESTORE_MS = 24 * 3_600_000;
+/** Runs the command in `$0`. Where the shell can, a pipeline fails if one of its commands does. */
+const RUN = '(set -o pipefail) 2>/dev/null && set -o pipefail; (eval "$0")';
+const STDOUT = 1;
+
+/** Writes the output of the dump command, which runs in the container, to a file; throws unless the command succeeds. */
+export async function writeDump(
+  context: StepContext,
+  containerId: string,
+  dump: Dump,
+  path: string,
+): Promise<void> {
+  const { engine, clock, random } = context;
+  // An output that ends with this is whole, whatever has happened to the engine meanwhile.
+  const mark = Buffer.from(random.bytes(16)).toString("hex");
+  const cmd = ["/bin/sh", "-c", `${RUN} && printf %s "$1"`, dump.dumpCommand, mark];
+  const { id } = await engine.containers.execCreate(
+    ExecCreateRequest.fromPartial({ containerId, cmd, stdout: true, stderr: true }),
+  );
+  const file = await open(path, "w", 0o600);
+  let [size, end, errors, heardAt] = [0, "", "", clock.now()];
+  const check = () => {
+    if (clock.now() - heardAt > SILENCE_MS)
+      throw failure("the dump command has printed nothing for 10 minutes");
+  };
+  try {
+    const { socket } = await engine.containers.execStart({ id, detach: false, height: 0, width: 0 });
+    await watched(context, SILENCE_MS / 10, check, async ({ signal }) => {
+      for await (const [stream, data] of framesOf(socket, signal)) {
+        heardAt = clock.now();
+        if (stream !== STDOUT) errors = (errors + data).slice(-4096);
+        else {
+          await file.writeFile(data);
+          size += data.length;
+          end = (end + data.subarray(-mark.length).toString("latin1")).slice(-mark.length);
+        }
+      }
+    });
+    if (end !== mark) {
+      const { exitCode, running } = await engine.containers.execInspect({ id });
+      const how = running || exitCode === 0 ? "was cut off" : `failed with exit ${exitCode}`;
+      throw failure(`the dump command ${how}${errors && `: ${lastLines(errors)}`}`);
+    }
+    if (size === mark.length) throw failure("the dump command has printed nothing: its output is the backup");
+    await file.truncate(size - mark.length);
+  } finally {
+    await file.close();
+  }
+}
+
+/** Fills an empty volume by the restore command, in a container of the service's image that has nothing else. */
+export async function readDump(
+  context: StepContext,
+  dump: Dump,
+  path: string,
+  volume: Volume,
+): Promise<void> {
+  const { engine, signal } = context;
+  const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container!;
+  const mount = mounts.find(({ target }) => target === dump.target)!;
+  await context.ensureImage(image, registryAuth, signal);
+  if (mount.subpath !== "") mkdirSync(join(volume.mountpoint, mount.subpath), { recursive: true });
+  // for the container's user; the folder above it is root's alone
+  chmodSync(path, 0o444);
+  const spec = ContainerSpec.fromPartial({
+    ...{ image, env, user, groups, shmSize },
+    entrypoint: ["/bin/sh"],
+    cmd: ["-c", `exec </creel-dump; ${RUN}`, dump.restoreCommand],
+    workingDir: dir,
+    networkMode: "none",
+    healthcheck: { test: ["NONE"] },
+    log: { driver: "json-file" },
+    mounts: [
+      { ...mount, source: volume.name, readOnly: false },
+      { type: "bind", source: path, target: "/creel-dump", readOnly: true },
+    ],
+  });
+  const { id } = await engine.containers.create({ name: restoreContainerName(context), spec });
+  try {
+    await engine.containers.start({ id });
+    const wait = engine.containers.wait(
+      { id, condition: "not-running" },
+      { signal, timeoutMs: MAX_RESTORE_MS },
+    );
+    let exitCode = -1;
+    for await (const { kind } of wait) if (kind?.$case === "result") exitCode = kind.value.exitCode;
+    signal.throwIfAborted();
+    if (exitCode === 0) return;
+    const { socket } = await engine.containers.logs(
+      LogsRequest.fromPartial({ id, stdout: true, stderr: true, tail: 5 }),
+    );
+    let said = "";
+    for await (const [, data] of framesOf(socket, signal)) said += data;
+    throw failure(`the restore command failed with exit ${exitCode}${said && `: ${lastLines(said)}`}`);
+  } finally {
+    await removeRestoreContainer(context);
+  }
+}
+
+/** Removes the container of the operation's restore command, if there is one. */
+export async function removeRestoreContainer(context: StepContext): Promise<void> {
+  await context.engine.containers
+    .remove({ id: restoreContainerName(context), force: true, volumes: true })
+    .catch((error: unknown) => {
+      if (!isCreelError(error, "no_such_container")) throw error;
+    });
+}
+
+function restoreContainerName({ operationId }: StepContext): string {
+  return `creel-restore-${operationId}`;
+}
+
+/** The pieces of Docker's frames on a socket of the engine, each with the number of its stream. */
+async function* framesOf(path: string, signal: AbortSignal): AsyncGenerator<[number, Buffer]> {
+  let [pending, stream, left]: [Buffer, number, number] = [Buffer.alloc(0), 0, 0];
+  try {
+    for await (const chunk of addAbortSignal(signal, connect(path))) {
+      pending = pending.length > 0 ? Buffer.concat([pending, chunk]) : chunk;
+      while (pending.length >= (left > 0 ? 1 : 8)) {
+        if (left === 0) [stream, left, pending] = [pending[0]!, pending.readUInt32BE(4), pending.subarray(8)];
+        const data = pending.subarray(0, left);
+        [left, pending] = [left - data.length, pending.subarray(data.length)];
+        if (data.length > 0) yield [stream, data];
+      }
+    }
+  } finally {
+    signal.throwIfAborted();
+  }
+}

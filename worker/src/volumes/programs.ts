@@ -1,0 +1,141 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync } from "node:fs";
+import { hostname } from "node:os";
+import { delimiter, join } from "node:path";
+import { failure, type StepContext } from "./environment.ts";
+
+const MAX_OUTPUT = 32 << 20;
+const MAX_ERRORS = 16 << 10;
+/** For a program to clean up after it was interrupted. */
+const GRACE_MS = 3_000;
+const LOW_PRIORITY = ["nice", "-n", "19", "ionice", "-c", "2", "-n", "7"];
+const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/** How to run a program. */
+export interface ProgramOptions {
+  cwd?: string;
+  /** The program gets none of creeld's variables but PATH. */
+  env?: Record<string, string>;
+  lowPriority?: boolean;
+  /** Gets the standard output, which is not collected then. */
+  onOutput?(text: string): void;
+  onErrors?(text: string): void;
+  /** Called at the start. The program has a socket as its descriptor 3. */
+  onStart?(child: ChildProcess): void;
+}
+
+/** How a program has ended. */
+export interface Ended {
+  code: number;
+  /** Undefined if it was too long. */
+  output: Buffer | undefined;
+  /** The end of its standard error. */
+  errors: string;
+}
+
+/** Whether this node has the program. */
+export function isInstalled(program: string): boolean {
+  return PATH.split(delimiter).some((dir) => existsSync(join(dir, program)));
+}
+
+/** Throws unless this node has the program. */
+export function requireProgram(program: string, itsPackage = program): void {
+  if (!isInstalled(program))
+    throw failure(`${program} is not installed on ${hostname()}: install the package ${itsPackage}`);
+}
+
+/** Starts a program that ends with creeld, so that it cannot go on writing while the next creeld does. */
+export function startProgram(command: string[], options: ProgramOptions = {}): ChildProcess {
+  requireProgram("setpriv", "util-linux");
+  requireProgram(command[0]!);
+  return spawn("setpriv", ["--pdeathsig", "KILL", ...(options.lowPriority ? LOW_PRIORITY : []), ...command], {
+    cwd: options.cwd ?? "/",
+    env: { PATH, LC_ALL: "C", ...options.env },
+    stdio: ["pipe", "pipe", "pipe", "pipe"],
+    // without a terminal, ssh asks nobody
+    detached: true,
+  });
+}
+
+/** Runs a program to its end. If the context's signal aborts, it ends the program, and then throws the signal's reason. */
+export async function runProgram(
+  { signal, clock }: Pick<StepContext, "signal" | "clock">,
+  command: string[],
+  options: ProgramOptions = {},
+): Promise<Ended> {
+  signal.throwIfAborted();
+  const child = startProgram(command, options);
+  const chunks: Buffer[] = [];
+  let size = 0;
+  let errors = "";
+  child.stdin!.on("error", () => {}).end();
+  child.stdout!.on("data", (chunk: Buffer) => {
+    if (options.onOutput) return options.onOutput(chunk.toString());
+    size += chunk.length;
+    if (size <= MAX_OUTPUT) chunks.push(chunk);
+  });
+  child.stderr!.on("data", (chunk: Buffer) => {
+    errors = (errors + chunk).slice(-MAX_ERRORS);
+    options.onErrors?.(chunk.toString());
+  });
+  const send = (name: NodeJS.Signals) => {
+    try {
+      process.kill(-child.pid!, name);
+    } catch {
+      // it has ended
+    }
+  };
+  let killer: { cancel(): void } | undefined;
+  const interrupt = () => {
+    send("SIGINT");
+    killer = clock.after(GRACE_MS, () => send("SIGKILL"));
+  };
+  signal.addEventListener("abort", interrupt);
+  try {
+    const code = await new Promise<number>((resolve, reject) => {
+      child.once("error", reject);
+      child.once("exit", () => {
+        // its own children would keep the pipes open
+        send("SIGKILL");
+        child.stdio[3]?.destroy();
+      });
+      child.once("close", (status) => resolve(status ?? 128));
+      if (child.pid !== undefined) options.onStart?.(child);
+    });
+    signal.throwIfAborted();
+    return { code, output: size <= MAX_OUTPUT ? Buffer.concat(chunks) : undefined, errors };
+  } finally {
+    signal.removeEventListener("abort", interrupt);
+    killer?.cancel();
+  }
+}
+
+/** Runs a program that has to succeed; returns its output. */
+export async function outputOf(context: StepContext, command: string[], cwd?: string): Promise<string> {
+  const { code, output, errors } = await runProgram(context, command, cwd ? { cwd } : {});
+  if (code !== 0)
+    throw failure(`${command[0]} failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
+  return output?.toString() ?? "";
+}
+
+/** The end of a program's output, in one line. */
+export function lastLines(text: string, count = 3): string {
+  const lines = text.split("\n").map((line) => line.trim());
+  return [...new Set(lines.filter((line) => line !== ""))].slice(-count).join("; ").slice(-600);
+}
+
+/** find's test for what has changed after this time. */
+export function changedAfter(time: number): string[] {
+  return ["-newerct", `@${(time / 1000).toFixed(3)}`];
+}
+
+/** Times of files lag behind the clock, on some file systems by up to this much. */
+export const FILE_TIME_LAG_MS = 1_000;
+
+/**
+ * Writes the changes of a file system to its disk. A file that is mapped into memory gets a new time only at the first change after
+ * that.
+ */
+export async function flush(context: StepContext, path: string): Promise<void> {
+  await outputOf(context, ["sync", "-f", path]);
+}

@@ -1,0 +1,144 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { shownRepository } from "@creel/shared/repository";
+import { failure, type StepContext, watched } from "./environment.ts";
+import { lastLines, type ProgramOptions, runProgram } from "./programs.ts";
+
+/** restic tries a repository that is away for many minutes. It is ended when it has done next to nothing for so long. */
+const STALL_MS = 45_000;
+const MIN_BYTES = 64 << 10;
+/** In hundredths of a second. */
+const MIN_PROCESSOR_TIME = 100;
+const LOOK_MS = 3_000;
+
+/** Runs restic on the repository; returns its output. A lock that a dead restic has left is removed. */
+export async function restic(
+  context: StepContext,
+  repository: Repository,
+  args: string[],
+  options: ProgramOptions = {},
+): Promise<string> {
+  let ended = await attempt(context, repository, args, options);
+  if (ended.code !== 0 && /already locked/.test(ended.errors)) {
+    await attempt(context, repository, ["unlock"], {});
+    ended = await attempt(context, repository, args, options);
+  }
+  if (ended.code !== 0) throw failure(causeOf(repository, ended.errors || `exit ${ended.code}`));
+  if (!ended.output) throw failure(`restic ${args[0]} printed more than Creel reads`);
+  return ended.output.toString();
+}
+
+/** Whether the error of {@link restic} says that the location has no repository. */
+export function isMissingRepository(error: unknown): boolean {
+  return error instanceof Error && error.message.startsWith("there is no repository");
+}
+
+async function attempt(
+  context: StepContext,
+  repository: Repository,
+  args: string[],
+  options: ProgramOptions,
+) {
+  mkdirSync(context.runDir, { recursive: true, mode: 0o700 });
+  const keys = mkdtempSync(join(context.runDir, "restic-"));
+  const env = {
+    ...repository.env,
+    HOME: process.env.HOME ?? "/root",
+    TMPDIR: context.tempDir,
+    RESTIC_REPOSITORY: repository.location,
+    RESTIC_PASSWORD: repository.password,
+    RESTIC_CACHE_DIR: join(context.dir, "cache"),
+    RESTIC_PROGRESS_FPS: "0.2",
+  };
+  let pid = 0;
+  let said = "";
+  let last = { at: context.clock.now(), bytes: 0, time: 0 };
+  const check = () => {
+    const now = { at: context.clock.now(), ...activityOf(pid) };
+    if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_PROCESSOR_TIME) last = now;
+    if (now.at - last.at < STALL_MS) return;
+    const where = `the repository ${shownRepository(repository.location)}`;
+    const cause = said && `: ${withoutSecrets(repository, lastLines(said, 1))}`;
+    throw failure(`${where} has not worked for ${STALL_MS / 1000} s on ${hostname()}${cause}`);
+  };
+  try {
+    const command = ["restic", ...sshOptions(repository, keys), ...args];
+    return await watched(context, LOOK_MS, check, (inner) =>
+      runProgram(inner, command, {
+        ...options,
+        env,
+        onStart(child) {
+          pid = child.pid!;
+        },
+        onErrors(text) {
+          said = text;
+          options.onErrors?.(text);
+        },
+      }),
+    );
+  } finally {
+    rmSync(keys, { recursive: true, force: true });
+  }
+}
+
+/** The bytes that a process has read and written, and its processor time. */
+function activityOf(pid: number): { bytes: number; time: number } {
+  const numbers = (file: string, pattern: RegExp) => {
+    try {
+      const [, a, b] = pattern.exec(readFileSync(`/proc/${pid}/${file}`, "utf8")) ?? [];
+      return Number(a ?? 0) + Number(b ?? 0);
+    } catch {
+      return 0;
+    }
+  };
+  return {
+    bytes: numbers("io", /rchar: (\d+)\nwchar: (\d+)/),
+    time: numbers("stat", /\) (?:\S+ ){11}(\d+) (\d+)/),
+  };
+}
+
+/** Has restic's ssh use the stored key and host keys, instead of those of the node's root. */
+function sshOptions({ location, sshKey, sshKnownHosts }: Repository, dir: string): string[] {
+  if (!location.startsWith("sftp:") || (sshKey === "" && sshKnownHosts === "")) return [];
+  const file = (name: string, content: string) => {
+    writeFileSync(join(dir, name), `${content.trimEnd()}\n`, { mode: 0o600 });
+    return `"${join(dir, name)}"`;
+  };
+  const url = location.startsWith("sftp://") ? new URL(location) : undefined;
+  const host = url ? url.hostname.replace(/^\[|\]$/g, "") : location.split(":")[1];
+  const command = [
+    "ssh -o BatchMode=yes",
+    sshKey && `-o IdentitiesOnly=yes -i ${file("key", sshKey)}`,
+    sshKnownHosts &&
+      `-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=${file("hosts", sshKnownHosts).slice(1, -1)}`,
+    url?.port && `-p ${url.port}`,
+    url?.username && `-l ${url.username}`,
+    `-s -- ${host} sftp`,
+  ];
+  // restic reads its options as CSV
+  return ["-o", `"sftp.command=${command.filter(Boolean).join(" ").replaceAll('"', '""')}"`];
+}
+
+function causeOf(repository: Repository, errors: string): string {
+  const where = shownRepository(repository.location);
+  const said = withoutSecrets(repository, errors);
+  if (/wrong password/.test(said)) return `the password of the repository ${where} is wrong`;
+  if (/no space left|disk quota exceeded/i.test(said))
+    return `no room for restic on ${hostname()} or in the repository ${where}: ${lineWith(said, /no space left|disk quota/i)}`;
+  if (/already locked/.test(said))
+    return `the repository ${where} is locked: ${lineWith(said, /already locked/).replace(/^.*already locked /, "")}; the lock of a restic that has died ends after 30 minutes`;
+  const config = lineWith(said, /unable to open config file/);
+  if (/no such file|does not exist|not found/i.test(config))
+    return `there is no repository at ${where}, as ${hostname()} sees it`;
+  return `restic failed on ${hostname()}: ${config || lastLines(said.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`;
+}
+
+function lineWith(text: string, pattern: RegExp): string {
+  return (text.split("\n").find((line) => pattern.test(line)) ?? "").replace(/^Fatal: /, "").slice(0, 400);
+}
+
+function withoutSecrets({ location }: Repository, text: string): string {
+  return text.replaceAll(location, shownRepository(location));
+}

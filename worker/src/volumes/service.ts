@@ -1,0 +1,175 @@
+import { mkdirSync, mkdtempSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { CreelError, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type NodeVolumesServer,
+  NodeVolumesService,
+  type Step,
+  StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { ClusterServer } from "@creel/shared/tls";
+import { backUpState, backUpVolume } from "./backup.ts";
+import { removeSnapshot } from "./btrfs.ts";
+import { copy } from "./copy.ts";
+import type { StepContext, VolumeEnvironment } from "./environment.ts";
+import { Offers } from "./offers.ts";
+import { resumePaused } from "./pause.ts";
+import { listSnapshots, openRepository, prune } from "./repository.ts";
+import { completeInstalls, install, release, tidy } from "./scratch.ts";
+import { unpack } from "./unpack.ts";
+import { removeVolume } from "./volume.ts";
+
+const PROGRESS_MS = 1_000;
+const MEASURE_TIMEOUT_MS = 30_000;
+const MAX_REMEMBERED = 1_000;
+const MAX_QUEUED = 100;
+
+/** Undoes what a creeld that died in a step has left: paused tasks, a volume without its folder, temporary files. */
+export async function recoverVolumes(
+  environment: Pick<VolumeEnvironment, "engine" | "dir" | "runDir" | "clock" | "logger">,
+): Promise<void> {
+  const remove = (path: string) => rm(path, { recursive: true, force: true });
+  const steps = [
+    () => resumePaused(environment),
+    () => completeInstalls(environment),
+    () => removeSnapshot(environment),
+    () => remove(join(environment.dir, "temp")),
+    () => remove(environment.runDir),
+  ];
+  for (const step of steps)
+    await step().catch((error: unknown) =>
+      environment.logger.warn(
+        { error: messageOf(error) },
+        "could not clean up after a backup, restore or move",
+      ),
+    );
+}
+
+/** Does the managers' steps on this node's volumes, once `recovered` has resolved. Returns a function that ends them. */
+export function serveVolumes(
+  server: ClusterServer,
+  environment: VolumeEnvironment,
+  recovered: Promise<void>,
+): () => Promise<void> {
+  const steps = new Steps(environment, recovered);
+  const service: NodeVolumesServer = {
+    do(call) {
+      const abort = new AbortController();
+      call.on("cancelled", () => abort.abort(new CreelError("stopped", { what: "the step" })));
+      let reportedAt = 0;
+      const progress = (text: string) => {
+        if (environment.clock.now() - reportedAt < PROGRESS_MS || abort.signal.aborted) return;
+        reportedAt = environment.clock.now();
+        call.write({ progress: text, result: undefined });
+      };
+      steps.do(call.request, abort, progress).then(
+        (result) => {
+          call.write({ progress: "", result: StepResult.fromPartial(result ?? {}) });
+          call.end();
+        },
+        (error: unknown) => call.emit("error", toGrpc(error)),
+      );
+    },
+  };
+  server.add(NodeVolumesService, service, { do: [NodeRole.NODE_ROLE_MANAGER] });
+  server.onTransfer((socket, nodeId) => steps.offers.serve(socket, nodeId));
+  return () => steps.stop();
+}
+
+type Result = Partial<StepResult> | undefined;
+
+/** Keeps the steps of each operation in order, also those of a leader that has been replaced. */
+class Steps {
+  readonly offers: Offers;
+  readonly #environment: VolumeEnvironment;
+  readonly #recovered: Promise<void>;
+  readonly #latest = new Map<string, { version: number; abort: AbortController; ended: Promise<unknown> }>();
+  readonly #running = new Map<AbortController, Promise<unknown>>();
+  /** Backups share the journal of paused tasks and the place for a snapshot. */
+  readonly #backups = new Semaphore(1, MAX_QUEUED);
+
+  constructor(environment: VolumeEnvironment, recovered: Promise<void>) {
+    this.#environment = environment;
+    this.#recovered = recovered;
+    this.offers = new Offers(environment);
+  }
+
+  do(step: Step, abort: AbortController, progress: (text: string) => void): Promise<Result> {
+    const { operationId, version } = step;
+    const previous = this.#latest.get(operationId);
+    if (previous && previous.version > version) return Promise.reject(new CreelError("out_of_sequence"));
+    previous?.abort.abort(new CreelError("stopped", { what: "the step" }));
+    const result = (previous?.ended ?? this.#recovered).then(() => this.#run(step, abort.signal, progress));
+    const ended = result.catch(() => {}).finally(() => this.#running.delete(abort));
+    this.#running.set(abort, ended);
+    if (operationId !== "") this.#latest.set(operationId, { version, abort, ended });
+    if (this.#latest.size > MAX_REMEMBERED) this.#latest.delete(this.#latest.keys().next().value!);
+    return result;
+  }
+
+  async stop(): Promise<void> {
+    this.offers.close();
+    for (const abort of this.#running.keys()) abort.abort(new CreelError("stopped", { what: "creeld" }));
+    await Promise.all(this.#running.values());
+  }
+
+  async #run(step: Step, signal: AbortSignal, progress: (text: string) => void): Promise<Result> {
+    signal.throwIfAborted();
+    const temp = join(this.#environment.dir, "temp");
+    mkdirSync(temp, { recursive: true, mode: 0o700 });
+    const tempDir = mkdtempSync(`${temp}/`);
+    try {
+      return await this.#carryOut(step, {
+        ...this.#environment,
+        operationId: step.operationId,
+        tempDir,
+        signal,
+        progress,
+      });
+    } finally {
+      await rm(tempDir, { recursive: true, force: true });
+    }
+  }
+
+  async #carryOut({ kind, repository }: Step, context: StepContext): Promise<Result> {
+    const inTurn = <T>(work: () => Promise<T>) => this.#backups.run(work, context.signal);
+    switch (kind?.$case) {
+      case "listVolumes": {
+        const { volumes } = await context.engine.volumes.list(
+          { sizes: true },
+          { timeoutMs: MEASURE_TIMEOUT_MS },
+        );
+        return { numbers: Object.fromEntries(volumes.map(({ name, size }) => [name, size])) };
+      }
+      case "removeVolume":
+        await removeVolume(context, kind.value);
+        return void context.describeNode();
+      case "openRepository":
+        return { message: await openRepository(context, repository!, kind.value.create) };
+      case "listSnapshots":
+        return { snapshots: await listSnapshots(context, repository!) };
+      case "backUpVolume":
+        return { snapshots: [await inTurn(() => backUpVolume(context, repository!, kind.value))] };
+      case "backUpState":
+        return { snapshots: [await inTurn(() => backUpState(context, repository!, kind.value))] };
+      case "prune":
+        return void (await inTurn(() => prune(context, repository!, kind.value)));
+      case "unpack":
+        return void (await unpack(context, repository!, kind.value));
+      case "offer":
+        return { offered: await this.offers.add(context, kind.value) };
+      case "copy":
+        return void (await copy(context, kind.value));
+      case "install":
+        return await install(context, kind.value);
+      case "tidy":
+        return void (await tidy(context, kind.value));
+      case "release":
+        return void (await release(context, kind.value));
+      case undefined:
+        throw new CreelError("unsupported", { message: "this step was added in a newer release" });
+    }
+  }
+}

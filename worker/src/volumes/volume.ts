@@ -1,0 +1,93 @@
+// A node's volumes, the containers that use them, and the room for them.
+import { statfsSync } from "node:fs";
+import { hostname } from "node:os";
+import { isCreelError } from "@creel/shared";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { isNamedVolume } from "@creel/shared/volume-mounts";
+import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
+
+/** So much of a disk stays free for the node's tasks: a twentieth, and at most this. */
+const MAX_RESERVE = 1 << 30;
+const ROOM_CHECK_MS = 200;
+/** The removal of many files takes long. */
+const REMOVE_TIMEOUT_MS = 3_600_000;
+
+type WithEngine = Pick<VolumeEnvironment, "engine">;
+
+/** The volume; undefined if the node has none of that name. */
+export function findVolume({ engine }: WithEngine, name: string): Promise<Volume | undefined> {
+  return engine.volumes.inspect({ name }).catch((error: unknown) => {
+    if (!isCreelError(error, "no_such_volume")) throw error;
+    return undefined;
+  });
+}
+
+/** The volume that was created at this time (0: at any), which has to be a folder of this node. */
+export async function dataVolume(context: WithEngine, name: string, createdAt: number): Promise<Volume> {
+  const volume = await findVolume(context, name);
+  if (!volume || (createdAt !== 0 && createdAt !== creationTime(volume)))
+    throw failure(
+      `the data of volume ${name} is missing on ${hostname()}: the volume was removed, or created again`,
+    );
+  if (volume.driver !== "local" || volume.options.device !== undefined)
+    throw failure(
+      `volume ${name} of ${hostname()} is not on its own disk: a driver or a device has its data`,
+    );
+  return volume;
+}
+
+/** In seconds, as the managers record it. */
+export function creationTime({ createdNanos }: Volume): number {
+  return Number(BigInt(createdNanos) / 1_000_000_000n);
+}
+
+/** Removes a volume, if it exists. The engine refuses while a container has it. */
+export async function removeVolume({ engine }: WithEngine, name: string): Promise<void> {
+  await engine.volumes.remove({ name, force: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
+}
+
+/** The containers that mount the volume; with `writing`, only those that can change it. */
+export async function usersOf({ engine }: WithEngine, volume: Volume, writing = false): Promise<Container[]> {
+  const { containers } = await engine.containers.list({ all: true, labels: {} });
+  return containers.filter(({ spec, mounts }) =>
+    [...(spec?.mounts ?? []), ...mounts].some(
+      (mount) =>
+        (mount.source === volume.mountpoint || (isNamedVolume(mount) && mount.source === volume.name)) &&
+        !(writing && mount.readOnly),
+    ),
+  );
+}
+
+/** Whether the container has processes, or is about to. */
+export function isActive({ state }: Container): boolean {
+  return ["running", "paused", "restarting"].includes(state?.status ?? "");
+}
+
+/** Throws if a container uses the volume now. */
+export async function requireUnused(context: WithEngine, volume: Volume): Promise<void> {
+  const user = (await usersOf(context, volume)).find(isActive);
+  if (user)
+    throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
+}
+
+/** Throws unless so many more bytes fit on the disk of the volumes. */
+export function requireRoom({ dir }: StepContext, bytes: number): void {
+  const { bavail, blocks, bsize } = statfsSync(dir);
+  const free = bavail * bsize;
+  const reserve = Math.min((blocks * bsize) / 20, MAX_RESERVE);
+  if (free - reserve >= bytes) return;
+  const needed = bytes > 0 ? `${megabytes(bytes)} are needed, ` : "";
+  throw failure(
+    `no room on ${hostname()}: ${needed}${megabytes(free)} are free, and ${megabytes(reserve)} stay free for its tasks`,
+  );
+}
+
+/** Runs work that writes to the disk of the volumes, and ends it before the disk is full. */
+export function withinRoom<T>(context: StepContext, work: (context: StepContext) => Promise<T>): Promise<T> {
+  return watched(context, ROOM_CHECK_MS, () => requireRoom(context, 0), work);
+}
+
+function megabytes(bytes: number): string {
+  return `${Math.round(bytes / 1e6)} MB`;
+}
