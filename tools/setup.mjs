@@ -100,6 +100,7 @@ function step(title, program, programArgs, options = {}) {
   });
 }
 
+const SCRIPT_SOURCES = /\.(tsx?|css|html|svg|json)$/;
 const NATIVE_SOURCES = /\.(rs|toml|lock|proto|json|bpf)$/;
 
 /** A digest of the files below the named paths; what is built of them is built again only when it changes. */
@@ -230,7 +231,7 @@ async function installTestPackages() {
 /** Bundles a program in TypeScript to `output`, unless that is newer than the sources. */
 async function bundle(name, main, sources, output, ...format) {
   const lock = readFileSync(join(root, "package-lock.json"));
-  const value = createHash("sha256").update(digest(sources, /\.ts$/)).update(lock).digest("hex");
+  const value = createHash("sha256").update(digest(sources, SCRIPT_SOURCES)).update(lock).digest("hex");
   if (fresh(name, value, [output])) {
     // After a change of branches and back the sources are newer but the same; bin/ compares the times.
     utimesSync(join(root, output), new Date(), new Date());
@@ -272,10 +273,24 @@ async function bundleDaemon() {
   if (!existsSync(addon)) symlinkSync("../../node-raft-server/raft.node", addon);
 }
 
+async function bundleDashboard() {
+  const value = digest(["shared", "dashboard"], SCRIPT_SOURCES);
+  if (fresh("dashboard", value, ["dashboard/dist/files.js"])) return;
+  await step("bundling the dashboard", node, [join(root, "dashboard/build.ts")]);
+  stamp("dashboard", value);
+}
+
 /** In one file, which Node starts faster than many. */
 async function bundleClient() {
+  await bundleDashboard();
   const format = ["--format=cjs", "--out-extension:.js=.cjs", "--supported:dynamic-import=false"];
-  await bundle("creel", "cli/src/main.ts", ["shared", "bus", "cli"], "build/creel/main.cjs", ...format);
+  await bundle(
+    "creel",
+    "cli/src/main.ts",
+    ["shared", "bus", "dashboard", "cli"],
+    "build/creel/main.cjs",
+    ...format,
+  );
 }
 
 // npm also runs `prepare` after each installation of dependencies. Only where it makes a package, for `npm install git+…` and

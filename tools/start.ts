@@ -60,6 +60,10 @@ async function main(): Promise<void> {
   console.log(`  docker -H unix://${lab.socket("node1")} service ls`);
   console.log(`  docker -H unix://${lab.socket("node2")} service scale whoami=9`);
   console.log(`  ${join(root, "bin/creel")} -H unix://${lab.socket("node3")} node ls`);
+  console.log(`  ${join(root, "bin/creel")} -H unix://${lab.socket("node1")} top`);
+  console.log(
+    `  ${join(root, "bin/creel")} -H unix://${lab.socket("node1")} dashboard    # opens it in your browser`,
+  );
   console.log(`  curl http://${hosts[0]!.address}:${PORT}/`);
   console.log(`  tools/lab kill --dir ${dir} node3\n`);
   await live(lab, hosts, PORT, interrupted.signal);

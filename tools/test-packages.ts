@@ -6,6 +6,7 @@ import { resolve } from "node:path";
 const wanted = [
   { program: "dockerd", packages: ["docker.io"] },
   { program: "busybox", packages: ["busybox-static"] },
+  { program: "chromium", packages: ["chromium"] },
   { program: "tmux", packages: ["tmux"] },
   { program: "mkfs.btrfs", packages: ["btrfs-progs"] },
   { program: "getfattr", packages: ["attr"] },

@@ -62,6 +62,7 @@ const clippy = ["clippy", ...options, "--all-targets", "--", "-D", "warnings"];
 const checks: Stage[] = [
   { name: "tidy", command: [bin("node"), join(root, "tools/src/tidy/main.ts")] },
   { name: "types", command: [bin("tsc"), "-p", root] },
+  { name: "types (dashboard)", command: [bin("tsc"), "-p", join(root, "dashboard")] },
   { name: "format and lint", command: [bin("biome"), "ci", "--error-on-warnings", "."] },
   { name: "generated code is fresh", command: [bin("node"), join(root, "tools/generate.ts"), "--check"] },
   { name: "dependencies", command: [bin("node"), join(root, "tools/deny.ts")] },

@@ -19,6 +19,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   share: async () => (await import("./share.ts")).share,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
+  dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,
   growth: async () => (await import("./growth/bench.ts")).growth,
   logs: async () => (await import("./logs.ts")).logs,
   store: async () => (await import("./store/bench.ts")).store,

@@ -200,6 +200,11 @@ export const topLevelCommands: CommandEntry[] = [
   events,
   command("audit", "show who has changed what", async () => (await import("./commands/user/audit.ts")).audit),
   command(
+    "dashboard",
+    "show the cluster in a browser",
+    async () => (await import("./commands/dashboard/dashboard.ts")).dashboard,
+  ),
+  command(
     "status",
     "tell whether all is well in the cluster, and what is not",
     async () => (await import("./commands/status/status.ts")).status,

@@ -1,6 +1,9 @@
 // What the dashboard's page and `creel dashboard` send each other, besides the answers of the REST API.
 import type { PlanResponse } from "./plan.ts";
 
+/** The routes of the REST API that the page may read, below /api. */
+export const READ_ROUTES = ["GET /creel/why", "GET /creel/stats/history"] as const;
+
 /** One line of a task's log, without control characters. */
 export interface LogLine {
   /** RFC 3339 */

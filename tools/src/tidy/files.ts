@@ -15,7 +15,7 @@ export interface Source {
 export function sources(): Source[] {
   const listed = execFileSync(
     "git",
-    ["ls-files", "-co", "--exclude-standard", "--", "*.ts", "*.rs", "*.mjs"],
+    ["ls-files", "-co", "--exclude-standard", "--", "*.ts", "*.tsx", "*.rs", "*.mjs"],
     {
       cwd: root,
       encoding: "utf8",

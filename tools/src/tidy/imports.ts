@@ -11,7 +11,8 @@ const TABLE: Record<string, string[]> = {
   bus: ["shared"],
   api: ["shared", "builder"],
   daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus"],
-  cli: ["shared", "bus"],
+  dashboard: ["shared"],
+  cli: ["shared", "bus", "dashboard"],
   sim: ["shared", "manager", "worker", "node-raft-server"],
   tools: ["shared"],
   e2e: ["tools"],
@@ -34,7 +35,7 @@ export function checkImports(files: Source[]): string[] {
   for (const { path, text } of files) {
     const folder = path.split("/")[0]!;
     const allowed = TABLE[folder];
-    if (!path.endsWith(".ts") || allowed === undefined) continue;
+    if (!/\.tsx?$/.test(path) || allowed === undefined) continue;
     for (const match of text.matchAll(
       /^\s*(?:import|export)\b[^;]*?from\s+"([^"]+)"|\bimport\("([^"]+)"\)/gm,
     )) {

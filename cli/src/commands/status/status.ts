@@ -45,10 +45,10 @@ function statusLines(found: ClusterStatus, most: number): string[] {
 }
 
 /** "All is well", or "2 problems". */
-export function verdict({ Healthy, Problems }: ClusterStatus): string {
-  return Healthy
-    ? "All is well"
-    : plural(Problems.filter(({ Severity }) => Severity !== "pending").length, "problem");
+export function verdict({ Problems }: ClusterStatus): string {
+  const count = Problems.filter(({ Severity }) => Severity !== "pending").length;
+  if (count > 0) return plural(count, "problem");
+  return Problems.length === 0 ? "All is well" : "No problems so far";
 }
 
 /** "3 nodes, 2 of 3 managers, …" */

@@ -1,0 +1,39 @@
+import { READ_ROUTES } from "@creel/shared/api/dashboard";
+import { followLog } from "../../live/logs.ts";
+import { watchOnce } from "../../live/watch.ts";
+import { type Client, readText } from "../../rest/client.ts";
+import { carryOut, planAction, readAction } from "./actions.ts";
+
+/** A request of the page that has passed the checks. */
+export interface PageRequest {
+  /** Method and path. */
+  route: string;
+  query: URLSearchParams;
+  body: unknown;
+  signal: AbortSignal;
+}
+
+/** All that the page can do: it does not get the whole API. Undefined for an unknown route. */
+export async function answer(
+  client: Client,
+  { route, query, body, signal }: PageRequest,
+): Promise<{ json: unknown } | { lines: AsyncIterable<unknown> } | undefined> {
+  const text = (name: string) => query.get(name) ?? "";
+  switch (route) {
+    case "GET /api/watch":
+      return { lines: watchOnce(client, signal) };
+    case "GET /api/logs": {
+      const kind = text("kind") === "task" ? "task" : "service";
+      const wanted = { kind, id: text("id"), service: text("service"), search: text("search") } as const;
+      return { lines: followLog(client, wanted, signal) };
+    }
+    case "POST /api/plan":
+      return { json: await planAction(client, readAction(body)) };
+    case "POST /api/apply":
+      return { json: await carryOut(client, readAction(body)) };
+  }
+  const key = READ_ROUTES.find((each) => each.replace(" ", " /api") === route);
+  if (!key) return undefined;
+  const response = await client.open(key, { query: Object.fromEntries(query), signal } as never);
+  return { json: JSON.parse(await readText(response)) };
+}

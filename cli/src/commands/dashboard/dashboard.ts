@@ -1,0 +1,49 @@
+import { spawn } from "node:child_process";
+import { type Command, InvalidArgumentError } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { watchOnce } from "../../live/watch.ts";
+import { parseWholeNumber } from "../../options/values.ts";
+import { serveDashboard } from "./server.ts";
+
+/** `creel dashboard` */
+export function dashboard(command: Command, bind: Bind): void {
+  command
+    .option("--port <port>", "port on 127.0.0.1 (default: any free one)", parsePort)
+    .option("--no-open", "only print the address")
+    .action(bind(run));
+  examples(command, "creel dashboard", "creel --context prod dashboard --port 7700 --no-open");
+}
+
+function parsePort(text: string): number {
+  const port = parseWholeNumber(text);
+  if (port > 65_535) throw new InvalidArgumentError("a port from 1 to 65535 is needed");
+  return port;
+}
+
+async function run({ client, print, warn }: Context, o: { port?: number; open: boolean }): Promise<void> {
+  // a wrong context, or a node that is no manager, is reported here and not in the browser
+  for await (const _ of watchOnce(client, new AbortController().signal)) break;
+  const { address, singleUseAddress } = await serveDashboard(client, o.port ?? 0);
+  print(address);
+  warn(
+    "The dashboard runs at this address until you press Ctrl-C. Whoever has it on this machine can act as you.",
+  );
+  // other users of the machine can read a command line
+  if (o.open)
+    openBrowser(singleUseAddress, () => warn("No browser could be started: open the address yourself."));
+}
+
+function openBrowser(address: string, onFailure: () => void): void {
+  const openers: Record<string, string[]> = {
+    darwin: ["open"],
+    win32: ["rundll32", "url.dll,FileProtocolHandler"],
+  };
+  const [program = "xdg-open", ...args] = process.env.BROWSER
+    ? [process.env.BROWSER]
+    : (openers[process.platform] ?? []);
+  spawn(program, [...args, address], { stdio: "ignore", detached: true })
+    .on("error", onFailure)
+    .on("exit", (status) => status !== 0 && onFailure())
+    .unref();
+}

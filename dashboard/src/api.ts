@@ -1,0 +1,70 @@
+// Requests to `creel dashboard`, which passes them on to the cluster.
+import type { Action, PlannedChange, READ_ROUTES } from "@creel/shared/api/dashboard";
+import type { QueryOf, ResponseOf } from "@creel/shared/api/routes";
+
+const TOKEN = "creel-token";
+
+export type ReadRoute = (typeof READ_ROUTES)[number];
+
+/** Status 0: `creel dashboard` does not answer. */
+export class ApiError extends Error {
+  readonly status: number;
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** Takes the token out of the address, and keeps it for this port's other tabs. */
+export async function signIn(): Promise<void> {
+  const given = /^#token=([\w-]+)/.exec(location.hash)?.[1];
+  if (given === undefined) return;
+  history.replaceState(null, "", "#/");
+  const response = await send("/api/session", { method: "POST" }, given).catch(() => undefined);
+  if (response) localStorage.setItem(TOKEN, (await response.json()).Token);
+}
+
+async function send(path: string, init: RequestInit, token = localStorage.getItem(TOKEN)): Promise<Response> {
+  const response = await fetch(path, { ...init, headers: { authorization: `Bearer ${token}` } }).catch(() => {
+    throw new ApiError(0, "creel dashboard does not answer: is it still running?");
+  });
+  if (!response.ok) throw new ApiError(response.status, (await response.json()).message);
+  return response;
+}
+
+function withQuery(path: string, query: object = {}): string {
+  const given = Object.entries(query).filter(([, value]) => value !== undefined);
+  return `${path}?${new URLSearchParams(given)}`;
+}
+
+export async function read<K extends ReadRoute>(
+  key: K,
+  query: QueryOf<K>,
+  signal: AbortSignal,
+): Promise<ResponseOf<K>> {
+  return (await send(withQuery(key.replace("GET ", "/api"), query as object), { signal })).json();
+}
+
+async function post<T>(path: string, action: Action): Promise<T> {
+  return (await send(path, { method: "POST", body: JSON.stringify(action) })).json();
+}
+
+export const plan = (action: Action) => post<PlannedChange>("/api/plan", action);
+export const apply = (action: Action) => post<{ Warnings: string[] }>("/api/apply", action);
+
+/** The lines of a stream. One that fails ends with a line that has a `message`. */
+export async function* lines<T>(path: string, query: object, signal: AbortSignal): AsyncGenerator<T> {
+  const response = await send(withQuery(path, query), { signal });
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const parts = chunk.value.split("\n");
+    parts[0] = rest + parts[0];
+    rest = parts.pop()!;
+    for (const part of parts) {
+      const line = JSON.parse(part);
+      if ("message" in line) throw new ApiError(502, line.message);
+      yield line;
+    }
+  }
+}

@@ -1,0 +1,178 @@
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { href, usePath } from "./address.ts";
+import { cluster, lost, useCluster } from "./cluster.ts";
+import { count, timeOfDay } from "./format.ts";
+import { Empty, Page } from "./parts/basics.tsx";
+import { Icon, type IconName } from "./parts/icon.tsx";
+import { EventsView } from "./views/events.tsx";
+import { NodesView, NodeView } from "./views/nodes.tsx";
+import { OverviewView } from "./views/overview.tsx";
+import { ServicesView, ServiceView } from "./views/services.tsx";
+import { StacksView, StackView, stacks } from "./views/stacks.tsx";
+import { TasksView, TaskView } from "./views/tasks.tsx";
+
+interface Section {
+  /** The first part of its addresses, and its icon. */
+  name: IconName;
+  title: string;
+  /** Pressed after `g`. */
+  key: string;
+  count?(): number;
+  view(rest: string[]): ComponentChildren;
+}
+
+const SECTIONS: Section[] = [
+  { name: "overview", title: "Overview", key: "o", view: () => <OverviewView /> },
+  {
+    name: "stacks",
+    title: "Stacks",
+    key: "k",
+    count: () => stacks().length,
+    view: ([name]) => (name ? <StackView name={name} /> : <StacksView />),
+  },
+  {
+    name: "services",
+    title: "Services",
+    key: "s",
+    count: () => cluster.services.size,
+    view: ([name, tab]) => (name ? <ServiceView name={name} tab={tab} /> : <ServicesView />),
+  },
+  {
+    name: "tasks",
+    title: "Tasks",
+    key: "t",
+    count: () => cluster.tasks.size,
+    view: ([id]) => (id ? <TaskView id={id} /> : <TasksView />),
+  },
+  {
+    name: "nodes",
+    title: "Nodes",
+    key: "n",
+    count: () => cluster.nodes.size,
+    view: ([id]) => (id ? <NodeView id={id} /> : <NodesView />),
+  },
+  { name: "events", title: "Events", key: "e", view: () => <EventsView /> },
+];
+
+export function App() {
+  useCluster();
+  const path = usePath();
+  const [first, ...rest] = path;
+  const section = SECTIONS.find(({ name }) => name === (first || "overview"));
+  const main = useRef<HTMLElement>(null);
+  const isFirst = useRef(true);
+  useEffect(listenToKeys, []);
+  useEffect(() => {
+    scrollTo(0, 0);
+    if (!isFirst.current) main.current?.focus({ preventScroll: true });
+    isFirst.current = false;
+  }, [path.join("/")]);
+  return (
+    <>
+      <Sidebar current={section} skip={() => main.current?.focus()} />
+      <main ref={main} tabIndex={-1}>
+        <div role="alert">{lost && lost.status !== 401 && <LostBanner />}</div>
+        <div key={path.slice(0, 2).join("/")} class={lost ? "view stale" : "view"}>
+          <Content section={section} rest={rest} />
+        </div>
+      </main>
+    </>
+  );
+}
+
+function Content({ section, rest }: { section: Section | undefined; rest: string[] }) {
+  if (lost?.status === 401) {
+    return (
+      <Page title="No access">
+        <Empty title="This page needs its token" command="creel dashboard">
+          Open the whole address that this command prints.
+        </Empty>
+      </Page>
+    );
+  }
+  if (!cluster.status) return <Page title="Connecting…" />;
+  return section ? section.view(rest) : <Page title="No such page" />;
+}
+
+function LostBanner() {
+  return (
+    <p class="lost">
+      <Icon name="problem" />
+      <span>
+        <strong>Connection lost.</strong> {lost?.message}
+        {cluster.status && ` — you see the cluster as it was at ${timeOfDay(cluster.now)}.`} Trying again…
+      </span>
+    </p>
+  );
+}
+
+function Sidebar({ current, skip }: { current: Section | undefined; skip(): void }) {
+  const { status, caller } = cluster;
+  const problems = status?.Problems.filter(({ Severity }) => Severity !== "pending").length ?? 0;
+  return (
+    <header class="sidebar">
+      <button type="button" class="skip" onClick={skip}>
+        Skip to the content
+      </button>
+      <p class="brand">
+        <img src="/icon.svg" alt="" width="28" height="28" />
+        <strong>Creel</strong>
+        {status?.Name !== "default" && <span>{status?.Name}</span>}
+      </p>
+      <nav aria-label="Views">
+        {SECTIONS.map((section) => (
+          <a
+            key={section.name}
+            href={href(section.name === "overview" ? "" : section.name)}
+            title={`g, then ${section.key}`}
+            aria-current={section === current ? "page" : undefined}
+          >
+            <Icon name={section.name} />
+            {section.title}
+            {section.name === "overview" && problems > 0 && <span class="count bad">{count(problems)}</span>}
+            {status && section.count && <span class="count">{count(section.count())}</span>}
+          </a>
+        ))}
+      </nav>
+      <div class="session">
+        <span class={`state ${lost ? "bad" : status ? "good" : "idle"}`}>
+          {lost ? "Offline" : status ? "Live" : "Connecting"}
+        </span>
+        <span class="muted who">{[caller?.Name, caller?.Role].filter(Boolean).join(" · ")}</span>
+        <ThemeButton />
+      </div>
+    </header>
+  );
+}
+
+function ThemeButton() {
+  const [theme, setTheme] = useState(localStorage.getItem("creel-theme") ?? "");
+  document.documentElement.style.colorScheme = theme;
+  const toggle = () => {
+    const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+    const next = theme !== "" && theme !== system ? "" : system === "dark" ? "light" : "dark";
+    localStorage.setItem("creel-theme", next);
+    setTheme(next);
+  };
+  return (
+    <button type="button" class="plain" aria-label="Switch between light and dark" onClick={toggle}>
+      <Icon name="theme" />
+    </button>
+  );
+}
+
+/** `/` goes to the view's search field, `g` and a letter to a view. */
+function listenToKeys(): void {
+  let previous = "";
+  addEventListener("keydown", (event) => {
+    const isTyping = (event.target as Element).closest?.("input, dialog");
+    if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
+    const section = previous === "g" && SECTIONS.find(({ key }) => key === event.key);
+    const search = event.key === "/" && document.querySelector<HTMLElement>("input[type=search]");
+    previous = event.key;
+    if (section) location.hash = href(section.name === "overview" ? "" : section.name);
+    if (search) search.focus();
+    if (section || search) event.preventDefault();
+  });
+}

@@ -1,0 +1,74 @@
+// The one live stream, and the copy of the cluster that all views read.
+import type { OverviewChanges, ServiceSummary } from "@creel/shared/api/overview";
+import { Overview } from "@creel/shared/overview";
+import { useEffect, useState } from "preact/hooks";
+import { ApiError, lines } from "./api.ts";
+
+const RETRY_MS = 1_000;
+/** `creel dashboard` gives up on a silent manager sooner: this is for when it hangs itself. */
+const SILENCE_MS = 20_000;
+/** A hidden tab stops watching, as browsers allow few connections and nodes measure for each watcher. */
+const HIDDEN_MS = 10_000;
+
+/** The cluster as it was last seen. */
+export let cluster = new Overview();
+/** Why the stream is lost; undefined while it is not. */
+export let lost: ApiError | undefined;
+
+let onChange = () => {};
+
+/** Renders the calling component, the root, at each change. */
+export function useCluster(): void {
+  const [, setCount] = useState(0);
+  onChange = () => setCount((count) => count + 1);
+  useEffect(onChange, []);
+}
+
+export async function keepWatching(): Promise<void> {
+  for (;;) {
+    while (document.hidden)
+      await new Promise((resolve) => addEventListener("visibilitychange", resolve, { once: true }));
+    lost = (await watch()) ?? lost;
+    onChange();
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+}
+
+/** Returns why the stream has ended, unless that was because the tab is hidden. */
+async function watch(): Promise<ApiError | undefined> {
+  const over = new AbortController();
+  let timer = setTimeout(() => over.abort(), SILENCE_MS);
+  let seenAt = Date.now();
+  try {
+    for await (const changes of lines<OverviewChanges>("/api/watch", {}, over.signal)) {
+      clearTimeout(timer);
+      timer = setTimeout(() => over.abort(), SILENCE_MS);
+      if (changes.Caller) cluster = new Overview();
+      cluster.apply(changes);
+      lost = undefined;
+      onChange();
+      if (!document.hidden) seenAt = Date.now();
+      else if (Date.now() - seenAt > HIDDEN_MS) return undefined;
+    }
+  } catch (error) {
+    if (error instanceof ApiError) return error;
+  } finally {
+    clearTimeout(timer);
+    over.abort();
+  }
+  return new ApiError(0, "creel dashboard does not answer: is it still running?");
+}
+
+/** Whether the user's role allows changing a service; without one, a node. */
+export function mayChange(service?: ServiceSummary): boolean {
+  const { Role, Stacks = [] } = cluster.caller ?? {};
+  return Role === "admin" || (Role === "deployer" && service !== undefined && Stacks.includes(service.Stack));
+}
+
+export function serviceNamed(name: string): ServiceSummary | undefined {
+  return [...cluster.services.values()].find(({ Name }) => Name === name);
+}
+
+export function isJob({ Mode }: ServiceSummary): boolean {
+  return Mode.endsWith("-job");
+}

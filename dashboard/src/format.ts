@@ -1,0 +1,48 @@
+import { cluster } from "./cluster.ts";
+
+function scaled(value: number, base: number, units: string[]): string {
+  const power = Math.max(0, Math.min(Math.floor(Math.log(value) / Math.log(base)), units.length - 1));
+  const shown = value / base ** power;
+  return `${shown >= 100 ? Math.round(shown) : Number(shown.toPrecision(3))} ${units[power]}`;
+}
+
+export const bytes = (value: number) => scaled(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
+export const rate = (value: number) => scaled(Math.round(value), 1000, ["B/s", "kB/s", "MB/s", "GB/s"]);
+export const perSecond = (value: number) => `${Number(value.toPrecision(3)).toLocaleString("en")}/s`;
+export const latency = (seconds: number) => scaled(seconds * 1000, 1000, ["ms", "s"]);
+export const count = (value: number) => value.toLocaleString("en");
+
+/** Cores as `top` shows them: 100 % is one. */
+export function cpu(cores: number): string {
+  return `${count(Number((cores * 100).toFixed(cores < 0.01 ? 2 : cores < 1 ? 1 : 0)))} %`;
+}
+
+export function plural(number: number, noun: string): string {
+  return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+/** "3 min ago" or "in 2 days", by the manager's clock. */
+export function relative(time: string): string {
+  const ahead = (Date.parse(time) - cluster.now) / 1000;
+  const seconds = Math.abs(ahead);
+  if (seconds < 5) return "just now";
+  const [size, unit] =
+    seconds < 60
+      ? [1, "s"]
+      : seconds < 3600
+        ? [60, "min"]
+        : seconds < 172_800
+          ? [3600, "h"]
+          : [86_400, "days"];
+  const text = `${Math.floor(seconds / size)} ${unit}`;
+  return ahead > 0 ? `in ${text}` : `${text} ago`;
+}
+
+export function timeOfDay(time: string | number, withSeconds = true): string {
+  return new Date(time).toTimeString().slice(0, withSeconds ? 8 : 5);
+}
+
+export function sentence(text: string): string {
+  // names keep their case
+  return text.replace(/^(the|one|job|no) /, (word) => word[0]!.toUpperCase() + word.slice(1));
+}

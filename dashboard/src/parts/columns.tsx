@@ -1,0 +1,69 @@
+// Columns that several tables have.
+import type { Usage } from "@creel/shared/api/usage";
+import { href } from "../address.ts";
+import { cluster } from "../cluster.ts";
+import { bytes, count, cpu, rate } from "../format.ts";
+import { Meter, rankOf, State } from "./basics.tsx";
+import type { Column } from "./table.tsx";
+
+export const NONE = <span class="muted">–</span>;
+
+export function nameColumn<T>(
+  title: string,
+  nameOf: (item: T) => string,
+  hrefOf: (item: T) => string,
+): Column<T> {
+  const cell = (item: T) => (
+    <a class="name" href={hrefOf(item)} title={nameOf(item)}>
+      {nameOf(item)}
+    </a>
+  );
+  return { title, cell, by: nameOf };
+}
+
+export function stateColumn<T>(stateOf: (item: T) => string, title = "State"): Column<T> {
+  return { title, cell: (item) => <State is={stateOf(item)} />, by: (item) => rankOf(stateOf(item)) };
+}
+
+export function replicasColumn<T>(
+  title: string,
+  of: (item: T) => { Running: number; Desired: number },
+): Column<T> {
+  const cell = (item: T) => {
+    const { Running, Desired } = of(item);
+    return (
+      <Meter share={Running / Desired} tone={Running >= Desired ? "good" : "warn"}>
+        {count(Running)}/{count(Desired)}
+      </Meter>
+    );
+  };
+  return { title, cell, by: (item) => of(item).Desired };
+}
+
+export function usageColumns<T>(usageOf: (item: T) => Usage | undefined): Column<T>[] {
+  const column = (
+    title: string,
+    of: (usage: Usage) => number,
+    format: (value: number) => string,
+    minor = "",
+  ): Column<T> => ({
+    title,
+    class: `number ${minor}`,
+    cell: (item) => (usageOf(item) ? format(of(usageOf(item)!)) : NONE),
+    by: (item) => (usageOf(item) ? of(usageOf(item)!) : -1),
+  });
+  return [
+    column("CPU", (usage) => usage.CPU, cpu, "narrow"),
+    column("Memory", (usage) => usage.Memory, bytes, "narrow"),
+    column("Network", (usage) => usage.NetworkIn + usage.NetworkOut, rate, "minor"),
+  ];
+}
+
+export function NodeLink({ id }: { id: string }) {
+  const node = cluster.nodes.get(id);
+  return node ? <a href={href("nodes", id)}>{node.Name}</a> : NONE;
+}
+
+export function ServiceLink({ name }: { name: string }) {
+  return <a href={href("services", name)}>{name}</a>;
+}

@@ -1,0 +1,124 @@
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import uPlot from "uplot";
+import { timeOfDay } from "../format.ts";
+
+const HEIGHT = 128;
+const FONT = "11px Inter, system-ui, sans-serif";
+/** Readable on light and on dark, so that a change of the theme needs no drawing. */
+const [AXIS, GRID] = ["#7b8494", "#7b849426"];
+
+export interface Line {
+  label: string;
+  colour: string;
+  values: (number | null)[];
+}
+
+interface PlotProps {
+  title: string;
+  /** Seconds since 1970. */
+  times: number[];
+  lines: Line[];
+  format(value: number): string;
+  /** The axis reaches at least this value, so that noise does not look like load. */
+  least: number;
+  /** The axis counts in powers of two. */
+  binary?: boolean;
+}
+
+/** A plot with its latest values, or with those under the pointer. */
+export function Plot(props: PlotProps) {
+  const { title, times, lines, format } = props;
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot>(null);
+  const [pointed, setPointed] = useState<number | null>(null);
+  useLayoutEffect(() => {
+    const element = box.current!;
+    const made = new uPlot(
+      options(props, element.clientWidth, setPointed),
+      [[], ...lines.map(() => [])],
+      element,
+    );
+    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    observer.observe(element);
+    plot.current = made;
+    return () => {
+      observer.disconnect();
+      made.destroy();
+    };
+  }, []);
+  const data: uPlot.AlignedData = [times, ...lines.map(({ values }) => values)];
+  useEffect(() => plot.current?.setData(data), [JSON.stringify(data)]);
+  const index = pointed ?? times.length - 1;
+  return (
+    <figure class="card plot">
+      <figcaption>
+        <span class="muted">
+          {title}
+          {pointed !== null && times[pointed] && ` at ${timeOfDay(times[pointed] * 1000)}`}
+        </span>
+        <span class="values">
+          {lines.map(({ label, colour, values }) => (
+            <span key={label}>
+              <strong>{typeof values[index] === "number" ? format(values[index]) : "–"}</strong>
+              {label && (
+                <small class="muted" style={{ "--line": colour }}>
+                  {label}
+                </small>
+              )}
+            </span>
+          ))}
+        </span>
+      </figcaption>
+      <div ref={box} class="canvas" aria-hidden="true" />
+    </figure>
+  );
+}
+
+function options(
+  { lines, format, least, binary }: PlotProps,
+  width: number,
+  point: (index: number | null) => void,
+): uPlot.Options {
+  const axis = { stroke: AXIS, font: FONT, ticks: { show: false } };
+  const top = (most: number) => {
+    const wanted = Math.max(most * 1.05, least);
+    if (binary) return 2 ** Math.ceil(Math.log2(wanted));
+    const power = 10 ** Math.floor(Math.log10(wanted));
+    return power * [1, 2, 3, 4, 6, 8, 10].find((factor) => factor * power >= wanted)!;
+  };
+  return {
+    width,
+    height: HEIGHT,
+    padding: [8, 6, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false }, sync: { key: "plots" } },
+    hooks: { setCursor: [(plot) => point(plot.cursor.idx ?? null)] },
+    scales: { y: { range: (_, __, most) => [0, top(most ?? 0)] } },
+    axes: [
+      {
+        ...axis,
+        size: 24,
+        space: 56,
+        grid: { show: false },
+        values: (_, splits, __, ___, step) => splits.map((time) => timeOfDay(time * 1000, step < 60)),
+      },
+      {
+        ...axis,
+        size: 56,
+        gap: 4,
+        grid: { stroke: GRID, width: 1 },
+        splits: (_, __, ___, most) => [0, most / 2, most],
+        values: (_, splits) => splits.map((value) => (value === 0 ? "0" : format(value))),
+      },
+    ],
+    series: [
+      {},
+      ...lines.map(({ colour }) => ({
+        stroke: colour,
+        fill: `${colour}1f`,
+        width: 1.5,
+        points: { show: false },
+      })),
+    ],
+  };
+}

@@ -1,0 +1,44 @@
+import type { QueryOf, ResponseOf } from "@creel/shared/api/routes";
+import { useEffect, useState } from "preact/hooks";
+import { type ReadRoute, read } from "./api.ts";
+import { cluster } from "./cluster.ts";
+
+const CHECK_MS = 300;
+/** Also without a change of the cluster, as answers have texts and figures that age. */
+const REFRESH_MS = 10_000;
+
+/** The latest answer, and the error of the latest request; neither while the first is on its way. */
+export interface Reading<T> {
+  value?: T;
+  error?: string;
+}
+
+/** Reads a route, and again after each change of the cluster, or else `everyMs`. One request is on its way at a time. */
+export function useRead<K extends ReadRoute>(
+  key: K,
+  query: QueryOf<K>,
+  everyMs?: number,
+): Reading<ResponseOf<K>> {
+  const id = key + JSON.stringify(query);
+  const [reading, setReading] = useState<Reading<ResponseOf<K>> & { id?: string }>({});
+  useEffect(() => {
+    const over = new AbortController();
+    void (async () => {
+      while (!over.signal.aborted) {
+        const [index, at] = [cluster.index, Date.now()];
+        const result = await read(key, query, over.signal).then(
+          (value) => ({ value, error: undefined }),
+          (error: Error) => ({ error: error.message }),
+        );
+        if (over.signal.aborted) return;
+        setReading((before) => ({ ...(before.id === id && before), ...result, id }));
+        const isDue = () =>
+          Date.now() - at >= (everyMs ?? REFRESH_MS) || (!everyMs && cluster.index !== index);
+        do await new Promise((resolve) => setTimeout(resolve, CHECK_MS));
+        while (!over.signal.aborted && (document.hidden || !isDue()));
+      }
+    })();
+    return () => over.abort();
+  }, [id]);
+  return reading.id === id ? reading : {};
+}

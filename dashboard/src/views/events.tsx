@@ -1,0 +1,33 @@
+import type { Activity } from "@creel/shared/api/overview";
+import { hrefOf } from "../address.ts";
+import { cluster } from "../cluster.ts";
+import { Card, Empty, Page, Search, searched, Time } from "../parts/basics.tsx";
+
+export function EventsView() {
+  return (
+    <Page
+      title="Events"
+      subtitle="What this manager has seen lately"
+      tools={<Search label="Filter events" />}
+    >
+      <Card>
+        <EventList events={searched(cluster.activity, ({ Text }) => Text)} />
+      </Card>
+    </Page>
+  );
+}
+
+/** Shows the newest first. */
+export function EventList({ events }: { events: Activity[] }) {
+  if (events.length === 0) return <Empty title="No events" />;
+  return (
+    <ul class="timeline events">
+      {events.toReversed().map(({ At, Subject, Text, Failure }, i) => (
+        <li key={events.length - i} class={Failure ? "bad" : undefined}>
+          <Time at={At} />
+          <a href={hrefOf(Subject)}>{Text}</a>
+        </li>
+      ))}
+    </ul>
+  );
+}

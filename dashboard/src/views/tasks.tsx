@@ -1,0 +1,95 @@
+import type { TaskSummary } from "@creel/shared/api/overview";
+import { useRef } from "preact/hooks";
+import { href } from "../address.ts";
+import { cluster } from "../cluster.ts";
+import { bytes, cpu, rate } from "../format.ts";
+import { Card, Empty, Facts, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { NodeLink, nameColumn, ServiceLink, stateColumn, usageColumns } from "../parts/columns.tsx";
+import { Log } from "../parts/log.tsx";
+import { Why } from "../parts/problems.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+
+const nodeName = ({ NodeID }: TaskSummary) => cluster.nodes.get(NodeID)?.Name ?? "";
+/** A task that is ready has not started. */
+const stateOf = ({ State }: TaskSummary) => (State === "ready" ? "waiting" : State);
+
+const COLUMNS: Column<TaskSummary>[] = [
+  nameColumn(
+    "Task",
+    ({ Name }) => Name,
+    ({ ID }) => href("tasks", ID),
+  ),
+  stateColumn(stateOf),
+  { title: "Node", cell: ({ NodeID }) => <NodeLink id={NodeID} />, by: nodeName },
+  {
+    title: "Since",
+    class: "minor",
+    cell: ({ Since }) => <Time at={Since} />,
+    by: ({ Since }) => -Date.parse(Since),
+  },
+  {
+    title: "Restarts",
+    class: "number narrow",
+    cell: ({ Restarts }) => Restarts,
+    by: ({ Restarts }) => Restarts,
+  },
+  ...usageColumns<TaskSummary>(({ ID }) => cluster.taskUsage.get(ID)),
+];
+const ERROR: Column<TaskSummary> = { title: "Error", class: "text minor", cell: (task) => task.Error };
+
+export function TasksView() {
+  const tasks = searched(cluster.tasks.values(), (task) => `${task.Name} ${stateOf(task)} ${nodeName(task)}`);
+  return (
+    <Page title="Tasks" tools={<Search label="Filter tasks" />}>
+      <Card>
+        <TaskTable tasks={tasks} />
+      </Card>
+    </Page>
+  );
+}
+
+export function TaskTable({ tasks, rows }: { tasks: TaskSummary[]; rows?: number }) {
+  const columns = tasks.some((task) => task.Error) ? [...COLUMNS, ERROR] : COLUMNS;
+  return (
+    <Table
+      label="tasks"
+      items={tasks}
+      columns={columns}
+      keyOf={({ ID }) => ID}
+      sortedBy="State"
+      rows={rows}
+      empty={<Empty title="No tasks" />}
+    />
+  );
+}
+
+export function TaskView({ id }: { id: string }) {
+  // a task that ends while it is looked at keeps its name
+  const seen = useRef<TaskSummary>(null);
+  const live = cluster.tasks.get(id);
+  const task = live ?? seen.current;
+  seen.current = task;
+  const service = cluster.services.get(task?.ServiceID ?? "")?.Name ?? "";
+  const usage = cluster.taskUsage.get(id);
+  return (
+    <Page title={task?.Name ?? "An earlier task"} parent="Tasks" state={live ? stateOf(live) : "stopped"}>
+      <div class="columns">
+        <Why kind="task" id={id} />
+        <Card title="Details">
+          <Facts
+            of={[
+              ["Service", service && <ServiceLink name={service} />],
+              ["Node", task?.NodeID && <NodeLink id={task.NodeID} />],
+              ["Processor", usage && cpu(usage.CPU)],
+              ["Memory", usage && bytes(usage.Memory)],
+              ["Network", usage && `${rate(usage.NetworkIn)} in, ${rate(usage.NetworkOut)} out`],
+              ["Disk", usage && `${rate(usage.DiskRead)} read, ${rate(usage.DiskWrite)} written`],
+              ["ID", <code>{id}</code>],
+            ]}
+          />
+        </Card>
+      </div>
+      <Log kind="task" id={id} service={service} />
+    </Page>
+  );
+}

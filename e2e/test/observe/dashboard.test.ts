@@ -1,0 +1,282 @@
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
+import { join } from "node:path";
+import type { Browser, Page } from "playwright-core";
+import { type Dashboard, startBrowser, startDashboard } from "../../../tools/src/dashboard.ts";
+import { creel } from "../../src/cli.ts";
+import { pidOf, runningTasks } from "../../src/faults.ts";
+import { useLab } from "../../src/fixture.ts";
+import { loadTestImages } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { addUser } from "../../src/users.ts";
+import { until } from "../../src/wait.ts";
+
+const AXE = readFileSync(new URL(import.meta.resolve("axe-core/axe.min.js")), "utf8");
+const MARKUP = "<img src=x onerror=alert(1)>";
+
+describe("creel dashboard", function () {
+  this.timeout(300_000);
+  const fixture = useLab({ nodes: 1 });
+  let browser: Browser;
+  let admin: Dashboard;
+  let page: Page;
+  const others: Dashboard[] = [];
+  /** Errors in any page, and its requests to other addresses. */
+  const complaints: string[] = [];
+  const cli = () => creel(fixture.lab);
+  const host = () => ["-H", `unix://${fixture.lab.socket("node1")}`];
+  const create = (name: string, ...args: string[]) =>
+    cli().ok("service", "create", "-d", "--name", name, "--stop-grace-period", "0s", ...args);
+  const view = (address: string) => page.goto(`${admin.origin}/#/${address}`);
+  const shows = (text: string | RegExp, on = page) => on.getByText(text).first().waitFor();
+  const press = (name: string, on = page) => on.getByRole("button", { name, exact: true }).click();
+
+  async function open({ address, origin }: Dashboard): Promise<Page> {
+    const opened = await browser.newPage();
+    opened.setDefaultTimeout(90_000);
+    opened.on("pageerror", (error) => complaints.push(String(error.stack)));
+    opened.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
+    opened.on("request", (sent) => sent.url().startsWith(`${origin}/`) || complaints.push(sent.url()));
+    await opened.goto(address);
+    return opened;
+  }
+
+  async function assertAccessible(): Promise<void> {
+    if (await page.evaluate("typeof axe === 'undefined'")) await page.evaluate(AXE);
+    const found =
+      "axe.run().then((result) => result.violations.map((each) => [each.id, each.nodes[0].html]))";
+    assert.deepEqual(await page.evaluate(found), [], page.url());
+  }
+
+  before(async () => {
+    takeOffline(fixture.lab);
+    await loadTestImages(fixture.lab);
+    const labels = ["--label", "com.docker.stack.namespace=shop", "--label", `note=${MARKUP}`];
+    const talk = `echo '${MARKUP}'; echo needle >&2; sleep 1000`;
+    await create("shop_web", ...labels, "--replicas", "2", "busybox", "sh", "-c", talk);
+    await create("stuck", "--constraint", "node.labels.disk==ssd", "whoami");
+    browser = await startBrowser();
+    admin = await startDashboard([...host(), "dashboard", "--no-open"]);
+    page = await open(admin);
+  });
+  afterEach(() => assert.deepEqual(complaints.splice(0), []));
+  after(async () => {
+    await browser?.close();
+    for (const each of [admin, ...others]) await each?.stop();
+  });
+
+  it("keeps other pages and other users out", async () => {
+    const token = admin.address.split("=")[1];
+    const status = (path: string, headers: Record<string, string>, method = "GET") =>
+      new Promise((resolve, reject) =>
+        request(`${admin.origin}${path}`, { method, headers }, (response) =>
+          resolve(response.resume().statusCode),
+        )
+          .on("error", reject)
+          .end(),
+      );
+    const [why, authorization] = ["/api/creel/why?node=self", `Bearer ${token}`];
+    assert.equal(await status(why, { authorization }), 200);
+    assert.equal(await status(why, {}), 401);
+    assert.equal(await status("/api/session", { authorization: "Bearer wrong" }, "POST"), 401);
+    assert.equal(await status(why, { authorization, host: "other.example" }), 403);
+    assert.equal(await status(why, { authorization, origin: "http://127.0.0.1:1" }), 403);
+    assert.equal(await status("/api/swarm", { authorization }), 404);
+    const stranger = await open({ ...admin, address: `${admin.origin}/` });
+    await shows("This page needs its token", stranger);
+    await stranger.close();
+    assert.doesNotMatch(page.url(), /token/);
+    const port = new URL(admin.origin).port;
+    assert.match(
+      (await cli().fails("dashboard", "--no-open", "--port", port)).stderr,
+      /another program has it/,
+    );
+  });
+
+  it("starts the browser with an address that works once", async () => {
+    const opener = join(fixture.lab.dir, "browser");
+    writeFileSync(opener, `#!/bin/sh\necho "$1" >${opener}.address\n`, { mode: 0o755 });
+    const started = await startDashboard([...host(), "dashboard"], { BROWSER: opener });
+    others.push(started);
+    const given = await until(
+      "the browser",
+      async () => /#token=(\S+)\n/.exec(readFileSync(`${opener}.address`, "utf8"))?.[1],
+    );
+    const signIn = () =>
+      fetch(`${started.origin}/api/session`, {
+        method: "POST",
+        headers: { authorization: `Bearer ${given}` },
+      });
+    assert.deepEqual([(await signIn()).status, (await signIn()).status], [200, 401]);
+  });
+
+  it("is smaller than 200 KB", async () => {
+    const files = await Promise.all(
+      ["/", "/main.js", "/main.css", "/icon.svg"].map((path) => fetch(admin.origin + path)),
+    );
+    const size = Buffer.byteLength((await Promise.all(files.map((file) => file.text()))).join(""));
+    assert.ok(files.every(({ ok }) => ok) && size > 50_000 && size < 200_000, `${size} bytes`);
+  });
+
+  it("shows first what is wrong and why, and each view without a finding of axe", async () => {
+    await view("");
+    await shows("stuck: 0 of 1 task runs");
+    await shows(/stuck\.1: 1 of 1 node: .*node\.labels\.disk==ssd/);
+    await page
+      .locator("figure", { hasText: "Memory" })
+      .getByText(/\d [KM]iB/)
+      .waitFor();
+    await assertAccessible();
+    const views: [string, string | RegExp][] = [
+      ["stacks", "shop"],
+      ["stacks/shop", "shop_web"],
+      ["services", "busybox:latest"],
+      ["services/shop_web", `note=${MARKUP}`],
+      ["services/shop_web/logs", MARKUP],
+      ["tasks?q=web.2", "shop_web.2"],
+      ["nodes", "leader"],
+      ["nodes/node1", /node1 is ready; /],
+      ["events", "shop_web was created"],
+    ];
+    for (const [i, [address, text]] of views.entries()) {
+      await page.emulateMedia({ colorScheme: i % 2 === 0 ? "dark" : "light" });
+      await page.setViewportSize({ width: i % 3 === 0 ? 360 : 1280, height: 800 });
+      await view(address);
+      await page.locator("main").getByText(text).first().waitFor({ state: "attached" });
+      await assertAccessible();
+      assert.ok(
+        await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
+        `${address} is too wide`,
+      );
+    }
+    await page.setViewportSize({ width: 1280, height: 800 });
+  });
+
+  it("is used by keyboard, and searches logs", async () => {
+    await view("");
+    await shows("All tasks");
+    await page.keyboard.type("gt");
+    await page.getByRole("heading", { name: "Tasks" }).waitFor();
+    await page.keyboard.type("/web.2");
+    await page.getByRole("link", { name: "shop_web.1" }).waitFor({ state: "detached" });
+    assert.match(page.url(), /#\/tasks\?q=web\.2$/);
+    await page.getByRole("link", { name: "shop_web.2" }).press("Enter");
+    await shows(MARKUP);
+    await page.keyboard.type("/NEEDLE");
+    await page.getByText(MARKUP).waitFor({ state: "detached" });
+    await page.locator(".log mark", { hasText: "needle" }).waitFor();
+  });
+
+  it("says how many lines of a flood it leaves out", async () => {
+    await create("flood", "busybox", "sh", "-c", "while :; do seq 1 10000; sleep 1; done");
+    await view("services/flood/logs");
+    await until("a remark", async () =>
+      /[\d,]+ lines left out/.test(String(await page.getByRole("log").textContent())),
+    );
+    assert.ok((await page.locator(".log p").count()) <= 1000);
+    await cli().ok("service", "rm", "flood");
+    await shows("There is no such service");
+  });
+
+  it("shows the plan of each action before it acts", async () => {
+    const tasks = () => runningTasks(fixture.lab, "node1", "shop_web");
+    const confirm = async (name: string, plan: string | RegExp) => {
+      await page.getByRole("dialog").getByText(plan).first().waitFor();
+      await press(name);
+      await page.getByRole("dialog").waitFor({ state: "detached" });
+    };
+    await view("services/shop_web");
+    await press("Scale shop_web");
+    await page.getByLabel("Replicas").fill("3");
+    await shows(": 1 created, 2 kept");
+    await assertAccessible();
+    assert.equal((await tasks()).length, 2);
+    await cli().ok("service", "update", "-d", "--label-add", "other=change", "shop_web");
+    await press("Scale");
+    await shows("shop_web has changed meanwhile, so nothing was done");
+    await confirm("Scale", ": 1 created, 2 kept");
+    await shows("3 of 3 running");
+    await press("Roll back shop_web");
+    await confirm("Roll back", /1 stopped/);
+    await shows("2 of 2 running");
+    const before = (await tasks()).map(({ ID }) => ID);
+    await press("Restart shop_web");
+    await confirm("Restart", /2 replaced/);
+    await until(
+      "new tasks",
+      async () => (await tasks()).filter(({ ID }) => !before.includes(ID)).length === 2,
+    );
+    await view("nodes/node1");
+    await press("Drain node1");
+    await confirm("Drain anyway", /2 without a place/);
+    await press("Activate node1");
+    await confirm("Activate", /shop_web/);
+    await until("the tasks run again", async () => (await tasks()).length === 2);
+  });
+
+  it("has the user's role", async () => {
+    const config = join(fixture.lab.dir, "config");
+    mkdirSync(config);
+    const buttons: Record<string, number[]> = {};
+    for (const role of ["viewer", "deployer"]) {
+      await addUser(
+        fixture.lab,
+        config,
+        role,
+        "--role",
+        role,
+        ...(role === "deployer" ? ["--stack", "shop"] : []),
+      );
+      const own = await startDashboard(["--context", role, "dashboard", "--no-open"], {
+        DOCKER_CONFIG: config,
+      });
+      others.push(own);
+      const theirs = await open(own);
+      await shows("stuck: 0 of 1 task runs", theirs);
+      assert.equal(await theirs.getByText(/disk==ssd/).count(), role === "viewer" ? 1 : 0);
+      buttons[role] = [];
+      for (const [kind, name] of [
+        ["services", "shop_web"],
+        ["services", "stuck"],
+        ["nodes", "node1"],
+      ]) {
+        await theirs.goto(`${own.origin}/#/${kind}/${name}`);
+        await theirs.getByRole("heading", { name, exact: true }).waitFor();
+        buttons[role].push(await theirs.getByRole("button", { name: /^(Scale|Restart|Drain) / }).count());
+      }
+      const body = JSON.stringify({ Kind: "scale", ID: "stuck", Replicas: 5, Version: 1 });
+      const headers = { authorization: `Bearer ${own.address.split("=")[1]}` };
+      assert.equal((await fetch(`${own.origin}/api/apply`, { method: "POST", headers, body })).status, 403);
+      await theirs.close();
+    }
+    assert.deepEqual(buttons, { viewer: [0, 0, 0], deployer: [2, 0, 0] });
+  });
+
+  it("says when its stream is lost", async () => {
+    const own = await startDashboard([...host(), "dashboard", "--no-open"]);
+    others.push(own);
+    const theirs = await open(own);
+    await shows("All tasks", theirs);
+    await own.stop();
+    await shows(/Connection lost\..*you see the cluster as it was at/, theirs);
+    await theirs.close();
+  });
+
+  if (process.env.CREEL_TEST_LONG === undefined) return;
+
+  it("notices a manager that hangs, and comes back by itself", async () => {
+    const { lab } = fixture;
+    await view("");
+    await shows("Live");
+    const pid = String(pidOf(lab, "node1", "creeld"));
+    lab.exec("node1", ["kill", "-STOP", pid]);
+    try {
+      await shows(/Connection lost\..*the manager does not answer/);
+      await assertAccessible();
+    } finally {
+      lab.exec("node1", ["kill", "-CONT", pid]);
+    }
+    await page.getByText("Connection lost").waitFor({ state: "detached" });
+  });
+});

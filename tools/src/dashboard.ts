@@ -1,0 +1,40 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { type Browser, chromium } from "playwright-core";
+import { root } from "./root.ts";
+
+/** Debian's Chromium without a screen. It can resolve no name, so it reaches only addresses that it is given. */
+export function startBrowser(): Promise<Browser> {
+  return chromium.launch({
+    executablePath: "/usr/bin/chromium",
+    args: ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server", "--disable-gpu"],
+    timeout: 120_000,
+  });
+}
+
+/** A running `creel dashboard`. */
+export interface Dashboard {
+  /** As it was printed, with the token. */
+  address: string;
+  origin: string;
+  stop(): Promise<void>;
+}
+
+/** Runs `creel` with these words, which include `dashboard`, until it has printed its address. */
+export async function startDashboard(words: string[], env: NodeJS.ProcessEnv = {}): Promise<Dashboard> {
+  const child = spawn(join(root, "bin/creel"), words, { env: { ...process.env, ...env } });
+  const ended = once(child, "close");
+  let errors = "";
+  child.stderr.on("data", (text) => (errors += text));
+  for await (const address of createInterface(child.stdout)) {
+    const stop = async () => {
+      child.kill();
+      await ended;
+    };
+    return { address, origin: new URL(address).origin, stop };
+  }
+  await ended;
+  throw new Error(`creel dashboard has ended: ${errors}`);
+}
