@@ -33,8 +33,8 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     execFileSync("tar", ["-xC", previous], {
       input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
     });
-    // builds the programs without optimization, which is several times quicker
-    execFileSync("npm", ["test", "tidy"], { cwd: previous, stdio: "inherit" });
+    // a short stage of the tests builds the programs without optimization, which is several times quicker
+    execFileSync("npm", ["test", "rustfmt"], { cwd: previous, stdio: "inherit" });
     writeTree(current);
   });
   const fixture = useLab({ nodes: 4, managers: 3, installation: previous });

@@ -8,6 +8,7 @@ import type {
 } from "./gen/creel/cluster/v1/objects.ts";
 import { hostnameOf } from "./node-name.ts";
 import { hasSchedule } from "./schedule.ts";
+import { VERSION } from "./version.ts";
 
 /** The feature level of this release, which nodes report. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
 export const FEATURE_LEVEL = 2;
@@ -106,6 +107,8 @@ export function levelOf({ description }: Node): number {
   if (!description) return FEATURE_LEVEL;
   const { featureLevel, listeners, routedSubnets, tunnelKey, ipv6 } = description;
   if (featureLevel > 0) return featureLevel;
+  // an older leader drops the level of every node
+  if (description.engineVersion === VERSION) return FEATURE_LEVEL;
   // 0.1.0 reports none of these
   return ipv6 || listeners.length + routedSubnets.length + tunnelKey.length > 0 ? 0 : -1;
 }
