@@ -140,18 +140,22 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1.* cannot encrypt/);
   }
 
-  const withImageMount = (node: string) =>
+  /** Neither release knows the AppArmor mode, and 0.1.0 cannot set the size of /dev/shm. */
+  const createWithNewOptions = (node: string) =>
     fixture.lab.rest(node).post("/services/create", {
       Name: "new",
       Mode: { Global: {} },
       TaskTemplate: {
-        ContainerSpec: { Image: "whoami", Mounts: [{ Type: "image", Source: "whoami", Target: "/m" }] },
+        ContainerSpec: { Image: "whoami", ShmSize: 1 << 20, Privileges: { AppArmor: { Mode: "disabled" } } },
       },
     });
 
   /** What the leader would drop does not reach it. */
   async function assertOldLeaderIsNamed(): Promise<void> {
-    await assert.rejects(withImageMount("node2"), /a mount of an image needs .* these managers: node1(?!,)/);
+    await assert.rejects(
+      createWithNewOptions("node2"),
+      /needs a newer release of Creel on these managers: node1(?!,)/,
+    );
     if (encrypts) return;
     const local = ["--detach", "--publish", "127.0.0.1:9000:8080", "whoami"];
     const { stderr } = await creel(fixture.lab, "node2").fails("service", "create", ...local);
@@ -161,13 +165,11 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
   /** As a worker the old node holds nothing back, but gets no task that it cannot run, and cannot become a manager again. */
   async function assertOldWorkerIsSpared(): Promise<void> {
     await run("node demote node3");
-    await until("the service is accepted", () => withImageMount("node1"));
-    await until(
-      "three tasks run",
-      async () => (await runningTasks(fixture.lab, "node1", "new")).length === 3,
-    );
-    assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
-    await assert.rejects(run("node promote node3"), /a mount of an image needs .* node3/);
+    await until("the service is accepted", () => createWithNewOptions("node1"));
+    const running = async () => (await runningTasks(fixture.lab, "node1", "new")).length;
+    await until("the tasks run", async () => (await running()) === (encrypts ? 4 : 3));
+    if (!encrypts) assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
+    await assert.rejects(run("node promote node3"), /needs a newer release .* node3/);
   }
 
   async function downgradeOneNode(): Promise<void> {

@@ -68,11 +68,6 @@ const FEATURES: readonly Feature[] = [
     network: (spec) => spec.ipRange || Object.keys(spec.auxAddresses).length,
   },
   {
-    what: "a mount of an image",
-    level: 1,
-    task: ({ container }) => container?.mounts.some(({ type }) => type === "image"),
-  },
-  {
     what: "reserving a resource by name",
     level: 1,
     service: ({ task }) => task?.reservations?.named.length,

@@ -90,6 +90,7 @@ const FIELDS = {
   noNewPrivileges: field("Privileges", (sent) => sent?.NoNewPrivileges ?? false, showPrivileges),
   seccomp: field("Privileges", readSeccomp, showPrivileges),
   apparmorDisabled: field("Privileges", (sent) => sent?.AppArmor?.Mode === "disabled", showPrivileges),
+  selinuxLabel: field("Privileges", readSelinuxLabel, showPrivileges),
   tty: flag("TTY"),
   openStdin: flag("OpenStdin"),
   readOnly: flag("ReadOnly"),
@@ -182,15 +183,26 @@ function readSeccomp(privileges: ServiceContainer["Privileges"]): string {
   throw new CreelError("invalid_parameter", { message: `unknown seccomp mode: ${Mode}` });
 }
 
+function readSelinuxLabel(privileges: ServiceContainer["Privileges"]): ContainerSpec["selinuxLabel"] {
+  const { User, Role, Type, Level } = privileges?.SELinuxContext ?? {};
+  if (!User && !Role && !Type && !Level) return undefined;
+  return { user: User ?? "", role: Role ?? "", type: Type ?? "", level: Level ?? "" };
+}
+
 function showPrivileges(_: unknown, { container, empty }: Showing): Api.ContainerSpec["Privileges"] {
-  const { noNewPrivileges, seccomp, apparmorDisabled } = container;
-  if (!noNewPrivileges && seccomp === "" && !apparmorDisabled && !empty.includes("Privileges"))
+  const { noNewPrivileges, seccomp, apparmorDisabled, selinuxLabel: label } = container;
+  const Disable = empty.includes("SELinuxDisable");
+  if (!noNewPrivileges && seccomp === "" && !apparmorDisabled && !label && !empty.includes("Privileges"))
     return undefined;
   return {
     NoNewPrivileges: noNewPrivileges,
     AppArmor: apparmorDisabled ? { Mode: "disabled" } : undefined,
     Seccomp: empty.includes("Seccomp") ? { Mode: "default" } : showSeccomp(seccomp),
-    SELinuxContext: empty.includes("SELinuxDisable") ? { Disable: true } : undefined,
+    SELinuxContext: label
+      ? { Disable, User: label.user, Role: label.role, Type: label.type, Level: label.level }
+      : Disable
+        ? { Disable }
+        : undefined,
   };
 }
 

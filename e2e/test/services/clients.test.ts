@@ -63,7 +63,7 @@ describe("what clients send for services and clusters", function () {
         DNSConfig: {},
         Privileges: {
           NoNewPrivileges: false,
-          SELinuxContext: { Disable: true },
+          SELinuxContext: { Disable: true, User: "u", Role: "r", Type: "t", Level: "s0" },
           Seccomp: { Mode: "default" },
         },
       },

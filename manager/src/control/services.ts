@@ -53,7 +53,7 @@ export function createService(spec: ServiceSpec, { view, random, clock }: Reques
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [...warnings, ...volumeWarnings(resolved, undefined, view)],
+    warnings: [...warnings, ...volumeWarnings(resolved, undefined, view), ...labelWarnings(resolved)],
   };
 }
 
@@ -96,7 +96,12 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [...oneMode.warnings, ...warnings, ...volumeWarnings(resolved, existing.spec, view)],
+    warnings: [
+      ...oneMode.warnings,
+      ...warnings,
+      ...volumeWarnings(resolved, existing.spec, view),
+      ...labelWarnings(resolved),
+    ],
   };
 }
 
@@ -184,4 +189,8 @@ function checkPublishedPorts(id: string, spec: ServiceSpec, view: StoreView): vo
   const clash = findPortClash(view.services(), id, spec, { ingressOnly: false });
   if (clash) throw new CreelError("published_port_taken", clash);
   checkListeners(id, spec, view);
+}
+
+function labelWarnings({ task }: ServiceSpec): string[] {
+  return task?.container?.selinuxLabel ? ["the SELinux label has no effect: Creel sets no labels"] : [];
 }

@@ -9,8 +9,11 @@ import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 const anObject = write([defineKind("apple", Network).put(Network.fromPartial({ id: "a" }))]);
-const withImageMount = aServiceSpec("web", 2, {
-  task: aTaskSpec({ container: { image: "web", mounts: [{ type: "image", source: "x", target: "/x" }] } }),
+const withShmSize = aServiceSpec("web", 2, {
+  task: aTaskSpec({ container: { image: "web", shmSize: 1 << 30 } }),
+});
+const unconfined = aServiceSpec("web", 1, {
+  task: aTaskSpec({ container: { image: "web", apparmorDisabled: true } }),
 });
 
 describe("a cluster of several releases", () => {
@@ -38,8 +41,8 @@ describe("a cluster of several releases", () => {
     add("b", "0.2.0", "manager");
     add("c", "0.2.0", "worker");
     assert.throws(() => ask(anObject), /newer release of Creel on these managers: host-b$/);
-    const create: ControlRequest = { kind: { $case: "createService", value: { spec: withImageMount } } };
-    assert.throws(() => ask(create), /a mount of an image needs .* host-b$/);
+    const create: ControlRequest = { kind: { $case: "createService", value: { spec: unconfined } } };
+    assert.throws(() => ask(create), /apparmor=unconfined needs .* host-b$/);
   });
 
   it("publishes on one address only if no node would open all of them", () => {
@@ -51,8 +54,8 @@ describe("a cluster of several releases", () => {
   });
 
   it("gives a task only to a node that can run it", () => {
-    add("old", "0.2.0", "worker");
-    sim.service("web", withImageMount);
+    add("old", "0.1.0", "worker");
+    sim.service("web", withShmSize);
     sim.run(5000);
     assert.match(sim.view.tasksOfService("web")[0]!.status!.err, /older release of Creel on 1 node/);
     add("new", "this", "worker");

@@ -13,8 +13,6 @@ const Attachments = maybe(
   Type.Array(Type.Object({ Target: Text, Aliases: Strings, DriverOpts: maybe(StringMap) })),
 );
 
-const NoLabels = Type.Unsupported("containers have no SELinux labels");
-
 /** The fields of a container that Docker's API does not have. An update that omits one keeps it. */
 export const OWN_CONTAINER_FIELDS = {
   Privileged: Flag,
@@ -73,10 +71,8 @@ const ServiceContainerSchema = Type.Object({
       ),
       NoNewPrivileges: Flag,
       Seccomp: maybe(Type.Object({ Mode: Text, Profile: Text })),
-      // containers have no labels of SELinux that could be disabled
-      SELinuxContext: maybe(
-        Type.Object({ Disable: Flag, User: NoLabels, Role: NoLabels, Type: NoLabels, Level: NoLabels }),
-      ),
+      // without an effect, as for dockerd without `selinux-enabled`
+      SELinuxContext: maybe(Type.Object({ Disable: Flag, User: Text, Role: Text, Type: Text, Level: Text })),
       AppArmor: maybe(Type.Object({ Mode: Text })),
     }),
   ),

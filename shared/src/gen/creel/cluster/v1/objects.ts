@@ -1024,6 +1024,8 @@ export interface ContainerSpec {
   unmaskPaths: boolean;
   /** Docker's apparmor=unconfined */
   apparmorDisabled: boolean;
+  /** given back, without an effect */
+  selinuxLabel?: SelinuxLabel | undefined;
 }
 
 export interface ContainerSpec_LabelsEntry {
@@ -1034,6 +1036,13 @@ export interface ContainerSpec_LabelsEntry {
 export interface ContainerSpec_SysctlsEntry {
   key: string;
   value: string;
+}
+
+export interface SelinuxLabel {
+  user: string;
+  role: string;
+  type: string;
+  level: string;
 }
 
 export interface Task {
@@ -8620,6 +8629,7 @@ function createBaseContainerSpec(): ContainerSpec {
     ipcMode: "",
     unmaskPaths: false,
     apparmorDisabled: false,
+    selinuxLabel: undefined,
   };
 }
 
@@ -8744,6 +8754,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     if (message.apparmorDisabled !== false) {
       writer.uint32(384).bool(message.apparmorDisabled);
+    }
+    if (message.selinuxLabel !== undefined) {
+      SelinuxLabel.encode(message.selinuxLabel, writer.uint32(234).fork()).join();
     }
     return writer;
   },
@@ -9087,6 +9100,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.apparmorDisabled = reader.bool();
             continue;
           }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.selinuxLabel = SelinuxLabel.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9241,6 +9262,11 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
         : isSet(object.apparmor_disabled)
         ? globalThis.Boolean(object.apparmor_disabled)
         : false,
+      selinuxLabel: isSet(object.selinuxLabel)
+        ? SelinuxLabel.fromJSON(object.selinuxLabel)
+        : isSet(object.selinux_label)
+        ? SelinuxLabel.fromJSON(object.selinux_label)
+        : undefined,
     };
   },
 
@@ -9378,6 +9404,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.apparmorDisabled !== false) {
       obj.apparmorDisabled = message.apparmorDisabled;
     }
+    if (message.selinuxLabel !== undefined) {
+      obj.selinuxLabel = SelinuxLabel.toJSON(message.selinuxLabel);
+    }
     return obj;
   },
 
@@ -9450,6 +9479,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.ipcMode = object.ipcMode ?? "";
     message.unmaskPaths = object.unmaskPaths ?? false;
     message.apparmorDisabled = object.apparmorDisabled ?? false;
+    message.selinuxLabel = (object.selinuxLabel !== undefined && object.selinuxLabel !== null)
+      ? SelinuxLabel.fromPartial(object.selinuxLabel)
+      : undefined;
     return message;
   },
 };
@@ -9620,6 +9652,123 @@ export const ContainerSpec_SysctlsEntry: MessageFns<ContainerSpec_SysctlsEntry> 
     const message = createBaseContainerSpec_SysctlsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseSelinuxLabel(): SelinuxLabel {
+  return { user: "", role: "", type: "", level: "" };
+}
+
+export const SelinuxLabel: MessageFns<SelinuxLabel> = {
+  encode(message: SelinuxLabel, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.user !== "") {
+      writer.uint32(10).string(message.user);
+    }
+    if (message.role !== "") {
+      writer.uint32(18).string(message.role);
+    }
+    if (message.type !== "") {
+      writer.uint32(26).string(message.type);
+    }
+    if (message.level !== "") {
+      writer.uint32(34).string(message.level);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SelinuxLabel {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSelinuxLabel();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.role = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.type = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.level = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): SelinuxLabel {
+    return {
+      user: isSet(object.user) ? globalThis.String(object.user) : "",
+      role: isSet(object.role) ? globalThis.String(object.role) : "",
+      type: isSet(object.type) ? globalThis.String(object.type) : "",
+      level: isSet(object.level) ? globalThis.String(object.level) : "",
+    };
+  },
+
+  toJSON(message: SelinuxLabel): unknown {
+    const obj: any = {};
+    if (message.user !== "") {
+      obj.user = message.user;
+    }
+    if (message.role !== "") {
+      obj.role = message.role;
+    }
+    if (message.type !== "") {
+      obj.type = message.type;
+    }
+    if (message.level !== "") {
+      obj.level = message.level;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<SelinuxLabel>): SelinuxLabel {
+    return SelinuxLabel.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SelinuxLabel>): SelinuxLabel {
+    const message = createBaseSelinuxLabel();
+    message.user = object.user ?? "";
+    message.role = object.role ?? "";
+    message.type = object.type ?? "";
+    message.level = object.level ?? "";
     return message;
   },
 };
