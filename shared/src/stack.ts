@@ -1,5 +1,6 @@
 // What clients, managers and workers agree on about stacks.
-import type { ContainerSpec } from "./gen/creel/cluster/v1/objects.ts";
+import type { ContainerSpec, ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
+import { fullName } from "./image-reference.ts";
 
 /** The label with the stack of a service, container, network, volume, secret or config. */
 export const STACK_LABEL = "com.docker.stack.namespace";
@@ -34,4 +35,14 @@ export function joinedServices(container: ContainerSpec | undefined): string[] {
 /** The DNS domain in which a stack's services have their names once more. Its tasks look there first. */
 export function stackDomain(stack: string): string {
   return `${stack}.stack`;
+}
+
+/** The credentials of a service that also count for this image. They are never sent to another registry. */
+export function credentialsFor(
+  image: string,
+  service: ServiceSpec | undefined,
+): ContainerSpec["registryAuth"] {
+  const container = service?.task?.container;
+  const registryOf = (ref: string) => fullName(ref).split("/")[0];
+  return container && registryOf(container.image) === registryOf(image) ? container.registryAuth : undefined;
 }

@@ -1,4 +1,5 @@
-import { type Scope, STACK_LABEL } from "./scope.ts";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { Scope } from "./scope.ts";
 
 /** For each field that is allowed: true for any value, or a function that names what is not allowed in the value. */
 export type Allowed<T> = { [K in keyof T]?: true | ((value: NonNullable<T[K]>) => string[]) };
@@ -7,6 +8,9 @@ export type Allowed<T> = { [K in keyof T]?: true | ((value: NonNullable<T[K]>) =
 const NAMES: Record<string, string> = {
   apparmorDisabled: "apparmor=unconfined",
   cgroupParent: "a cgroup parent",
+  usernsMode: "userns=host",
+  utsMode: "uts=host",
+  runtime: "another runtime",
   driverOptions: "driver options of a network",
   hostNetwork: "the network host",
   pidMode: "pid=host",
@@ -39,18 +43,14 @@ export function only(what: string, test: RegExp): (values: string | string[]) =>
 
 /** Labels by which Creel or the engine is told something. */
 const RESERVED_LABEL = /^(creel\.|com\.docker\.swarm\.)/;
-/** Those of them that affect nothing but the object that has them. */
-const ALLOWED_LABELS = new Set([
-  "creel.drain",
-  "creel.volumes",
-  ...["", ".timezone", ".overlap", ".deadline", ".timeout"].map((option) => `creel.schedule${option}`),
-  ...["", ".dump", ".restore", ".path"].map((option) => `creel.backup${option}`),
-]);
+/** Those of them that affect nothing but the object that has them. Routes have a check of their own. */
+const ALLOWED_LABEL =
+  /^creel\.(drain|volumes|path|run|dns\.starting|schedule(\.(timezone|overlap|deadline|timeout))?|backup(\.(dump|restore|path))?|http\..+)$/;
 
 /** Names the labels that the user may not set. */
 export function unlistedLabels(scope: Scope, labels: Record<string, string>): string[] {
   return Object.entries(labels).flatMap(([name, value]) => {
     if (name === STACK_LABEL) return scope.user.stacks.includes(value) ? [] : `the label ${name}=${value}`;
-    return RESERVED_LABEL.test(name) && !ALLOWED_LABELS.has(name) ? `the label ${name}` : [];
+    return RESERVED_LABEL.test(name) && !ALLOWED_LABEL.test(name) ? `the label ${name}` : [];
   });
 }

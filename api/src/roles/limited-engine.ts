@@ -7,6 +7,8 @@ import { hideValues, redactedContainer } from "./redact.ts";
 import { type LimitedUser, refusal, type Scope } from "./scope.ts";
 import { RESOURCES } from "./service-spec.ts";
 
+const MAX_BUILT = 1_000;
+
 type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
 
 /** The engine for a viewer or deployer. It has only the calls that are listed here. */
@@ -17,6 +19,8 @@ export function limitedEngine(
 ): EngineBackend {
   const { containers, networks, volumes, images } = engine;
   const isDeployer = user.role === "deployer";
+  /** The ids of the images that the user has just built, also without a name. */
+  const built = new Set<string>();
   const hide = <V extends { options: Record<string, string> }>(volume: V) => ({
     ...volume,
     options: hideValues(volume.options),
@@ -38,8 +42,8 @@ export function limitedEngine(
       // a deployer reads those of their own services
       ...(!isDeployer && { logs: containers.logs }),
     },
-    images: { list: images.list, ...(isDeployer && deployerImages(engine, user, scope)) },
-    ...(isDeployer && { builds: deployerBuilds(engine, user, scope) }),
+    images: { list: images.list, ...(isDeployer && deployerImages(engine, user, scope, built)) },
+    ...(isDeployer && { builds: deployerBuilds(engine, user, scope, built) }),
   };
   return new Proxy({} as EngineBackend, {
     get: (_, part: keyof EngineBackend) =>
@@ -66,6 +70,7 @@ function deployerImages(
   { images }: EngineBackend,
   user: LimitedUser,
   scope: () => Promise<Scope>,
+  built: Set<string>,
 ): Part<"images"> {
   /** Also refuses the beginning of an id. */
   const inspect: EngineBackend["images"]["inspect"] = async (request, options) => {
@@ -74,7 +79,8 @@ function deployerImages(
     const id = request.ref.replace(/^sha256:/, "");
     const isById = image.id.replace(/^sha256:/, "").startsWith(id);
     if (!isById) current.checkImageUse(request.ref);
-    else if (!image.repoTags.some((name) => current.ownsImage(name))) current.checkImageUse(image.id);
+    else if (!built.has(image.id) && !image.repoTags.some((name) => current.ownsImage(name)))
+      current.checkImageUse(image.id);
     return image;
   };
   /** Refuses all but an existing name of the user's images. */
@@ -115,6 +121,7 @@ function deployerBuilds(
   { builds }: EngineBackend,
   user: LimitedUser,
   scope: () => Promise<Scope>,
+  built: Set<string>,
 ): Part<"builds"> {
   const own = <R extends { record?: StepRecord | undefined }>(request: R): R => ({
     ...request,
@@ -154,7 +161,9 @@ function deployerBuilds(
     createImage: async (request, options) => {
       const current = await scope();
       for (const name of request.names) current.checkImageName(name);
-      return await builds.createImage(request, options);
+      const image = await builds.createImage(request, options);
+      if (built.add(image.ref).size > MAX_BUILT) built.delete(built.values().next().value!);
+      return image;
     },
   };
 }

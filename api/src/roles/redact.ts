@@ -18,12 +18,19 @@ import type { Scope } from "./scope.ts";
 /** What stands for a value that the user may not see. */
 const HIDDEN = "<hidden>";
 
+const COMMAND_LABEL = /^creel\.backup\.(dump|restore)$/;
+
 const hideEnv = (env: string[]) => env.map((entry) => `${entry.split("=", 1)[0]}=${HIDDEN}`);
 /** Compose files put passwords into commands as often as into variables. */
 const hideWords = (words: string[]) => (words.length > 0 ? [HIDDEN] : []);
 const hideCheck = (check: Healthcheck | undefined) => check && { ...check, test: hideWords(check.test) };
 const hideMounts = (mounts: Mount[]) =>
   mounts.map((mount) => ({ ...mount, volumeOptions: hideValues(mount.volumeOptions) }));
+
+const hideLabels = (labels: Record<string, string>) =>
+  Object.fromEntries(
+    Object.entries(labels).map(([name, value]) => [name, COMMAND_LABEL.test(name) ? HIDDEN : value]),
+  );
 
 /** The names of options, without their values. */
 export function hideValues(options: Record<string, string>): Record<string, string> {
@@ -42,11 +49,17 @@ export function redactedView(scope: Scope): ClusterView {
   };
   const service = (each: Service): Service => {
     const isOwn = scope.owns(each.spec);
-    const hide = (spec: ServiceSpec | undefined) => spec && { ...spec, task: taskSpec(spec.task, isOwn) };
+    const hide = (spec: ServiceSpec | undefined) =>
+      spec && {
+        ...spec,
+        labels: isOwn ? spec.labels : hideLabels(spec.labels),
+        task: taskSpec(spec.task, isOwn),
+      };
     return { ...each, spec: hide(each.spec), previousSpec: hide(each.previousSpec) };
   };
   const task = (each: Task): Task => ({
     ...each,
+    serviceLabels: hideLabels(each.serviceLabels),
     spec: taskSpec(each.spec, scope.owns(view.service(each.serviceId)?.spec)),
   });
   const config = (each: Config): Config =>
@@ -105,6 +118,7 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
     logDriver: spec.logDriver && { ...spec.logDriver, options: hideValues(spec.logDriver.options) },
     container: {
       ...container,
+      labels: hideLabels(container.labels),
       env: hideEnv(container.env),
       command: hideWords(container.command),
       args: hideWords(container.args),
@@ -119,7 +133,8 @@ export function redactedContainer(container: Container): Container {
   const { id, name, createdNanos, imageId, image, state, endpoints, ports, restartCount, networks } =
     container;
   const spec = container.spec!;
-  const { tty, labels, resources, restart, networkMode, readOnly, exposedPorts, security } = spec;
+  const labels = hideLabels(spec.labels);
+  const { tty, resources, restart, networkMode, readOnly, exposedPorts, security } = spec;
   return Container.fromPartial({
     ...{ id, name, createdNanos, imageId, image, endpoints, ports, restartCount, networks },
     state: { ...state, healthLog: [] },
@@ -127,7 +142,7 @@ export function redactedContainer(container: Container): Container {
     hostname: container.hostname,
     mounts: hideMounts(container.mounts),
     mergedEnv: hideEnv(container.mergedEnv),
-    mergedLabels: container.mergedLabels,
+    mergedLabels: hideLabels(container.mergedLabels),
     mergedExposedPorts: container.mergedExposedPorts,
     mergedHealthcheck: hideCheck(container.mergedHealthcheck),
     spec: ContainerSpec.fromPartial({

@@ -2,10 +2,8 @@ import { CreelError } from "@creel/shared";
 import { SHARED_LABEL } from "@creel/shared/api/users";
 import { hasRegistry, isImageId, repositoryOf } from "@creel/shared/image-reference";
 import { directoryOf } from "@creel/shared/kinds/users";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend.ts";
-
-/** The label with the name of an object's stack. */
-export const STACK_LABEL = "com.docker.stack.namespace";
 
 /** A user who is not an admin. A viewer has no stacks. */
 export interface LimitedUser {

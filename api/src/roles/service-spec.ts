@@ -1,3 +1,4 @@
+import { isDeviceKind } from "@creel/shared/devices";
 import type {
   ContainerSpec,
   NetworkAttachmentConfig,
@@ -6,8 +7,11 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
+import { hasRoutesOfOthers, unlistedInRoutes } from "./http-routes.ts";
 import type { Scope } from "./scope.ts";
 
 /** Those that every container has. Services add them again after dropping ALL. */
@@ -22,6 +26,8 @@ const PLAIN_TEMPLATE = /\{\{ ?\.(Task\.Slot|Task\.ID|Node\.ID|Node\.Hostname) ?\
 /** The ports of the API and between nodes, by default. */
 const CREEL_PORTS = [2375, 2376, 2377, 2378];
 const DATA_PATH_PORT = 4789;
+/** Nodes' proxies reach each other so far above their port for nodes. */
+const PROXY_PORT_OFFSET = 10;
 
 /** The limits that a deployer's containers may have. */
 export const RESOURCES: Allowed<Resources> = {
@@ -62,7 +68,7 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
         ports: (ports) => ports.flatMap((port) => inPort(scope, port, existing)),
       }),
   });
-  return [...new Set(found)];
+  return [...new Set([...found, ...unlistedInRoutes(scope, spec, existing)])];
 }
 
 /** Names all in a task's spec that gives its container more than the user's stacks have. */
@@ -74,7 +80,15 @@ export function unlistedInTask(scope: Scope, task: TaskSpec): string[] {
     container: (container) => inContainer(scope, container),
     limits: (limits) => unlisted(limits, RESOURCES),
     reservations: (reserved) =>
-      unlisted(reserved, { nanoCpus: true, memoryBytes: true, generic: true, named: true }),
+      unlisted(reserved, {
+        nanoCpus: true,
+        memoryBytes: true,
+        generic: (kinds) =>
+          Object.keys(kinds)
+            .filter(isDeviceKind)
+            .map((kind) => `devices of ${kind}`),
+        named: true,
+      }),
     networks: (networks) => networks.flatMap((network) => inAttachment(scope, network)),
     logDriver: (driver) =>
       unlisted(driver, {
@@ -89,7 +103,8 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     const all = kind === "secret" ? scope.view.secrets() : scope.view.configs();
     return references.flatMap(({ id, name }) => {
       // one that a deployment is about to create has no id yet
-      const spec = id === "" ? { name, labels: {} } : all.find((object) => object.id === id)?.spec;
+      const found = all.find((object) => (id === "" ? object.spec?.name === name : object.id === id));
+      const spec = found?.spec ?? (id === "" ? { name, labels: {} } : undefined);
       return scope.mayUse(spec) ? [] : `the ${kind} ${spec?.name ?? name}`;
     });
   };
@@ -118,6 +133,9 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     shmSize: true,
     labels: (labels) => unlistedLabels(scope, labels),
     mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, mount)),
+    runOptions: (options) => inRunOptions(scope, options),
+    // the managers refuse files that another stack has sent
+    sent: true,
     secrets: files("secret"),
     configs: files("config"),
     capAdd: only("the capability", CAPABILITIES),
@@ -128,6 +146,46 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     oomScoreAdj: (score) => (score < 0 ? ["a negative OOM score"] : []),
   });
 }
+
+function inRunOptions(scope: Scope, options: RunOptions): string[] {
+  // whoever shares a container's namespaces has much of what it has
+  const joined = (name: string) => {
+    const spec = scope.view.serviceByName(name)?.spec;
+    if (!spec) return scope.ownsName(name) ? [] : [`the namespaces of ${name}`];
+    const container = {
+      ...spec.task!.container!,
+      runOptions: withoutJoins(spec.task!.container!.runOptions),
+    };
+    const isPlain = (each: ServiceSpec, task: TaskSpec) =>
+      scope.owns(each) && unlistedInTask(scope, task).length === 0;
+    const next = joinedServices(spec.task!.container).map((other) => scope.view.serviceByName(other)?.spec);
+    const isEnd = (other: ServiceSpec | undefined) =>
+      !other || (joinedServices(other.task!.container).length === 0 && isPlain(other, other.task!));
+    return isPlain(spec, { ...spec.task!, container }) && next.every(isEnd)
+      ? []
+      : [`the namespaces of ${name}`];
+  };
+  return unlisted(options, {
+    cpuShares: true,
+    cpusetCpus: true,
+    memoryReservation: true,
+    memorySwap: true,
+    memorySwappiness: true,
+    blkioWeight: true,
+    domainname: true,
+    clearEntrypoint: true,
+    noNetwork: true,
+    startedByClient: true,
+    cgroupnsMode: only("cgroupns", /^private$/),
+    networkOf: joined,
+    pidOf: joined,
+    ipcOf: joined,
+  });
+}
+
+/** So that services which name each other are not followed without end. */
+const withoutJoins = (options: RunOptions | undefined) =>
+  options && { ...options, networkOf: undefined, pidOf: undefined, ipcOf: undefined };
 
 const withoutParents = (name: string) => name.replaceAll("..", "/../");
 
@@ -162,7 +220,9 @@ export function ownsVolume(scope: Scope, source: string): boolean {
 
 function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string[] {
   return unlisted(attachment, {
-    aliases: true,
+    // each stack's tasks look for names in its own domain first
+    aliases: (aliases) =>
+      aliases.filter((alias) => /\.stack\.?$/i.test(alias)).map((alias) => `the alias ${alias}`),
     target: (target) => {
       const { view } = scope;
       // in the order in which the leader looks for it
@@ -177,12 +237,17 @@ function inPort(scope: Scope, port: PortConfig, existing: ServiceSpec | undefine
   const { view } = scope;
   const dataPath = view.cluster().dataPathPort || DATA_PATH_PORT;
   const ofNodes = view.nodes().flatMap(({ description }) => description?.port || []);
-  const taken = [...CREEL_PORTS, ...[dataPath, ...ofNodes].flatMap((each) => [each, each + 1])];
+  const taken = [
+    ...CREEL_PORTS,
+    ...[dataPath, ...ofNodes].flatMap((each) => [each, each + 1]),
+    ...ofNodes.map((each) => each + PROXY_PORT_OFFSET),
+  ];
   const check = (number: number) => {
     const isKept = existing?.endpoint?.ports.some(
       (other) => (other.publishedPort || other.awaitedPort) === number && other.protocol === port.protocol,
     );
-    const isFree = number === 80 || number === 443 || (number >= 1024 && !taken.includes(number));
+    const isFree =
+      number === 80 || number === 443 ? !hasRoutesOfOthers(scope) : number >= 1024 && !taken.includes(number);
     return isKept || isFree ? [] : [`the published port ${number}`];
   };
   return unlisted(port, {

@@ -39,9 +39,7 @@ export function identifyAdmins(engine: EngineBackend): Identify {
 /** The account at the other end of a UNIX socket, as the kernel has it. Root counts as the account that has logged in. */
 async function localOrigin({ engine }: EngineBackend, socket: Socket): Promise<Origin> {
   try {
-    const { uid, pid } = await (
-      engine as never as { peerOf(...call: unknown[]): Promise<{ uid: number; pid: number }> }
-    ).peerOf(clientSocket(socket)!, { timeoutMs: ENGINE_TIMEOUT_MS });
+    const { uid, pid } = await engine.peerOf(clientSocket(socket)!, { timeoutMs: ENGINE_TIMEOUT_MS });
     const [login, command] = await Promise.all([ofProcess(pid, "loginuid"), ofProcess(pid, "cmdline")]);
     const user = await accountName(uid === 0 && Number(login) !== NO_LOGIN ? Number(login) : uid);
     return command.includes("dial-stdio")

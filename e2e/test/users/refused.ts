@@ -57,6 +57,29 @@ export const refusedInTasks = ({ secret, config }: Foreign): [string, Json][] =>
   ["the label creel.unknown", container({ Labels: { "creel.unknown": "" } })],
   ["use the image blog_web", container({ Image: "blog_web" })],
   ["name an image by its id", container({ Image: `sha256:${"a".repeat(64)}` })],
+  ["uts=host", container({ RunOptions: { UtsMode: "host" } })],
+  ["device cgroup rules", container({ RunOptions: { DeviceCgroupRules: ["b *:* rwm"] } })],
+  ["the namespaces of blog_web", container({ RunOptions: { PidOf: "blog_web" } })],
+  [
+    "the host blog.example of another stack",
+    container({ Labels: { "creel.http.hosts": "blog.example", "creel.http.paths": "/login" } }),
+  ],
+  [
+    "the host x.blog.example of another stack",
+    container({ Labels: { "creel.http.hosts": "x.blog.example" } }),
+  ],
+  [
+    "the secret blog_password",
+    container({ Labels: { "creel.http.hosts": "shop.example", "creel.http.basic-auth": "blog_password" } }),
+  ],
+  [
+    "devices of nvidia.com/gpu",
+    {
+      Resources: {
+        Reservations: { GenericResources: [{ DiscreteResourceSpec: { Kind: "nvidia.com/gpu", Value: 1 } }] },
+      },
+    },
+  ],
   ["the network host", { Networks: [{ Target: "host" }] }],
   ["the network blog_default", { Networks: [{ Target: "blog_default" }] }],
   ["the log driver syslog", { LogDriver: { Name: "syslog" } }],
@@ -68,6 +91,7 @@ export const REFUSED_IN_SERVICES: [string, Json][] = [
   ["in the stack blog", { Labels: { "com.docker.stack.namespace": "blog" } }],
   ["its name is one of the stack shop_eu", { Name: "shop_eu_web" }],
   ["the published port 22", port(22)],
+  ["the published port 443", port(443)],
   ["the published port 2378", port(2378)],
   ["the published port 4789", port(4789, "udp")],
 ];

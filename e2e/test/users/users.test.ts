@@ -58,11 +58,14 @@ describe("users and roles", function () {
     command: [sh, -c, "echo written by blog; sleep 1000", ${CANARY}]
     environment: {PASSWORD: ${CANARY}}
     healthcheck: {test: [CMD, "true", ${CANARY}], interval: 1s}
+    labels: {creel.backup.dump: echo ${CANARY}}
     secrets: [password]
     configs: [settings]
     volumes: [data:/data]
     stop_grace_period: 1s
-    deploy: {placement: {constraints: [node.hostname==node1]}}
+    deploy:
+      placement: {constraints: [node.hostname==node1]}
+      labels: {creel.http.hosts: "blog.example,*.blog.example", creel.http.port: "80", creel.http.https: "off"}
 volumes: {data: {}}
 secrets: {password: {file: ${write("blog/password", CANARY)}}}
 configs: {settings: {file: ${write("blog/settings", CANARY)}}}
@@ -121,6 +124,9 @@ configs: {settings: {file: ${write("blog/settings", CANARY)}}}
       ..."services services/blog_web tasks nodes networks secrets configs configs/blog_settings volumes".split(
         " ",
       ),
+      ..."creel/status creel/alerts creel/stats creel/deployments creel/jobs creel/volumes creel/backups creel/operations".split(
+        " ",
+      ),
       ..."swarm info metrics images/json containers/json creel/why?service=blog_web".split(" "),
       `containers/${container}/json`,
       `events?since=1&until=${Math.ceil(Date.now() / 1000)}`,
@@ -175,6 +181,55 @@ secrets: {password: {file: ${write("shop/password", "of shop")}}}
     await ci.docker.ok("service", "scale", "-d", "shop_web=0");
     await ci.docker.ok("stack", "rm", "shop");
     assert.doesNotMatch(await admin().ok("stack", "ls"), /shop/);
+  });
+
+  it("lets a deployer run creel up with a build and files, go back, and run one-off tasks, but no more", async () => {
+    const file = join(dir, "up/compose.yaml");
+    const project = (version: string, more = "") => {
+      write("up/Dockerfile", `FROM base\nRUN echo ${version} > /version\n`);
+      write("up/app.conf", `conf ${version}`);
+      write("up/key", `key ${version}`);
+      const common = "build: ., secrets: [key], stop_grace_period: 1s";
+      const web = `${common}, command: sleep 1000, volumes: [./app.conf:/app.conf:ro, ./data:/data]`;
+      write(
+        "up/compose.yaml",
+        `name: shop
+services:
+  migrate: {${common}, command: "true", restart: "no"}
+  web: {${web}, depends_on: {migrate: {condition: service_completed_successfully}}${more}}
+secrets: {key: {file: ./key}}
+`,
+      );
+    };
+    const seen = () => ci.creel.ok("exec", "shop_web", "cat", "/version", "/app.conf", "/run/secrets/key");
+    project("1");
+    await ci.creel.ok("plan", "up", "-f", file);
+    await ci.creel.ok("up", "-f", file);
+    assert.equal(await seen(), "1\nconf 1key 1");
+    project("2");
+    await ci.creel.ok("up", "-f", file);
+    assert.equal(await seen(), "2\nconf 2key 2");
+    assert.match(await anna.creel.ok("stack", "history", "shop"), /\bci\b/);
+    await ci.creel.ok("stack", "rollback", "shop");
+    assert.equal(await seen(), "1\nconf 1key 1");
+    assert.equal(await ci.creel.ok("stack", "run", "-f", file, "web", "cat", "/version"), "1");
+    await fails(ci.creel.fails("up", "-f", file, "-p", "blog"), /permission denied: the deployer ci may not/);
+    project("2", ", cap_add: [SYS_ADMIN]");
+    await fails(
+      ci.creel.fails("up", "-f", file),
+      /compose.yaml:4.*may not give the service shop_web: the capability/,
+    );
+    const labels = { [STACK]: "shop" };
+    const deploy = (stack: string, body: object) =>
+      ci.call("POST", `/creel/stacks/${stack}/deploy`, { Services: [], ...body });
+    await refuses(deploy("blog", { Prune: true }), "change the stack blog");
+    await refuses(
+      deploy("shop", { Secrets: [{ Name: "blog_password", Labels: labels, Data: "eA==" }] }),
+      "change the secret",
+    );
+    await refuses(ci.call("POST", "/creel/stacks/blog/rollback", { To: 1 }), "change the stack blog");
+    await refuses(ci.call("DELETE", "/creel/stacks/blog"), "change the stack blog");
+    await ci.creel.ok("down", "-p", "shop");
   });
 
   it("refuses a deployer's options that give root or reach another stack, by name, also in a plan", async () => {

@@ -33,6 +33,19 @@ export function currentDeployment(view: View, stack: string | undefined): Deploy
   return deploymentsOf(view, stack).find((each) => !hasEnded(each));
 }
 
+/** The last completed deployment before the newest one. After a rollback, that is one before the deployment it has restored. */
+export function previousDeployment(history: Deployment[]): Deployment | undefined {
+  const original = (each: Deployment | undefined): Deployment | undefined =>
+    each?.rollbackTo && each.state === "completed"
+      ? original(history.find(({ number }) => number === each.rollbackTo))
+      : each;
+  const newest = original(history.at(-1));
+  const isOther = (each: Deployment) => newest?.state !== "completed" || each.content !== newest.content;
+  return history.findLast(
+    (each) => each.number < (newest?.number ?? 0) && each.state === "completed" && isOther(each),
+  );
+}
+
 /** Data as a value of a stack. */
 export function stackValue(stack: string, data: Buffer): StackValue {
   return { id: `${stack}/${createHash("sha256").update(data).digest("hex")}`, meta: undefined, data };

@@ -15,10 +15,11 @@ import {
   DEPLOYMENTS,
   deploymentsOf,
   hasEnded,
+  previousDeployment,
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
-import { MAX_VALUE_BYTES, RUN_LABEL, STACK_NAME, sentParts } from "@creel/shared/stack";
+import { credentialsFor, MAX_VALUE_BYTES, RUN_LABEL, STACK_NAME, sentParts } from "@creel/shared/stack";
 import { findPortClash, isJob, type StoreView, stackOf } from "../../store/mod.ts";
 import type { Proposal, RequestContext } from "../proposal.ts";
 import { checkSpecLimits } from "../spec-limits.ts";
@@ -163,7 +164,8 @@ function scopeOfRollback(
   history: Deployment[],
   view: StoreView,
 ): Scope {
-  const earlier = rollbackTo > 0 ? history.find(({ number }) => number === rollbackTo) : previousOf(history);
+  const earlier =
+    rollbackTo > 0 ? history.find(({ number }) => number === rollbackTo) : previousDeployment(history);
   if (!earlier)
     throw new CreelError("no_such_deployment", {
       stack,
@@ -185,23 +187,10 @@ function scopeOfRollback(
   };
 }
 
-/** The last completed deployment before the newest one. After a rollback, that is one before the deployment it has restored. */
-function previousOf(history: Deployment[]): Deployment | undefined {
-  const original = (each: Deployment | undefined): Deployment | undefined =>
-    each?.rollbackTo && each.state === "completed"
-      ? original(history.find(({ number }) => number === each.rollbackTo))
-      : each;
-  const newest = original(history.at(-1));
-  const isOther = (each: Deployment) => newest?.state !== "completed" || each.content !== newest.content;
-  return history.findLast(
-    (each) => each.number < (newest?.number ?? 0) && each.state === "completed" && isOther(each),
-  );
-}
-
 /** Those of an earlier deployment may have expired. */
 function withCurrentCredentials(service: StackService, view: StoreView): StackService {
   const { spec } = service;
-  const registryAuth = view.serviceByName(spec!.name)?.spec?.task?.container?.registryAuth;
+  const registryAuth = credentialsFor(spec!.task!.container!.image, view.serviceByName(spec!.name)?.spec);
   if (!registryAuth) return service;
   return {
     ...service,

@@ -6,6 +6,7 @@ import {
   type ServiceSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { credentialsFor } from "@creel/shared/stack";
 import { CONFIGS, SECRETS, SECRETS_AND_CONFIGS, type SecretOrConfigKind } from "../../secrets-and-configs.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { specDifferences } from "./differences.ts";
@@ -86,7 +87,7 @@ function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
       container: {
         ...task.container!,
         image: isSameImage ? now.container!.image : image,
-        registryAuth: registryAuth ?? now.container!.registryAuth,
+        registryAuth: registryAuth ?? credentialsFor(image, current),
       },
     },
   };

@@ -1,0 +1,94 @@
+import { isDeepStrictEqual } from "node:util";
+import { CreelError, isCreelError } from "@creel/shared";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf, previousDeployment, stackValue } from "@creel/shared/kinds/deployment";
+import type { ImageContext } from "../image-digest.ts";
+import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
+import type { Scope } from "./scope.ts";
+import { unlistedInTask } from "./service-spec.ts";
+
+/**
+ * Refuses a deployment with anything that the deployer could not ask for by itself: the leader carries it through without asking
+ * again. A rollback gets the number of the deployment that was checked.
+ */
+export async function checkDeployment(scope: Scope, images: ImageContext, request: Deploy): Promise<void> {
+  checkStack(scope, request.stack);
+  const content = request.content ?? rollbackContent(scope, request);
+  const { view } = scope;
+  for (const spec of content.networks) {
+    const existing = view.networks().find((network) => network.spec?.name === spec.name);
+    if (!existing) checkNetwork(scope, spec);
+    else if (!scope.mayUse(existing.spec)) scope.checkOwns("use the network", existing.spec);
+  }
+  for (const file of content.secrets) checkFile(scope, request.stack, "secret", file);
+  for (const file of content.configs) checkFile(scope, request.stack, "config", file);
+  for (const service of content.services) {
+    await checkStackService(scope, images, service, request.content === undefined).catch((error: unknown) => {
+      if (!isCreelError(error, "not_allowed") || service.origin === "") throw error;
+      throw CreelError.withText("not_allowed", `${service.origin}: ${error.message}`, error);
+    });
+  }
+}
+
+/** Refuses a stack that is not the deployer's. */
+export function checkStack(scope: Scope, stack: string): void {
+  if (!scope.user.stacks.includes(stack))
+    throw scope.refuse(`change the stack ${stack}: they have ${scope.stacksText()}`);
+}
+
+function rollbackContent({ view }: Scope, request: Deploy): StackContent {
+  const { stack, rollbackTo } = request;
+  const history = deploymentsOf(view, stack);
+  const earlier =
+    rollbackTo > 0 ? history.find(({ number }) => number === rollbackTo) : previousDeployment(history);
+  const which = rollbackTo > 0 ? `deployment ${rollbackTo}` : "earlier deployment that has completed";
+  if (!earlier) throw new CreelError("no_such_deployment", { stack, which });
+  request.rollbackTo = earlier.number;
+  return contentOf(view, earlier.content);
+}
+
+function checkFile(scope: Scope, stack: string, kind: FileKind, { spec, value }: StackFile): void {
+  const existing = scope.view[`${kind}s`]().find((object) => object.spec?.name === spec!.name);
+  if (!existing) {
+    checkNewFile(scope, kind, spec!);
+    return;
+  }
+  // first, so that no answer tells whether the user has guessed another stack's value
+  scope.checkOwns(`change the ${kind}`, existing.spec);
+  const { data } = existing.revisions.find(({ number }) => number === existing.revision)!;
+  const isSame =
+    stackValue(stack, data).id === value &&
+    isDeepStrictEqual({ ...spec!.labels }, { ...existing.spec!.labels });
+  if (!isSame) checkFileChange(scope, kind, existing.id, spec);
+}
+
+async function checkStackService(
+  scope: Scope,
+  images: ImageContext,
+  service: StackService,
+  isRollback: boolean,
+): Promise<void> {
+  const spec = withoutIds(service.spec!);
+  const existing = scope.view.serviceByName(spec.name)?.spec;
+  if (existing) scope.checkOwns("update the service", existing);
+  else scope.checkNew("service", spec);
+  const granted = existing ? unlistedInTask(scope, existing.task!) : [];
+  if (granted.length > 0)
+    throw scope.refuse(
+      `deploy the service ${spec.name}: an admin has given it ${granted.join(", ")}; name the other services to deploy only those`,
+    );
+  await checkService(scope, images, spec, existing, isRollback);
+}
+
+/** A deployment finds secrets and configs by their names, whatever ids the request has. */
+function withoutIds(spec: ServiceSpec): ServiceSpec {
+  const container = spec.task!.container!;
+  const [secrets, configs] = [container.secrets, container.configs].map((all) =>
+    all.map((each) => ({ ...each, id: "" })),
+  );
+  return {
+    ...spec,
+    task: { ...spec.task!, container: { ...container, secrets: secrets!, configs: configs! } },
+  };
+}

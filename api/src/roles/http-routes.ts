@@ -1,0 +1,52 @@
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  routeLabels,
+  routesOf,
+  secretCandidates,
+  secretsOfRoute,
+  validRoutesOf,
+} from "@creel/shared/route-labels";
+import type { Scope } from "./scope.ts";
+
+/** Names the hosts and secrets in a service's HTTP routes that are another stack's. What `existing` has may stay. */
+export function unlistedInRoutes(
+  scope: Scope,
+  spec: ServiceSpec,
+  existing: ServiceSpec | undefined,
+): string[] {
+  if (Object.keys(routeLabels(spec)).length === 0) return [];
+  const before = validRoutesOf(existing);
+  const others = scope.view.services().filter((service) => !scope.owns(service.spec));
+  const taken = new Set(others.flatMap((service) => validRoutesOf(service.spec).map(({ host }) => host)));
+  const takenWildcards = new Set([...taken].map(wildcardOf));
+  // another path of a host, or a name below a wildcard, would get requests that go to the other stack today
+  const isTaken = (host: string) =>
+    taken.has(host) || taken.has(wildcardOf(host)) || takenWildcards.has(host);
+  const [ids, secrets] = [new Set(before.map(({ id }) => id)), new Set(before.flatMap(secretsOfRoute))];
+  const routes = routesOf(spec);
+  const named = [...new Set(routes.flatMap(secretsOfRoute))].filter((name) => !secrets.has(name));
+  return [
+    ...routes
+      .filter(({ id, host }) => !ids.has(id) && isTaken(host))
+      .map(({ host }) => `the host ${host} of another stack`),
+    ...named.filter((name) => !mayMean(scope, spec, name)).map((name) => `the secret ${name}`),
+  ];
+}
+
+function wildcardOf(host: string): string {
+  return `*${host.slice(host.indexOf("."))}`;
+}
+
+/** Each secret that the name can stand for counts: the user could remove their own, which comes first. */
+function mayMean(scope: Scope, spec: ServiceSpec, name: string): boolean {
+  return secretCandidates(spec, name).every((candidate) => {
+    const secret = scope.view.secrets().find((each) => each.spec?.name === candidate);
+    if (secret) return scope.mayUse(secret.spec);
+    return scope.stackOfName(candidate) === undefined || scope.ownsName(candidate);
+  });
+}
+
+/** Whether another stack has a host name, whose requests come to the ports 80 and 443. */
+export function hasRoutesOfOthers(scope: Scope): boolean {
+  return scope.view.services().some(({ spec }) => validRoutesOf(spec).length > 0 && !scope.owns(spec));
+}

@@ -1,0 +1,134 @@
+import { isDeepStrictEqual } from "node:util";
+import { isCreelError } from "@creel/shared";
+import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
+import {
+  type NetworkSpec,
+  type SecretSpec,
+  ServiceSpec,
+  TaskSpec,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-reference";
+import { credentialsFor } from "@creel/shared/stack";
+import type { ImageContext } from "../image-digest.ts";
+import { only, unlisted, unlistedLabels } from "./allow-list.ts";
+import type { Scope } from "./scope.ts";
+import { unlistedInService, unlistedInTask } from "./service-spec.ts";
+
+const REGISTRY_TIMEOUT_MS = 20_000;
+/** The two kinds of files that services get. */
+export type FileKind = "secret" | "config";
+
+/** Refuses an update of another stack's service, and of one that has more than the deployer could give it. */
+export async function checkUpdate(scope: Scope, images: ImageContext, update: UpdateService): Promise<void> {
+  const service = scope.view.service(update.id);
+  scope.checkOwns("update the service", service?.spec);
+  const existing = service!.spec!;
+  const spec = update.rollback ? service!.previousSpec : update.spec;
+  // the leader says that there is nothing to roll back to
+  if (!spec) return;
+  scope.checkOwns("give another stack the service", spec);
+  if (!update.rollback) keepRegistryAuth(spec, existing);
+  const granted = unlistedInTask(scope, existing.task!);
+  if (granted.length === 0) return await checkService(scope, images, spec, existing, update.rollback);
+  if (!isOnlyScaled(spec, existing))
+    throw scope.refuse(
+      `change the service ${spec.name}, except to scale it: an admin has given it ${granted.join(", ")}`,
+    );
+}
+
+/** Refuses a spec with anything that is not on the list, or with an image that is not what its name says. */
+export async function checkService(
+  scope: Scope,
+  images: ImageContext,
+  spec: ServiceSpec,
+  existing: ServiceSpec | undefined,
+  isRollback = false,
+): Promise<void> {
+  refuseUnlisted(scope, `service ${spec.name}`, unlistedInService(scope, spec, existing));
+  const { image = "", registryAuth: auth } = spec.task?.container ?? {};
+  if (isRollback || image === existing?.task?.container?.image) return;
+  scope.checkImageUse(image);
+  const digest = digestOf(image);
+  if (digest === undefined || scope.ownsImage(image)) return;
+  // Nodes remember what tasks have run under a tag. Any digest would make the user's own build what that tag means to others.
+  const { found } = await images.cluster.findImages(withoutDigest(image));
+  if (found.some((each) => each.image.digest === digest)) return;
+  const request = {
+    ref: `${withoutTag(image)}@${digest}`,
+    auth,
+    registry: images.registry(),
+    withConfig: false,
+  };
+  await images.engine.images.resolve(request, { timeoutMs: REGISTRY_TIMEOUT_MS }).catch((error: unknown) => {
+    if (!isCreelError(error)) throw error;
+    throw scope.refuse(
+      `run ${image}: no node has this digest under that name, and its registry says: ${error.message}`,
+    );
+  });
+}
+
+/** The user does not see a service's credentials, so they cannot send them again. */
+function keepRegistryAuth({ task }: ServiceSpec, existing: ServiceSpec): void {
+  if (task?.container) task.container.registryAuth ??= credentialsFor(task.container.image, existing);
+}
+
+function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
+  // clients do not name the revisions of secrets and configs
+  const comparable = ({ task, labels, endpoint }: ServiceSpec) => {
+    const copy = TaskSpec.fromPartial(task!);
+    for (const file of [...copy.container!.secrets, ...copy.container!.configs]) file.revision = 0;
+    const { labels: all, endpoint: ports } = ServiceSpec.fromPartial({ labels, endpoint });
+    return [copy, all, ports?.ports ?? []];
+  };
+  return isDeepStrictEqual(comparable(spec), comparable(existing));
+}
+
+/** Refuses a network with a name or an option that the deployer may not give it. */
+export function checkNetwork(scope: Scope, spec: NetworkSpec): void {
+  scope.checkNew("network", spec);
+  const found = unlisted(spec, {
+    name: true,
+    driver: true,
+    internal: true,
+    attachable: true,
+    ipv6: true,
+    noIpv4: true,
+    labels: (labels) => unlistedLabels(scope, labels),
+    options: (options) =>
+      only("the option", /^(encrypted|com\.docker\.network\.driver\.mtu)$/)(Object.keys(options)),
+  });
+  refuseUnlisted(scope, `network ${spec.name}`, found);
+}
+
+/** Refuses a new secret or config with a name or an option that the deployer may not give it. */
+export function checkNewFile(scope: Scope, kind: FileKind, spec: SecretSpec): void {
+  scope.checkNew(kind, spec);
+  const found = unlisted(spec, {
+    name: true,
+    templating: true,
+    labels: (labels) => unlistedLabels(scope, labels),
+  });
+  refuseUnlisted(scope, `${kind} ${spec.name}`, found);
+}
+
+/** A new value reaches all services that use it, so each of them has to be one that the user may change. */
+export function checkFileChange(scope: Scope, kind: FileKind, id: string, spec?: SecretSpec): void {
+  const { view } = scope;
+  const existing = view[`${kind}s`]().find((object) => object.id === id)?.spec;
+  scope.checkOwns(`change the ${kind}`, existing);
+  for (const { spec: user } of view.services()) {
+    if (!user?.task?.container?.[`${kind}s`].some((reference) => reference.id === id)) continue;
+    if (!scope.owns(user) || unlistedInTask(scope, user.task).length > 0)
+      throw scope.refuse(
+        `change the ${kind} ${existing!.name}: the service ${user.name} uses it, which they may not change`,
+      );
+  }
+  if (!spec) return;
+  scope.checkOwns(`give another stack the ${kind}`, spec);
+  const added = Object.entries(spec.labels).filter(([name, value]) => existing!.labels[name] !== value);
+  refuseUnlisted(scope, `${kind} ${spec.name}`, unlistedLabels(scope, Object.fromEntries(added)));
+}
+
+function refuseUnlisted(scope: Scope, object: string, found: string[]): void {
+  if (found.length > 0) throw scope.refuse(`give the ${object}: ${found.join(", ")}`);
+}

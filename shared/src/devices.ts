@@ -1,0 +1,66 @@
+// Devices of the Container Device Interface (CDI). A kind is `vendor/class`, a device `vendor/class=name`. Nodes offer them to
+// the scheduler as named generic resources of their kind.
+
+/** The kind by which a service reserves GPUs of any vendor. */
+export const ANY_GPU = "*/gpu";
+/** The name that stands for all devices of a kind. */
+export const ALL_DEVICES = "all";
+
+/** Whether a text is a device's full name, such as `nvidia.com/gpu=0`. */
+export function isDeviceName(text: string): boolean {
+  return /^[a-zA-Z][\w.-]*\/[a-zA-Z][\w.-]*=[a-zA-Z0-9][\w.:-]*$/.test(text);
+}
+
+/** Whether a kind of generic resource is one of devices. */
+export function isDeviceKind(kind: string): boolean {
+  return kind.includes("/");
+}
+
+/** The kind that Docker's `driver` of a GPU means: `nvidia` is `nvidia.com/gpu`. */
+export function gpuKindOf(driver: string): string {
+  return driver === "" ? ANY_GPU : `${driver.includes(".") ? driver : `${driver}.com`}/gpu`;
+}
+
+/** The one of a node's `kinds` that a wanted kind means. Of several vendors' GPUs, NVIDIA's are taken. */
+export function matchKind(wanted: string, kinds: string[]): string | undefined {
+  if (wanted !== ANY_GPU) return kinds.find((kind) => kind === wanted);
+  return (
+    kinds.find((kind) => kind === "nvidia.com/gpu") ?? kinds.filter((kind) => kind.endsWith("/gpu")).sort()[0]
+  );
+}
+
+/** A device in a node's specs. */
+export interface NamedDevice {
+  kind: string;
+  name: string;
+  /** Its device files on the node, sorted. */
+  paths: string[];
+}
+
+/**
+ * For each full name, the name under which the device is counted. Specs name a device several times: by its number, by its
+ * UUID, and as one of `all`, which is left out here.
+ */
+export function countedNames(devices: NamedDevice[]): Record<string, string> {
+  const firsts = new Map<string, string>();
+  const single = devices.filter(({ name }) => name !== ALL_DEVICES);
+  const sorted = single.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  return Object.fromEntries(
+    sorted.map(({ kind, name, paths }) => {
+      const key = JSON.stringify([kind, paths.length > 0 ? paths : name]);
+      if (!firsts.has(key)) firsts.set(key, name);
+      return [`${kind}=${name}`, firsts.get(key)!];
+    }),
+  );
+}
+
+/** The names of each kind's devices, each device once. */
+export function namesByKind(counted: Record<string, string>): Record<string, { names: string[] }> {
+  const kinds: Record<string, { names: string[] }> = {};
+  for (const [full, name] of Object.entries(counted)) {
+    const kind = full.slice(0, full.indexOf("="));
+    kinds[kind] ??= { names: [] };
+    if (full === `${kind}=${name}`) kinds[kind].names.push(name);
+  }
+  return kinds;
+}
