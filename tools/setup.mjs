@@ -192,7 +192,7 @@ async function buildAddon() {
 /** Builds the native programs; build/native has those of the profile. */
 async function buildPrograms() {
   const value = digest(["runtime-native", "tools/native", "proto"]);
-  const programs = ["creel-engine", "creel-runtime", "creel-shim", "creel-lab", "whoami"];
+  const programs = ["creel-engine", "creel-runtime", "creel-shim", "creel-proxy", "creel-lab", "whoami"];
   const outputs = (dir) => programs.map((name) => `runtime-native/target/${dir}/${name}`);
   const isFresh = (dir) => fresh(`native-${dir}`, value, outputs(dir));
   const { name, dir } = profile(isFresh);
@@ -200,7 +200,7 @@ async function buildPrograms() {
     const options = { cwd: join(root, "runtime-native"), env: cargoEnvironment() };
     const args = ["--locked", "--profile", name];
     await step(
-      "building engine, runtime, shim and lab (first time: minutes)",
+      "building engine, runtime, shim, proxy and lab (first time: minutes)",
       "cargo",
       ["build", ...args],
       options,

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { native, root } from "../root.ts";
 import { manPage } from "./man.ts";
 
-const PROGRAMS = ["creel-engine", "creel-shim", "creel-runtime", "creel-lab"];
+const PROGRAMS = ["creel-engine", "creel-shim", "creel-runtime", "creel-proxy", "creel-lab"];
 const NODE = join(root, "node_modules/node/bin/node");
 /** The commands of the npm package. */
 const COMMANDS = { creel: "bin/creel", creeld: "bin/creeld", "creeld-setup": "bin/creeld-setup" };

@@ -1,0 +1,136 @@
+//! Chooses the task for a request, and holds the request while there is none.
+
+use crate::lock;
+use crate::proxy::Proxy;
+use crate::table::{Route, Target};
+use crate::upstream::Lease;
+use hyper::header::HeaderValue;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// How long a route without a task holds its requests: for a task to drain, to stop, and for the next one to start.
+const HOLD: Duration = Duration::from_secs(30);
+/// The same if there are tasks, but none accepts connections.
+const HOLD_WHILE_REFUSED: Duration = Duration::from_secs(10);
+/// A proxy that cannot serve another one's request waits this long before it passes it on, as one of their tables may be behind.
+const PAUSE_OF_HOP: Duration = Duration::from_millis(50);
+const MAX_HOPS: u32 = 12;
+
+#[derive(Default)]
+pub struct Balancer {
+    turn: AtomicUsize,
+    is_short: AtomicBool,
+    /// Since when requests find no task.
+    short_since: Mutex<Option<Instant>>,
+}
+
+impl Balancer {
+    pub fn end_shortage(&self) {
+        if self.is_short.load(Relaxed) && self.is_short.swap(false, Relaxed) {
+            *lock(&self.short_since) = None;
+        }
+    }
+
+    fn short_since(&self, now: Instant) -> Instant {
+        let since = *lock(&self.short_since).get_or_insert(now);
+        self.is_short.store(true, Relaxed);
+        since
+    }
+}
+
+/// What a request asks of the choice.
+pub struct Wish {
+    /// The task of a sticky session, or the one that the previous proxy has chosen.
+    pub task: Option<HeaderValue>,
+    /// A task that has not answered it, and is asked again only if there is no other.
+    pub failed: Option<HeaderValue>,
+    /// The number of proxies that the request has passed.
+    pub hops: u32,
+    pub arrived: Instant,
+}
+
+impl Wish {
+    pub fn new(task: Option<HeaderValue>, hops: u32, arrived: Instant) -> Self {
+        Self {
+            task,
+            failed: None,
+            hops,
+            arrived,
+        }
+    }
+}
+
+pub struct Choice {
+    pub task: HeaderValue,
+    pub lease: Lease,
+}
+
+/// None if no task has come in time.
+pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &Wish) -> Option<Choice> {
+    if let Some(choice) = pick(route, wish, wish.hops == 0) {
+        return Some(choice);
+    }
+    let pass_on_at = wish.arrived + PAUSE_OF_HOP * wish.hops.pow(2);
+    loop {
+        let changed = proxy.changed.notified();
+        let route = proxy.table().routes.get(route.id.to_str().ok()?)?.clone();
+        let now = Instant::now();
+        if let Some(choice) = pick(&route, wish, now >= pass_on_at && wish.hops < MAX_HOPS) {
+            return Some(choice);
+        }
+        let may_pass_on = now < pass_on_at && route.targets.iter().any(|target| target.upstream.is_usable());
+        let end = if may_pass_on {
+            pass_on_at
+        } else {
+            let hold = if route.targets.is_empty() {
+                HOLD
+            } else {
+                HOLD_WHILE_REFUSED
+            };
+            (route.state.balancer.short_since(now) + hold).min(wish.arrived + HOLD)
+        };
+        // The other proxy may know of a task before this one does.
+        let end = if route.awaited { end } else { pass_on_at };
+        if now >= end {
+            return None;
+        }
+        drop(route);
+        let _ = timeout_at(end, changed).await;
+    }
+}
+
+/// The wished task, or else the next in turn. For another proxy's request, this node's tasks come first.
+fn pick(route: &Route, wish: &Wish, may_leave_node: bool) -> Option<Choice> {
+    let take = |target: &Target| {
+        let lease = target.upstream.lease()?;
+        let task = target.task.clone();
+        Some(Choice { task, lease })
+    };
+    let among = |local_only: bool| {
+        let fits =
+            |target: &&Target| target.upstream.is_usable() && (!local_only || target.upstream.is_local());
+        let candidates = || route.targets.iter().filter(fits);
+        let wished = wish
+            .task
+            .as_ref()
+            .and_then(|task| candidates().find(|target| target.task == task));
+        wished.and_then(take).or_else(|| {
+            let turn = route
+                .state
+                .balancer
+                .turn
+                .fetch_add(1, Relaxed)
+                .checked_rem(candidates().count())?;
+            let others = candidates().skip(turn).chain(candidates());
+            let others = others.filter(|target| wish.failed.as_ref() != Some(&target.task));
+            others.chain(candidates()).find_map(take)
+        })
+    };
+    let local = if wish.hops > 0 { among(true) } else { None };
+    let choice = local.or_else(|| may_leave_node.then(|| among(false))?)?;
+    route.state.balancer.end_shortage();
+    Some(choice)
+}

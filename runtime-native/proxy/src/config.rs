@@ -1,0 +1,147 @@
+//! What creeld sends: entries by key. Those of the managers are described in proto/creel/cluster/v1/routes.proto.
+
+use crate::tls::Certificate;
+use ipnet::IpNet;
+use serde::{Deserialize, Deserializer};
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// Each with the JSON that it was read from, which a restarted creeld asks for.
+pub type Entries = HashMap<String, (Entry, String)>;
+
+#[derive(Deserialize)]
+#[serde(tag = "$case", content = "value", rename_all = "camelCase")]
+pub enum Entry {
+    Settings(Settings),
+    Route(Shared<Route>),
+    Backends(Backends),
+    Certificate(Shared<Certificate>),
+    Challenge(Challenge),
+    Peer(Peer),
+    Task(Task),
+    Identity(Identity),
+}
+
+/// An entry that requests keep while the table changes.
+pub struct Shared<T>(pub Arc<T>);
+
+impl<'a, T: Deserialize<'a>> Deserialize<'a> for Shared<T> {
+    fn deserialize<D: Deserializer<'a>>(input: D) -> Result<Self, D::Error> {
+        T::deserialize(input).map(Arc::new).map(Self)
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Settings {
+    pub trusted_proxies: Subnets,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Route {
+    pub host: String,
+    pub path: String,
+    pub service_id: String,
+    pub port: u16,
+    pub strip_path: bool,
+    pub redirect: String,
+    pub https: Https,
+    pub h2c: bool,
+    pub sticky: bool,
+    pub basic_auth: bool,
+    pub users: Vec<User>,
+    pub allow: Subnets,
+    pub max_body: u64,
+    pub rate_requests: u32,
+    pub rate_seconds: u32,
+    pub log: bool,
+}
+
+#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub enum Https {
+    Redirect,
+    Optional,
+    Off,
+}
+
+#[derive(Deserialize)]
+pub struct User {
+    pub name: String,
+    pub hash: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Backends {
+    pub service_id: String,
+    pub tasks: Vec<Backend>,
+    pub awaited: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Backend {
+    pub id: String,
+    pub node_id: String,
+}
+
+#[derive(Deserialize)]
+pub struct Challenge {
+    pub token: String,
+    pub answer: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Peer {
+    pub node_id: String,
+    pub addr: String,
+    pub key: String,
+}
+
+/// A task on this node that may get requests.
+#[derive(Deserialize)]
+pub struct Task {
+    pub id: String,
+    pub address: IpAddr,
+    pub pid: i32,
+    /// For routes that name none; 0: unknown.
+    pub port: u16,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Identity {
+    pub node_id: String,
+    /// The private key for connections between proxies, PEM.
+    pub key: String,
+}
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(try_from = "Vec<String>")]
+pub struct Subnets(Vec<IpNet>);
+
+impl TryFrom<Vec<String>> for Subnets {
+    type Error = ipnet::AddrParseError;
+
+    fn try_from(texts: Vec<String>) -> Result<Self, Self::Error> {
+        texts
+            .iter()
+            .map(|text| text.parse())
+            .collect::<Result<_, _>>()
+            .map(Self)
+    }
+}
+
+impl Subnets {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        self.0.iter().any(|subnet| subnet.contains(&address))
+    }
+}

@@ -1,0 +1,239 @@
+//! Sends a request to a task, or to the proxy of its node, and to another one if that is safe.
+
+use crate::answers::{self, Answer};
+use crate::balancer::{self, Choice, Wish};
+use crate::body::{Download, Progress, Upload};
+use crate::connections::Connection;
+use crate::headers;
+use crate::proxy::Proxy;
+use crate::table::Route;
+use crate::upstream::{Lease, Sender, Upstream};
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderValue, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
+use hyper::upgrade::OnUpgrade;
+use hyper::{Method, Request, Response, StatusCode, Uri, Version};
+use hyper_util::rt::TokioIo;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Seconds from the end of a request to the header of its answer.
+const ANSWER_SECONDS: u32 = 300;
+/// How often a request is sent that tasks have taken and not answered. It may be what makes them fail.
+const MAX_SENDS: u32 = 3;
+/// The same for a request that has not left.
+const MAX_ATTEMPTS: u32 = 100;
+
+/// A request that has passed the route's checks. Its URI is a path and a query, and its header is complete.
+pub struct Forwarding {
+    pub request: Request<Upload>,
+    pub wish: Wish,
+    pub http2: bool,
+    /// If the client asks for another protocol.
+    pub upgrade: Option<(OnUpgrade, Arc<Connection>)>,
+}
+
+enum Failure {
+    Unsent(Box<Request<Upload>>),
+    Unanswered,
+    TimedOut,
+}
+
+pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forwarding) -> Answer {
+    let Forwarding {
+        mut request,
+        mut wish,
+        http2,
+        upgrade,
+    } = forwarding;
+    let progress = request.body().progress();
+    if !set_protocol(&mut request, http2, progress.is_some()) {
+        return answers::bad_request("The host or the path is not valid.\n");
+    }
+    let is_repeatable =
+        progress.is_none() && matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
+    let session = route
+        .config
+        .sticky
+        .then(|| headers::Session::of(route, request.headers()));
+    wish.task = wish.task.or_else(|| session.as_ref()?.task.clone());
+    let mut sends = 0;
+    for attempt in 0..MAX_ATTEMPTS {
+        if attempt > 0 {
+            route.state.metrics.count_retry();
+        }
+        let Some(Choice { task, lease }) = balancer::choose(proxy, route, &wish).await else {
+            break;
+        };
+        let upstream = &lease.0;
+        // After a failure, the other unused connections may be as dead.
+        let reused = (sends == 0)
+            .then(|| upstream.reuse(http2, is_repeatable))
+            .flatten();
+        let mut sender = match reused {
+            Some(sender) => sender,
+            None => match Box::pin(upstream.connect(proxy, http2)).await {
+                Some(sender) => sender,
+                None => continue,
+            },
+        };
+        if !upstream.is_local() {
+            headers::address_to_peer(request.headers_mut(), &route.id, &task, wish.hops + 1);
+        } else if attempt > 0 {
+            headers::take_peer_fields(request.headers_mut());
+        }
+        // Only the first proxy repeats it, so that attempts do not multiply.
+        let spare = (is_repeatable && wish.hops == 0 && sends + 1 < MAX_SENDS).then(|| copy(&request));
+        let sent = tokio::select! {
+            biased;
+            sent = send(&mut sender, request) => sent,
+            failure = give_up(proxy, &lease, progress.as_deref()) => Err(failure),
+        };
+        let sent = sent.and_then(|response| match upstream.is_local() {
+            true => Ok(response),
+            false => from_peer(response, upstream),
+        });
+        request = match (sent, spare) {
+            (Ok(response), _) => {
+                let cookie = session
+                    .filter(|_| upstream.is_local())
+                    .and_then(|it| it.cookie_for(&task));
+                let mut answer = pass_on(response, lease, sender, upgrade);
+                if let Some(cookie) = cookie {
+                    answer.headers_mut().append(SET_COOKIE, cookie);
+                }
+                return answer;
+            }
+            (Err(Failure::Unsent(request)), _) => *request,
+            (Err(Failure::Unanswered), Some(spare)) => {
+                sends += 1;
+                // A session's task gets a second chance: it may just have closed an unused connection.
+                if wish.task.is_none() || sends > 1 {
+                    (wish.task, wish.failed) = (None, Some(task));
+                }
+                spare
+            }
+            (Err(failure), _) => {
+                let answer = answer_for(&failure, progress.as_deref());
+                let tells_peer = wish.hops > 0 && answer.status() == StatusCode::BAD_GATEWAY;
+                return if tells_peer {
+                    answers::with(answer, headers::UNANSWERED, "true")
+                } else {
+                    answer
+                };
+            }
+        };
+    }
+    answers::no_task()
+}
+
+/// Reads what another proxy says with its answer.
+fn from_peer(mut response: Response<Incoming>, upstream: &Upstream) -> Result<Response<Incoming>, Failure> {
+    if response.headers_mut().remove(headers::RETIRED).is_some() {
+        upstream.forget_http2();
+    }
+    match response.headers().contains_key(headers::UNANSWERED) {
+        true => Err(Failure::Unanswered),
+        false => Ok(response),
+    }
+}
+
+/// False if the request cannot be written in that protocol.
+fn set_protocol(request: &mut Request<Upload>, http2: bool, has_body: bool) -> bool {
+    if !http2 {
+        *request.version_mut() = Version::HTTP_11;
+        // hyper would leave out such a body of a GET
+        if has_body && !request.headers().contains_key(CONTENT_LENGTH) {
+            request
+                .headers_mut()
+                .insert(TRANSFER_ENCODING, HeaderValue::from_static("chunked"));
+        }
+        return true;
+    }
+    *request.version_mut() = Version::HTTP_2;
+    let host = request.headers_mut().remove(HOST);
+    let authority = host.as_ref().map_or(&[][..], HeaderValue::as_bytes);
+    let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+    let uri = Uri::builder()
+        .scheme("http")
+        .authority(authority)
+        .path_and_query(path)
+        .build();
+    uri.map(|uri| *request.uri_mut() = uri).is_ok()
+}
+
+/// A copy of a request without a body.
+fn copy(request: &Request<Upload>) -> Request<Upload> {
+    let mut copy = Request::new(Upload::default());
+    *copy.method_mut() = request.method().clone();
+    *copy.uri_mut() = request.uri().clone();
+    *copy.version_mut() = request.version();
+    *copy.headers_mut() = request.headers().clone();
+    copy
+}
+
+async fn send(sender: &mut Sender, request: Request<Upload>) -> Result<Response<Incoming>, Failure> {
+    let sent = match sender {
+        Sender::Http1(sender) => sender.try_send_request(request).await,
+        Sender::Http2(sender) => Box::pin(sender.try_send_request(request)).await,
+    };
+    sent.map_err(|mut error| {
+        error
+            .take_message()
+            .map_or(Failure::Unanswered, |it| Failure::Unsent(Box::new(it)))
+    })
+}
+
+/// Resolves when no answer is to be expected any more.
+async fn give_up(proxy: &'static Proxy, lease: &Lease, upload: Option<&Progress>) -> Failure {
+    let mut seconds = 0;
+    // The task's own proxy is to give up first.
+    while seconds < ANSWER_SECONDS * if lease.0.is_local() { 1 } else { 2 } {
+        sleep(Duration::from_secs(1)).await;
+        if Box::pin(lease.0.is_lost(proxy)).await {
+            return Failure::Unanswered;
+        }
+        if upload.is_none_or(|upload| upload.has_ended.load(Relaxed)) {
+            seconds += 1;
+        }
+    }
+    Failure::TimedOut
+}
+
+fn answer_for(failure: &Failure, upload: Option<&Progress>) -> Answer {
+    match (upload.and_then(|upload| upload.failure.get()), failure) {
+        (Some(&StatusCode::PAYLOAD_TOO_LARGE), _) => answers::too_large(),
+        (Some(status), _) => answers::text(*status, "The request's body has not arrived whole.\n"),
+        (None, Failure::TimedOut) => answers::text(
+            StatusCode::GATEWAY_TIMEOUT,
+            "The site has not answered in time.\n",
+        ),
+        (None, _) => answers::text(StatusCode::BAD_GATEWAY, "The site has not answered.\n"),
+    }
+}
+
+fn pass_on(
+    mut response: Response<Incoming>,
+    lease: Lease,
+    sender: Sender,
+    upgrade: Option<(OnUpgrade, Arc<Connection>)>,
+) -> Answer {
+    *response.version_mut() = Version::HTTP_11;
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        headers::remove_hop_by_hop(response.headers_mut());
+        let exclusive = matches!(sender, Sender::Http1(_)).then_some(sender);
+        return response.map(|body| Download::forwarded(body, lease, exclusive));
+    }
+    let Some((client, connection)) = upgrade.filter(|_| response.headers().contains_key(UPGRADE)) else {
+        return answer_for(&Failure::Unanswered, None);
+    };
+    let task = hyper::upgrade::on(&mut response);
+    tokio::spawn(async move {
+        let _counted = (lease, connection);
+        if let (Ok(client), Ok(task)) = tokio::join!(client, task) {
+            let _ = tokio::io::copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(task)).await;
+        }
+    });
+    response.map(|_| Download::default())
+}

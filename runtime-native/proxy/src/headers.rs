@@ -1,0 +1,266 @@
+//! The fields that a proxy removes and adds.
+
+use crate::config::Subnets;
+use crate::connections::Connection;
+use crate::table::Route;
+use hyper::header::{
+    CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE, TRANSFER_ENCODING,
+    UPGRADE,
+};
+use hyper::http::request::Parts;
+use std::net::{IpAddr, SocketAddr};
+
+const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+pub const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+/// Between proxies: the route and the task of a request, and how many proxies it has passed.
+const ROUTE: HeaderName = HeaderName::from_static("creel-route");
+const TASK: HeaderName = HeaderName::from_static("creel-task");
+const HOPS: HeaderName = HeaderName::from_static("creel-hops");
+/// In an answer to a proxy: the connection is to get no more requests.
+pub const RETIRED: HeaderName = HeaderName::from_static("creel-retired");
+/// Likewise: the task has got the request and not answered it.
+pub const UNANSWERED: HeaderName = HeaderName::from_static("creel-unanswered");
+
+/// The request's host as it was sent, which HTTP/2 and absolute URIs have outside the header. None unless there is exactly one.
+pub fn authority(request: &Parts) -> Option<HeaderValue> {
+    let mut fields = request.headers.get_all(HOST).iter();
+    let (field, second) = (fields.next(), fields.next());
+    match (request.uri.authority(), field) {
+        _ if second.is_some() => None,
+        (Some(own), Some(field)) if !field.as_bytes().eq_ignore_ascii_case(own.as_str().as_bytes()) => None,
+        (Some(own), _) => HeaderValue::from_str(own.as_str()).ok(),
+        (None, field) => field.cloned(),
+    }
+}
+
+/// The name in lower case, without port and final dot. None if it could not be part of a URL.
+pub fn host_name(authority: &HeaderValue) -> Option<String> {
+    let text = authority.to_str().ok()?;
+    if text.starts_with('[') {
+        // An address has no route.
+        return Some(String::new());
+    }
+    let (name, port) = text.split_once(':').unwrap_or((text, ""));
+    let is_valid = port.len() <= 5
+        && port.bytes().all(|byte| byte.is_ascii_digit())
+        && name.len() <= 254
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+    is_valid.then(|| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase())
+}
+
+fn tokens(headers: &HeaderMap, name: HeaderName) -> impl DoubleEndedIterator<Item = &[u8]> {
+    let values = headers.get_all(name).into_iter();
+    values
+        .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
+        .map(<[u8]>::trim_ascii)
+}
+
+fn has_token(headers: &HeaderMap, name: HeaderName, token: &str) -> bool {
+    tokens(headers, name).any(|each| each.eq_ignore_ascii_case(token.as_bytes()))
+}
+
+/// Whether the length of the body is beyond doubt.
+pub fn has_plain_framing(headers: &HeaderMap) -> bool {
+    let mut codings = tokens(headers, TRANSFER_ENCODING);
+    codings.next().is_none_or(|coding| {
+        coding.eq_ignore_ascii_case(b"chunked")
+            && codings.next().is_none()
+            && !headers.contains_key(CONTENT_LENGTH)
+    })
+}
+
+fn remove_where(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
+    let unwanted = headers.keys().filter(|name| is_unwanted(name.as_str()));
+    for name in unwanted.cloned().collect::<Vec<_>>() {
+        headers.remove(name);
+    }
+}
+
+/// Removes the fields that concern one connection only.
+pub fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    if headers.contains_key(TRANSFER_ENCODING) {
+        headers.remove(CONTENT_LENGTH);
+    }
+    let is_usual =
+        |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive") || token.eq_ignore_ascii_case(b"close");
+    let named = tokens(headers, CONNECTION).filter(|token| !is_usual(token));
+    for name in named.flat_map(HeaderName::from_bytes).collect::<Vec<_>>() {
+        headers.remove(name);
+    }
+    remove_where(headers, |name| {
+        matches!(
+            name,
+            "connection"
+                | "keep-alive"
+                | "te"
+                | "transfer-encoding"
+                | "upgrade"
+                | "expect"
+                | "http2-settings"
+        ) || name.starts_with("proxy-")
+    });
+}
+
+/// Removes the hop-by-hop fields of a request, but passes on what WebSocket and gRPC need. Returns whether it asks for an upgrade.
+pub fn prepare_request(headers: &mut HeaderMap, may_upgrade: bool) -> bool {
+    // After an upgrade to HTTP/2, further requests would reach the task unchecked.
+    let is_http2 = |token: &[u8]| {
+        token
+            .get(..2)
+            .is_some_and(|start| start.eq_ignore_ascii_case(b"h2"))
+    };
+    let upgrade = headers.get(UPGRADE).cloned().filter(|_| {
+        may_upgrade && has_token(headers, CONNECTION, "upgrade") && !tokens(headers, UPGRADE).any(is_http2)
+    });
+    let takes_trailers = !may_upgrade && has_token(headers, TE, "trailers");
+    remove_hop_by_hop(headers);
+    if takes_trailers {
+        headers.insert(TE, HeaderValue::from_static("trailers"));
+    }
+    join_cookies(headers);
+    let Some(protocol) = upgrade else { return false };
+    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    headers.insert(UPGRADE, protocol);
+    true
+}
+
+/// HTTP/2 splits cookies into several fields; HTTP/1.1 allows one.
+fn join_cookies(headers: &mut HeaderMap) {
+    if headers.get_all(COOKIE).iter().nth(1).is_some() {
+        let parts: Vec<_> = headers
+            .get_all(COOKIE)
+            .iter()
+            .map(HeaderValue::as_bytes)
+            .collect();
+        if let Ok(joined) = HeaderValue::from_bytes(&parts.join(&b"; "[..])) {
+            headers.insert(COOKIE, joined);
+        }
+    }
+}
+
+/// Who asks, and how.
+pub struct Origin {
+    pub client: IpAddr,
+    pub is_secure: bool,
+    /// Whether the connection is from a proxy in front.
+    is_trusted: bool,
+}
+
+impl Origin {
+    /// Behind trusted proxies, the client is the last address in `X-Forwarded-For` that is not theirs.
+    pub fn of(headers: &HeaderMap, connection: &Connection, is_tls: bool, trusted: &Subnets) -> Self {
+        let (mut client, mut is_secure) = (connection.address, is_tls);
+        let is_trusted = trusted.contains(client);
+        if is_trusted {
+            for address in tokens(headers, FOR).rev().map_while(parse_address) {
+                client = address;
+                if !trusted.contains(client) {
+                    break;
+                }
+            }
+            let protocol = tokens(headers, PROTO).next_back();
+            is_secure = protocol.map_or(is_tls, |protocol| protocol.eq_ignore_ascii_case(b"https"));
+        }
+        Self {
+            client,
+            is_secure,
+            is_trusted,
+        }
+    }
+
+    /// Replaces all that the client says about itself by what is known.
+    pub fn write(&self, headers: &mut HeaderMap, connection: &Connection, authority: HeaderValue) {
+        let host = headers
+            .get(FORWARDED_HOST)
+            .filter(|_| self.is_trusted)
+            .unwrap_or(&authority)
+            .clone();
+        remove_where(headers, is_reserved);
+        let client = match self.client == connection.address {
+            true => connection.address_text.clone(),
+            false => HeaderValue::try_from(self.client.to_string()).expect("an address is ASCII"),
+        };
+        headers.reserve(5);
+        headers.insert(HOST, authority);
+        headers.insert(FOR, client.clone());
+        headers.insert(REAL_IP, client);
+        headers.insert(
+            PROTO,
+            HeaderValue::from_static(if self.is_secure { "https" } else { "http" }),
+        );
+        headers.insert(FORWARDED_HOST, host);
+    }
+}
+
+fn parse_address(text: &[u8]) -> Option<IpAddr> {
+    let text = str::from_utf8(text).ok()?;
+    let address = text
+        .parse()
+        .or_else(|_| text.parse().map(|with_port: SocketAddr| with_port.ip()));
+    address.ok().map(|address: IpAddr| address.to_canonical())
+}
+
+/// Many frameworks read `_` as `-`, and `Proxy` as their own setting.
+fn is_reserved(name: &str) -> bool {
+    if name.contains('_') {
+        return is_reserved(&name.replace('_', "-"));
+    }
+    name.starts_with("x-forwarded-")
+        || name.starts_with("creel-")
+        || matches!(name, "forwarded" | "x-real-ip" | "proxy")
+}
+
+pub fn address_to_peer(headers: &mut HeaderMap, route: &HeaderValue, task: &HeaderValue, hops: u32) {
+    headers.insert(ROUTE, route.clone());
+    headers.insert(TASK, task.clone());
+    headers.insert(HOPS, hops.into());
+}
+
+/// Undoes [`address_to_peer`], and returns its values.
+pub fn take_peer_fields(headers: &mut HeaderMap) -> Option<(HeaderValue, HeaderValue, u32)> {
+    let (route, task, hops) = (
+        headers.remove(ROUTE)?,
+        headers.remove(TASK)?,
+        headers.remove(HOPS)?,
+    );
+    Some((route, task, hops.to_str().ok()?.parse::<u8>().ok()?.into()))
+}
+
+/// The cookie that keeps a client with its task.
+pub struct Session {
+    name: String,
+    pub task: Option<HeaderValue>,
+    is_secure: bool,
+}
+
+impl Session {
+    /// The routes of one service share a cookie.
+    pub fn of(route: &Route, headers: &HeaderMap) -> Self {
+        let name = format!("creel_{:.8}=", route.config.service_id);
+        let cookies = headers.get(COOKIE).map_or(&[][..], HeaderValue::as_bytes);
+        let mut cookies = cookies.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
+        let task =
+            cookies.find_map(|cookie| HeaderValue::from_bytes(cookie.strip_prefix(name.as_bytes())?).ok());
+        Self {
+            name,
+            task,
+            is_secure: headers.get(PROTO).is_some_and(|protocol| protocol == "https"),
+        }
+    }
+
+    /// None if the client has this cookie already.
+    pub fn cookie_for(&self, task: &HeaderValue) -> Option<HeaderValue> {
+        let id = task.to_str().ok().filter(|_| self.task.as_ref() != Some(task))?;
+        let secure = if self.is_secure { "; Secure" } else { "" };
+        HeaderValue::try_from(format!(
+            "{}{id}; Path=/; HttpOnly; SameSite=Lax{secure}",
+            self.name
+        ))
+        .ok()
+    }
+}

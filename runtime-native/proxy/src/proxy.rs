@@ -1,0 +1,130 @@
+//! What all connections of the process share.
+
+use crate::access_log::AccessLog;
+use crate::auth::Passwords;
+use crate::config::Entries;
+use crate::connections::Connections;
+use crate::lock;
+use crate::sockets::Sockets;
+use crate::table::Table;
+use crate::upstream::Upstream;
+use serde_json::Value;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout_at};
+
+const DRAIN_CHECK: Duration = Duration::from_millis(20);
+
+pub struct Proxy {
+    entries: Mutex<Entries>,
+    table: RwLock<Arc<Table>>,
+    /// Notified when the table changes, and when a task or node answers again.
+    pub changed: Notify,
+    /// Upstreams that get no new requests, as long as they have old ones.
+    withdrawn: Mutex<Vec<Weak<Upstream>>>,
+    pub sockets: Mutex<Sockets>,
+    /// Whether the process accepts no more connections, and ends with its last one.
+    pub retired: watch::Sender<bool>,
+    pub connections: Connections,
+    pub passwords: Passwords,
+    pub access_log: Arc<AccessLog>,
+}
+
+impl Proxy {
+    pub fn new(sockets: Sockets, max_files: usize) -> std::io::Result<Self> {
+        Ok(Self {
+            entries: Mutex::default(),
+            table: RwLock::default(),
+            changed: Notify::new(),
+            withdrawn: Mutex::default(),
+            sockets: Mutex::new(sockets),
+            retired: watch::Sender::new(false),
+            connections: Connections::new(max_files),
+            passwords: Passwords::default(),
+            access_log: AccessLog::start()?,
+        })
+    }
+
+    pub fn table(&self) -> Arc<Table> {
+        self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Changes entries; with `full`, all others are removed. Returns the errors of those that it has left out.
+    pub fn apply(&self, full: bool, set: HashMap<String, String>, remove: &[String]) -> Vec<String> {
+        let mut entries = lock(&self.entries);
+        if full {
+            entries.retain(|key, _| set.contains_key(key));
+        }
+        for key in remove {
+            entries.remove(key);
+        }
+        let mut errors = Vec::new();
+        for (key, json) in set {
+            if entries.get(&key).is_some_and(|(_, known)| *known == json) {
+                continue;
+            }
+            match serde_json::from_str(&json) {
+                Ok(entry) => drop(entries.insert(key, (entry, json))),
+                Err(error) => {
+                    entries.remove(&key);
+                    errors.push(format!("{key}: {error}"));
+                }
+            }
+        }
+        let before = self.table();
+        let table = Arc::new(Table::new(&entries, &before));
+        *self.table.write().unwrap_or_else(PoisonError::into_inner) = table.clone();
+        let mut withdrawn = lock(&self.withdrawn);
+        withdrawn.retain(|upstream| upstream.strong_count() > 0);
+        for (place, upstream) in &before.upstreams {
+            if !table.upstreams.contains_key(place) {
+                upstream.withdraw();
+                withdrawn.push(Arc::downgrade(upstream));
+            }
+        }
+        self.changed.notify_waiters();
+        errors
+    }
+
+    /// The JSON of all entries, by key.
+    pub fn dump(&self) -> Value {
+        let entries = lock(&self.entries);
+        entries
+            .iter()
+            .map(|(key, (_, json))| (key.clone(), json.as_str()))
+            .collect()
+    }
+
+    /// Waits until a task that was removed from the entries has no requests, or for `patience`.
+    pub async fn drain(&self, task: &str, patience: Duration) {
+        let is_busy = || {
+            let withdrawn = lock(&self.withdrawn);
+            withdrawn
+                .iter()
+                .filter_map(Weak::upgrade)
+                .any(|upstream| upstream.has_requests_of(task))
+        };
+        let end = Instant::now() + patience;
+        while is_busy() && Instant::now() < end {
+            sleep(DRAIN_CHECK).await;
+        }
+    }
+
+    /// Waits until `find` finds something in the table, at most until `end`.
+    pub async fn wait_for<T>(&self, end: Instant, find: impl Fn(&Table) -> Option<T>) -> Option<T> {
+        loop {
+            let changed = self.changed.notified();
+            if let Some(found) = find(&self.table()) {
+                return Some(found);
+            }
+            timeout_at(end, changed).await.ok()?;
+        }
+    }
+
+    pub fn retire(&self) {
+        lock(&self.sockets).listeners.clear();
+        self.retired.send_replace(true);
+    }
+}

@@ -1,0 +1,294 @@
+//! What happens to a request: its route is found, the route's rules are applied, and it is forwarded.
+
+use crate::access_log::Line;
+use crate::answers::{self, Answer};
+use crate::auth::Verdict;
+use crate::balancer::Wish;
+use crate::body::Upload;
+use crate::config::Https;
+use crate::connections::{Connection, Exchange};
+use crate::forward::{Forwarding, forward};
+use crate::headers::{self, Origin};
+use crate::paths::{self, Found};
+use crate::proxy::Proxy;
+use crate::sockets::Role;
+use crate::table::{Route, Table};
+use hyper::body::{Body, Incoming};
+use hyper::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::http::request::Parts;
+use hyper::upgrade::OnUpgrade;
+use hyper::{Method, Request, StatusCode, Uri, Version};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+const CHALLENGES: &str = "/.well-known/acme-challenge/";
+/// How long another proxy's request waits for this one to learn of its route.
+const ROUTE_WAIT: Duration = Duration::from_secs(5);
+const MAX_FIELDS: usize = 100;
+
+pub async fn answer(
+    proxy: &'static Proxy,
+    connection: Arc<Connection>,
+    request: Request<Incoming>,
+) -> Result<Answer, Infallible> {
+    let is_http2 = request.version() == Version::HTTP_2;
+    let is_peer = connection.role == Role::Peers;
+    let mut exchange = Exchange::begin(connection);
+    let mut answer = match is_peer {
+        true => Box::pin(from_peer(proxy, &exchange, request)).await,
+        false => from_client(proxy, &mut exchange, request).await,
+    };
+    if *proxy.retired.borrow() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+        if !is_http2 {
+            answer = answers::with(answer, CONNECTION, "close");
+        } else if is_peer {
+            answer = answers::with(answer, headers::RETIRED, "true");
+        }
+    }
+    answer.body_mut().exchange = Some(exchange);
+    Ok(answer)
+}
+
+/// The proxy that the client has asked has applied the rules, and counts the request.
+async fn from_peer(proxy: &'static Proxy, exchange: &Exchange, request: Request<Incoming>) -> Answer {
+    let (mut head, body) = request.into_parts();
+    let arrived = Instant::now();
+    let fields = headers::take_peer_fields(&mut head.headers).zip(headers::authority(&head));
+    let Some(((id, task, hops), authority)) = fields else {
+        return answers::bad_request("The request names no route.\n");
+    };
+    let find = |table: &Table| table.routes.get(id.to_str().ok()?).cloned();
+    let Some(route) = proxy.wait_for(arrived + ROUTE_WAIT, find).await else {
+        return answers::no_task();
+    };
+    let mut forwarding = prepare(&route, exchange, head, body, Wish::new(Some(task), hops, arrived));
+    forwarding.request.headers_mut().insert(HOST, authority);
+    forward(proxy, &route, forwarding).await
+}
+
+async fn from_client(proxy: &'static Proxy, exchange: &mut Exchange, request: Request<Incoming>) -> Answer {
+    let (head, body) = request.into_parts();
+    let arrived = Instant::now();
+    let authority = headers::authority(&head);
+    let Some((host, authority)) = authority.as_ref().and_then(headers::host_name).zip(authority) else {
+        return answers::bad_request("The request needs exactly one valid host.\n");
+    };
+    let (found, origin) = {
+        let (table, connection) = (proxy.table(), &exchange.connection);
+        let origin = Origin::of(
+            &head.headers,
+            connection,
+            connection.role == Role::Https,
+            &table.trusted_proxies,
+        );
+        (find_route(&table, &head, &host), origin)
+    };
+    let (method, uri) = (head.method.clone(), head.uri.clone());
+    let (answer, route) = match found {
+        Err(answer) => (*answer, None),
+        Ok(route) => {
+            let refusal = match check(&route, exchange, &head, &body, &host, &origin) {
+                None if route.config.basic_auth => Box::pin(authenticate(proxy, &route, &head)).await,
+                refusal => refusal,
+            };
+            let answer = match refusal.or_else(|| redirect(&route, &uri)) {
+                Some(answer) => answer,
+                None => {
+                    let wish = Wish::new(None, 0, arrived);
+                    let mut forwarding = prepare(&route, exchange, head, body, wish);
+                    origin.write(forwarding.request.headers_mut(), &exchange.connection, authority);
+                    strip_path(&route, &mut forwarding.request);
+                    forward(proxy, &route, forwarding).await
+                }
+            };
+            (answer, Some(route))
+        }
+    };
+    let took = arrived.elapsed();
+    if let Some(route) = &route {
+        route.state.metrics.count(answer.status(), took);
+    }
+    if route.as_ref().is_none_or(|route| route.config.log) {
+        proxy.access_log.add(&Line {
+            client: origin.client,
+            method: method.as_str(),
+            host: &host,
+            path: uri.path(),
+            status: answer.status().as_u16(),
+            took,
+            route: route
+                .as_ref()
+                .and_then(|route| route.id.to_str().ok())
+                .unwrap_or_default(),
+        });
+    }
+    answer
+}
+
+fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box<Answer>> {
+    let path = head.uri.path();
+    let refuse = |status, text: &'static str| Err(Box::new(answers::text(status, text)));
+    if head.method == Method::CONNECT || !path.starts_with('/') {
+        return refuse(StatusCode::BAD_REQUEST, "The request needs a path.\n");
+    }
+    if !headers::has_plain_framing(&head.headers) {
+        let answer = answers::bad_request("The length of the request's body is not clear.\n");
+        return Err(Box::new(answers::with(answer, CONNECTION, "close")));
+    }
+    if head.headers.keys_len() > MAX_FIELDS {
+        return refuse(
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            "The request has too many fields.\n",
+        );
+    }
+    if let Some(answer) = path
+        .strip_prefix(CHALLENGES)
+        .and_then(|token| table.challenges.get(token))
+    {
+        return Err(Box::new(answers::text(StatusCode::OK, answer.clone())));
+    }
+    let routes = table.routes_of(host);
+    let prefixes = routes.iter().map(|route| {
+        let config = &route.config;
+        (
+            config.path.as_str(),
+            config.basic_auth || !config.allow.is_empty(),
+        )
+    });
+    match paths::find(prefixes, path) {
+        Found::Route(index) => Ok(routes[index].clone()),
+        Found::None => refuse(StatusCode::NOT_FOUND, "No site has this host and path.\n"),
+        Found::Ambiguous => refuse(StatusCode::BAD_REQUEST, "The path can be read in several ways.\n"),
+    }
+}
+
+/// The answer for a request that the route does not let through.
+fn check(
+    route: &Route,
+    exchange: &mut Exchange,
+    head: &Parts,
+    body: &Incoming,
+    host: &str,
+    origin: &Origin,
+) -> Option<Answer> {
+    let config = &route.config;
+    if !config.allow.is_empty() && !config.allow.contains(origin.client) {
+        return Some(answers::text(
+            StatusCode::FORBIDDEN,
+            "Your address may not use this site.\n",
+        ));
+    }
+    if config.https == Https::Redirect && !origin.is_secure {
+        let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+        return Some(answers::redirect(format!("https://{host}{path}")));
+    }
+    if config.https == Https::Off && exchange.connection.role == Role::Https {
+        return Some(answers::text(
+            StatusCode::MISDIRECTED_REQUEST,
+            "This site has no HTTPS.\n",
+        ));
+    }
+    if let Some(wait) = route
+        .state
+        .rate
+        .delay(origin.client, config.rate_requests, config.rate_seconds)
+    {
+        let mut answer = answers::text(
+            StatusCode::TOO_MANY_REQUESTS,
+            "You have sent too many requests.\n",
+        );
+        answer
+            .headers_mut()
+            .insert(RETRY_AFTER, (wait.as_secs() + 1).into());
+        return Some(answer);
+    }
+    if config.max_body != 0 && body.size_hint().lower() > config.max_body {
+        return Some(answers::too_large());
+    }
+    let busy = || {
+        answers::text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "This site has too many requests.\n",
+        )
+    };
+    (!exchange.enter(&route.state)).then(busy)
+}
+
+async fn authenticate(proxy: &'static Proxy, route: &Route, head: &Parts) -> Option<Answer> {
+    match proxy.passwords.check(&route.config.users, &head.headers).await {
+        Verdict::Right => None,
+        Verdict::Wrong => {
+            let answer = answers::text(
+                StatusCode::UNAUTHORIZED,
+                "This site needs a user and a password.\n",
+            );
+            Some(answers::with(
+                answer,
+                WWW_AUTHENTICATE,
+                "Basic realm=\"site\", charset=\"UTF-8\"",
+            ))
+        }
+        Verdict::Busy => Some(answers::text(
+            StatusCode::TOO_MANY_REQUESTS,
+            "Too many passwords are being tried.\n",
+        )),
+    }
+}
+
+fn redirect(route: &Route, uri: &Uri) -> Option<Answer> {
+    let target = Some(&route.config.redirect).filter(|target| !target.is_empty())?;
+    Some(answers::redirect(format!(
+        "{target}{}",
+        path_for_task(route, uri)
+    )))
+}
+
+/// The path and the query, without the route's path if it is stripped.
+fn path_for_task(route: &Route, uri: &Uri) -> String {
+    let rest = paths::rest(&route.config.path, uri.path()).filter(|_| route.config.strip_path);
+    let path = Some(rest.unwrap_or(uri.path()))
+        .filter(|path| !path.is_empty())
+        .unwrap_or("/");
+    uri.query()
+        .map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"))
+}
+
+fn strip_path(route: &Route, request: &mut Request<Upload>) {
+    if !route.config.strip_path || route.config.path == "/" {
+        return;
+    }
+    let uri = Uri::builder()
+        .path_and_query(path_for_task(route, request.uri()))
+        .build();
+    if let (Ok(uri), Ok(prefix)) = (uri, HeaderValue::from_str(&route.config.path)) {
+        *request.uri_mut() = uri;
+        request.headers_mut().insert(headers::PREFIX, prefix);
+    }
+}
+
+fn prepare(route: &Route, exchange: &Exchange, mut head: Parts, body: Incoming, wish: Wish) -> Forwarding {
+    let kind = head
+        .headers
+        .get(CONTENT_TYPE)
+        .and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
+    let is_grpc = head.version == Version::HTTP_2 && kind.is_some_and(|rest| !rest.starts_with(b"-web"));
+    let upgrade = head.extensions.remove::<OnUpgrade>();
+    let asks_upgrade = headers::prepare_request(&mut head.headers, head.version == Version::HTTP_11);
+    if head.uri.authority().is_some() {
+        head.uri = head
+            .uri
+            .path_and_query()
+            .cloned()
+            .map(Uri::from)
+            .unwrap_or_default();
+    }
+    let upgrade = upgrade.filter(|_| asks_upgrade);
+    Forwarding {
+        request: Request::from_parts(head, Upload::new(body, route.config.max_body, is_grpc)),
+        wish,
+        http2: is_grpc || (route.config.h2c && !asks_upgrade),
+        upgrade: upgrade.map(|upgrade| (upgrade, exchange.connection.clone())),
+    }
+}

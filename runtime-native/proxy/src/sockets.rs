@@ -1,0 +1,129 @@
+//! The listening sockets, and how they pass from one process to its successor.
+
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
+    SendFlags, recvmsg, sendmsg,
+};
+use serde::Serialize;
+use socket2::{Domain, Socket, Type};
+use std::io::{self, IoSlice, IoSliceMut, Write};
+use std::mem::MaybeUninit;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+/// The only byte that a successor sends on the control socket.
+pub const HANDOVER: u8 = b'S';
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(10);
+const BACKLOG: i32 = 4096;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Http,
+    Https,
+    /// For the proxies of the other nodes.
+    Peers,
+}
+
+#[derive(Clone, Serialize)]
+pub struct Port {
+    port: u16,
+    /// Why it is not open; empty if it is.
+    error: String,
+}
+
+pub struct Sockets {
+    pub listeners: Vec<(Role, TcpListener)>,
+    pub ports: Vec<Port>,
+}
+
+impl Sockets {
+    /// Takes the predecessor's sockets, and opens the others. A port that another program has is left to it.
+    pub fn open(wanted: &[(Role, u16)], predecessor: Option<&Path>) -> Self {
+        let mut inherited = predecessor
+            .map_or(Ok(Vec::new()), receive)
+            .unwrap_or_else(|error| {
+                eprintln!("creel-proxy: the running proxy has not handed over its sockets: {error}");
+                Vec::new()
+            });
+        let (mut listeners, mut ports) = (Vec::new(), Vec::new());
+        for &(role, port) in wanted {
+            let has_port = |listener: &TcpListener| listener.local_addr().is_ok_and(|own| own.port() == port);
+            let opened = match inherited.iter().position(has_port) {
+                Some(index) => Ok(inherited.swap_remove(index)),
+                None => listen(port),
+            };
+            let error = opened.as_ref().err().map(ToString::to_string).unwrap_or_default();
+            ports.push(Port { port, error });
+            listeners.extend(opened.map(|listener| (role, listener)));
+        }
+        Self { listeners, ports }
+    }
+
+    /// Sends all sockets to a successor. Both processes accept connections until this one is retired.
+    pub fn send(&self, successor: impl AsFd) -> io::Result<()> {
+        let files: Vec<_> = self.listeners.iter().map(|(_, socket)| socket.as_fd()).collect();
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        control.push(SendAncillaryMessage::ScmRights(&files));
+        sendmsg(
+            successor,
+            &[IoSlice::new(&[HANDOVER])],
+            &mut control,
+            SendFlags::NOSIGNAL,
+        )?;
+        Ok(())
+    }
+}
+
+fn receive(predecessor: &Path) -> io::Result<Vec<TcpListener>> {
+    let mut stream = UnixStream::connect(predecessor)?;
+    stream.set_read_timeout(Some(HANDOVER_TIMEOUT))?;
+    stream.write_all(&[HANDOVER])?;
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    recvmsg(
+        &stream,
+        &mut [IoSliceMut::new(&mut [0])],
+        &mut control,
+        RecvFlags::CMSG_CLOEXEC,
+    )?;
+    let mut listeners = Vec::new();
+    for message in control.drain() {
+        if let RecvAncillaryMessage::ScmRights(files) = message {
+            listeners.extend(files.map(TcpListener::from));
+        }
+    }
+    Ok(listeners)
+}
+
+/// Listens on all addresses of both versions of IP, or of IPv4 if the kernel has no other.
+fn listen(port: u16) -> io::Result<TcpListener> {
+    let (socket, address) = match Socket::new(Domain::IPV6, Type::STREAM, None) {
+        Ok(socket) => {
+            socket.set_only_v6(false)?;
+            (socket, SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))
+        }
+        Err(_) => (
+            Socket::new(Domain::IPV4, Type::STREAM, None)?,
+            SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
+        ),
+    };
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    tune(&socket)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
+
+/// Finds peers that are gone. Accepted sockets inherit these options.
+pub fn tune(socket: &Socket) -> io::Result<()> {
+    let keepalive = socket2::TcpKeepalive::new()
+        .with_time(Duration::from_secs(30))
+        .with_interval(Duration::from_secs(10));
+    socket.set_tcp_nodelay(true)?;
+    socket.set_tcp_keepalive(&keepalive.with_retries(3))
+}

@@ -1,0 +1,176 @@
+//! The entries, arranged for requests. A change makes a new table, which shares connections and counters with the one before.
+
+use crate::balancer::Balancer;
+use crate::clients::RateLimiter;
+use crate::config::{self, Entries, Entry, Shared, Subnets};
+use crate::metrics::Metrics;
+use crate::peer_tls::{self, PeerIdentity};
+use crate::tls::Certificate;
+use crate::upstream::{Place, Upstream};
+use hyper::header::HeaderValue;
+use std::collections::{HashMap, HashSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+
+#[derive(Default)]
+pub struct Table {
+    /// The routes of each host, the longest path first.
+    hosts: HashMap<String, Vec<Arc<Route>>>,
+    pub routes: HashMap<String, Arc<Route>>,
+    certificates: HashMap<String, Arc<Certificate>>,
+    pub challenges: HashMap<String, String>,
+    pub trusted_proxies: Subnets,
+    pub upstreams: HashMap<Place, Arc<Upstream>>,
+    pub identity: Option<Arc<PeerIdentity>>,
+    /// The public keys of the cluster's proxies.
+    pub peer_keys: HashSet<Vec<u8>>,
+}
+
+pub struct Route {
+    /// Host and path.
+    pub id: HeaderValue,
+    pub config: Arc<config::Route>,
+    pub targets: Vec<Target>,
+    /// Whether the service is to have tasks, so that a request may wait for one.
+    pub awaited: bool,
+    pub state: Arc<RouteState>,
+}
+
+/// What a route keeps through changes.
+#[derive(Default)]
+pub struct RouteState {
+    pub metrics: Metrics,
+    pub rate: RateLimiter,
+    pub balancer: Balancer,
+    /// Requests that have not ended.
+    pub requests: AtomicUsize,
+}
+
+/// A task, and the way to it.
+pub struct Target {
+    pub task: HeaderValue,
+    pub upstream: Arc<Upstream>,
+}
+
+/// The entries that routes refer to, by their ids.
+#[derive(Default)]
+struct Parts<'a> {
+    node_id: &'a str,
+    backends: HashMap<&'a str, &'a config::Backends>,
+    tasks: HashMap<&'a str, &'a config::Task>,
+    peers: HashMap<&'a str, Place>,
+}
+
+impl Table {
+    pub fn new(entries: &Entries, before: &Table) -> Self {
+        let mut table = Self::default();
+        let mut parts = Parts::default();
+        let mut routes = Vec::new();
+        for (entry, _) in entries.values() {
+            match entry {
+                Entry::Settings(settings) => table.trusted_proxies = settings.trusted_proxies.clone(),
+                Entry::Route(Shared(route)) => routes.push(route),
+                Entry::Backends(backends) => drop(parts.backends.insert(&backends.service_id, backends)),
+                Entry::Certificate(Shared(it)) => {
+                    drop(table.certificates.insert(it.host.clone(), it.clone()))
+                }
+                Entry::Challenge(it) => drop(table.challenges.insert(it.token.clone(), it.answer.clone())),
+                Entry::Task(task) => drop(parts.tasks.insert(&task.id, task)),
+                Entry::Peer(peer) => {
+                    let Some(key) = peer_tls::public_key(&peer.key) else {
+                        continue;
+                    };
+                    table.peer_keys.insert(key.clone());
+                    let Ok(address) = peer.addr.parse() else { continue };
+                    let id = peer.node_id.clone();
+                    parts
+                        .peers
+                        .insert(&peer.node_id, Place::Node { id, address, key });
+                }
+                Entry::Identity(identity) => {
+                    parts.node_id = &identity.node_id;
+                    let known = before.identity.clone().filter(|known| known.pem == identity.key);
+                    table.identity = known.or_else(|| PeerIdentity::new(&identity.key).map(Arc::new));
+                }
+            }
+        }
+        for route in routes {
+            table.add(route, &parts, before);
+        }
+        for routes in table.hosts.values_mut() {
+            routes.sort_by_key(|route| std::cmp::Reverse(route.config.path.len()));
+        }
+        table
+    }
+
+    fn add(&mut self, config: &Arc<config::Route>, parts: &Parts, before: &Table) {
+        let name = format!("{}{}", config.host, config.path);
+        let Ok(id) = HeaderValue::from_str(&name) else {
+            return;
+        };
+        let backends = parts.backends.get(config.service_id.as_str());
+        let mut targets = Vec::new();
+        for backend in backends.iter().flat_map(|backends| &backends.tasks) {
+            let place = parts.place_of(backend, config.port);
+            let (Some(place), Ok(task)) = (place, HeaderValue::from_str(&backend.id)) else {
+                continue;
+            };
+            let known = before.upstreams.get(&place).cloned();
+            let upstream = self.upstreams.entry(place);
+            let upstream =
+                upstream.or_insert_with_key(|place| known.unwrap_or_else(|| Upstream::new(place.clone())));
+            let upstream = upstream.clone();
+            targets.push(Target { task, upstream });
+        }
+        let old = before.routes.get(&name);
+        let state = old.map(|old| old.state.clone()).unwrap_or_default();
+        if old.is_some_and(|old| {
+            !old.targets
+                .iter()
+                .map(|t| &t.task)
+                .eq(targets.iter().map(|t| &t.task))
+        }) {
+            state.balancer.end_shortage();
+        }
+        let route = Arc::new(Route {
+            id,
+            config: config.clone(),
+            targets,
+            awaited: backends.is_some_and(|backends| backends.awaited),
+            state,
+        });
+        self.hosts
+            .entry(config.host.clone())
+            .or_default()
+            .push(route.clone());
+        self.routes.insert(name, route);
+    }
+
+    /// The routes of the host, or else of its wildcard.
+    pub fn routes_of(&self, host: &str) -> &[Arc<Route>] {
+        let wildcard = || self.hosts.get(&format!("*.{}", host.split_once('.')?.1));
+        self.hosts.get(host).or_else(wildcard).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn certificate(&self, host: &str) -> Option<Arc<Certificate>> {
+        self.certificates
+            .get(&self.routes_of(host).first()?.config.host)
+            .cloned()
+    }
+}
+
+impl Parts<'_> {
+    fn place_of(&self, backend: &config::Backend, port: u16) -> Option<Place> {
+        if backend.node_id != self.node_id {
+            return self.peers.get(backend.node_id.as_str()).cloned();
+        }
+        let task = self.tasks.get(backend.id.as_str())?;
+        let port = [port, task.port].into_iter().find(|port| *port != 0)?;
+        Some(Place::Task {
+            id: task.id.clone(),
+            address: SocketAddr::new(task.address, port),
+            pid: task.pid,
+        })
+    }
+}

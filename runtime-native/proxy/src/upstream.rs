@@ -1,0 +1,278 @@
+//! Connections to a task on this node, or to the proxy of another node.
+
+use crate::body::Upload;
+use crate::proxy::Proxy;
+use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, SHARED_WINDOW, STREAM_WINDOW};
+use crate::{lock, peer_tls, sockets};
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use serde_json::{Value, json};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Leaves time for one lost packet.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(2500);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Unused connections are closed after one to two of these.
+const IDLE: Duration = Duration::from_secs(15);
+/// A task may close an unused connection at any moment, and some do after two seconds. So a request that cannot be repeated takes
+/// none that is older than this.
+const FRESH: Duration = Duration::from_secs(1);
+const MAX_IDLE: usize = 512;
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Place {
+    Task {
+        id: String,
+        address: SocketAddr,
+        pid: i32,
+    },
+    Node {
+        id: String,
+        address: SocketAddr,
+        key: Vec<u8>,
+    },
+}
+
+pub enum Sender {
+    Http1(http1::SendRequest<Upload>),
+    Http2(http2::SendRequest<Upload>),
+}
+
+pub struct Upstream {
+    place: Place,
+    requests: AtomicUsize,
+    withdrawn: AtomicBool,
+    is_down: AtomicBool,
+    error: Mutex<String>,
+    pool: Mutex<Pool>,
+    /// When a node was last asked whether it is there, and whether it was lost.
+    checked: tokio::sync::Mutex<Option<(Instant, bool)>>,
+}
+
+/// Unused connections, each with the time of its last use.
+#[derive(Default)]
+struct Pool {
+    http1: Vec<(http1::SendRequest<Upload>, Instant)>,
+    http2: Option<(http2::SendRequest<Upload>, Instant)>,
+    is_pruned: bool,
+}
+
+/// A request's claim to an upstream: its task is not stopped while this exists.
+pub struct Lease(pub Arc<Upstream>);
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.0.requests.fetch_sub(1, SeqCst);
+    }
+}
+
+impl Upstream {
+    pub fn new(place: Place) -> Arc<Self> {
+        Arc::new(Self {
+            place,
+            requests: AtomicUsize::new(0),
+            withdrawn: AtomicBool::new(false),
+            is_down: AtomicBool::new(false),
+            error: Mutex::default(),
+            pool: Mutex::default(),
+            checked: tokio::sync::Mutex::default(),
+        })
+    }
+
+    pub fn is_local(&self) -> bool {
+        matches!(self.place, Place::Task { .. })
+    }
+
+    pub fn is_usable(&self) -> bool {
+        !self.is_down.load(SeqCst) && !self.withdrawn.load(SeqCst)
+    }
+
+    /// Counts first and looks then, so that a drain either waits for the request or keeps it away.
+    pub fn lease(self: &Arc<Self>) -> Option<Lease> {
+        self.requests.fetch_add(1, SeqCst);
+        let lease = Lease(self.clone());
+        (!self.withdrawn.load(SeqCst)).then_some(lease)
+    }
+
+    pub fn withdraw(&self) {
+        self.withdrawn.store(true, SeqCst);
+        *lock(&self.pool) = Pool::default();
+    }
+
+    pub fn has_requests_of(&self, task: &str) -> bool {
+        matches!(&self.place, Place::Task { id, .. } if id == task) && self.requests.load(SeqCst) > 0
+    }
+
+    /// Why it gets no requests, for creeld.
+    pub fn failure(&self) -> Option<Value> {
+        let (Place::Task { id, address, .. } | Place::Node { id, address, .. }) = &self.place;
+        let report =
+            || json!({ "id": id, "isTask": self.is_local(), "addr": address, "error": *lock(&self.error) });
+        self.is_down.load(SeqCst).then(report)
+    }
+
+    /// An open connection that can take a request.
+    pub fn reuse(&self, http2: bool, is_repeatable: bool) -> Option<Sender> {
+        let mut pool = lock(&self.pool);
+        if http2 {
+            let (sender, used) = pool.http2.as_mut().filter(|(sender, _)| !sender.is_closed())?;
+            *used = Instant::now();
+            return Some(Sender::Http2(sender.clone()));
+        }
+        let is_safe = |used: Instant| is_repeatable || !self.is_local() || used.elapsed() < FRESH;
+        let index = pool
+            .http1
+            .iter()
+            .rposition(|(sender, used)| sender.is_ready() && is_safe(*used))?;
+        Some(Sender::Http1(pool.http1.remove(index).0))
+    }
+
+    /// Keeps a connection for further requests.
+    pub fn keep(self: &Arc<Self>, sender: Sender) {
+        let mut pool = lock(&self.pool);
+        match sender {
+            _ if self.withdrawn.load(SeqCst) => return,
+            Sender::Http1(sender) if sender.is_closed() => return,
+            Sender::Http1(sender) => pool.http1.push((sender, Instant::now())),
+            Sender::Http2(sender) => pool.http2 = Some((sender, Instant::now())),
+        }
+        if pool.http1.len() > MAX_IDLE {
+            pool.http1.remove(0);
+        }
+        if !std::mem::replace(&mut pool.is_pruned, true) {
+            tokio::spawn(prune(Arc::downgrade(self)));
+        }
+    }
+
+    /// The next request by HTTP/2 opens a new connection.
+    pub fn forget_http2(&self) {
+        lock(&self.pool).http2 = None;
+    }
+
+    /// Opens a connection. If that fails, the upstream gets no requests until it works again.
+    pub async fn connect(self: &Arc<Self>, proxy: &'static Proxy, http2: bool) -> Option<Sender> {
+        let opened = self.open(proxy, http2).await;
+        if let Ok(Sender::Http2(sender)) = &opened {
+            self.keep(Sender::Http2(sender.clone()));
+        }
+        opened.map_err(|error| self.mark_down(proxy, &error)).ok()
+    }
+
+    async fn open(&self, proxy: &Proxy, http2: bool) -> io::Result<Sender> {
+        let stream = self.dial().await?;
+        match &self.place {
+            Place::Task { .. } => handshake(stream, http2).await,
+            Place::Node { key, .. } => {
+                let secured = timeout(HANDSHAKE_TIMEOUT, peer_tls::connect(proxy, stream, key, http2));
+                handshake(secured.await??, http2).await
+            }
+        }
+    }
+
+    async fn dial(&self) -> io::Result<TcpStream> {
+        let (Place::Task { address, .. } | Place::Node { address, .. }) = self.place;
+        // Another container may have the address by now, and creeld may not be there to say so.
+        if matches!(self.place, Place::Task { pid, .. } if has_ended(pid)) {
+            return Err(io::Error::other("the task has ended"));
+        }
+        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+        let stream = stream.map_err(|_| io::Error::other("no answer"))??;
+        sockets::tune(&socket2::SockRef::from(&stream))?;
+        Ok(stream)
+    }
+
+    /// Whether the node has stopped answering, which its open connections would not tell for minutes.
+    pub async fn is_lost(self: &Arc<Self>, proxy: &'static Proxy) -> bool {
+        if self.is_local() {
+            return false;
+        }
+        let mut checked = self.checked.lock().await;
+        if let Some((_, is_lost)) = checked.filter(|(at, _)| at.elapsed() < FRESH) {
+            return is_lost;
+        }
+        // A proxy that refuses is retired, and still serves its connections.
+        let error = self
+            .dial()
+            .await
+            .err()
+            .filter(|error| error.kind() != io::ErrorKind::ConnectionRefused);
+        *checked = Some((Instant::now(), error.is_some()));
+        error.map(|error| self.mark_down(proxy, &error)).is_some()
+    }
+
+    fn mark_down(self: &Arc<Self>, proxy: &'static Proxy, error: &io::Error) {
+        *lock(&self.error) = error.to_string();
+        if !self.is_down.swap(true, SeqCst) {
+            lock(&self.pool).http1.clear();
+            self.forget_http2();
+            tokio::spawn(await_return(proxy, self.clone()));
+        }
+    }
+}
+
+async fn await_return(proxy: &'static Proxy, upstream: Arc<Upstream>) {
+    let mut pause = Duration::from_millis(25);
+    while !upstream.withdrawn.load(SeqCst) {
+        sleep(pause).await;
+        if upstream.open(proxy, false).await.is_ok() {
+            upstream.is_down.store(false, SeqCst);
+            return proxy.changed.notify_waiters();
+        }
+        pause = (pause * 3 / 2).min(Duration::from_secs(1));
+    }
+}
+
+async fn prune(upstream: Weak<Upstream>) {
+    loop {
+        sleep(IDLE).await;
+        let Some(upstream) = upstream.upgrade() else {
+            return;
+        };
+        let mut pool = lock(&upstream.pool);
+        pool.http1
+            .retain(|(sender, used)| !sender.is_closed() && used.elapsed() < IDLE);
+        pool.http2.take_if(|(_, used)| used.elapsed() >= IDLE);
+        if pool.http1.is_empty() && pool.http2.is_none() {
+            return *pool = Pool::default();
+        }
+    }
+}
+
+async fn handshake<S>(stream: S, http2: bool) -> io::Result<Sender>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let stream = TokioIo::new(stream);
+    if http2 {
+        let (sender, connection) = http2::Builder::new(TokioExecutor::new())
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(SHARED_WINDOW)
+            .max_header_list_size(MAX_HEADER_BYTES as u32)
+            .max_send_buf_size(MAX_BUFFER_BYTES)
+            .handshake(stream)
+            .await
+            .map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        return Ok(Sender::Http2(sender));
+    }
+    let (sender, connection) = http1::Builder::new()
+        .max_buf_size(MAX_BUFFER_BYTES)
+        .handshake(stream)
+        .await
+        .map_err(io::Error::other)?;
+    tokio::spawn(connection.with_upgrades());
+    Ok(Sender::Http1(sender))
+}
+
+fn has_ended(pid: i32) -> bool {
+    let pid = rustix::process::Pid::from_raw(pid.max(0));
+    pid.is_some_and(|pid| rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::SRCH))
+}
