@@ -42,6 +42,7 @@ const wanted = [
   { program: "pg_ctlcluster", packages: ["postgresql"] },
   { program: "restic", packages: ["restic"] },
   { program: "rsync", packages: ["rsync"] },
+  { program: "haproxy", packages: ["haproxy"] },
   { program: "nginx", packages: ["nginx"] },
   { program: "mmdebstrap", packages: ["mmdebstrap"] },
   { program: "qemu-system-x86_64", packages: ["qemu-system-x86"] },

@@ -9,8 +9,10 @@ import type {
   SettingsChange,
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import type { HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
 import type { Job } from "@creel/shared/api/jobs";
 import type { OverviewChanges } from "@creel/shared/api/overview";
+import type { ResponseOf } from "@creel/shared/api/routes";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
@@ -190,6 +192,7 @@ export interface ClusterBackend {
   ): AsyncIterable<ImageDistributionProgress>;
   /** Which of these paths each node that answers has, by its id. */
   findPaths(paths: string[]): Promise<Map<string, string[]>>;
+  routes(): Promise<RoutesBackend>;
   /** Why a service cannot converge without intervention; empty while it can. */
   stuck(serviceId: string): string;
   /** Managers only. */
@@ -238,6 +241,16 @@ export interface VolumeBackend {
   operations(): Promise<VolumeOperation[]>;
   operation(id: string): Promise<VolumeOperation>;
   cancel(id: string): Promise<void>;
+}
+
+/** Answers questions about HTTP routes. */
+export interface RoutesBackend {
+  /** With `check`, the nodes' proxies are asked for their errors. */
+  list(check: boolean): Promise<HttpRoute[]>;
+  why(host: string): Promise<Omit<Why, "kind">>;
+  proxies(): Promise<ProxyStatus[]>;
+  /** `host`: empty for all. */
+  log(host: string, lines: number): Promise<ResponseOf<"GET /creel/routes/log">>;
 }
 
 /** The copy of the cluster that a plan changes. */

@@ -27,6 +27,7 @@ export type {
   NodeImages,
   PlannedCluster,
   RestoreRequest,
+  RoutesBackend,
   UsersBackend,
 } from "./backend.ts";
 export type { ApiContext, NodeFacts } from "./context.ts";

@@ -13,6 +13,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   start: async () => (await import("./start/bench.ts")).start,
   scale: async () => (await import("./scale.ts")).scale,
   network: async () => (await import("./network/bench.ts")).network,
+  http: async () => (await import("./http/bench.ts")).http,
   density: async () => (await import("./density/bench.ts")).density,
   pull: async () => (await import("./pull/bench.ts")).pull,
   build: async () => (await import("./build/bench.ts")).build,

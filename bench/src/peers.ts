@@ -14,6 +14,8 @@ const PACKAGES = {
   runc: "runc",
   crun: "crun",
   haproxy: "haproxy",
+  caddy: "caddy",
+  h2load: "nghttp2-client",
   etcd: "etcd-server",
   "nats-server": "nats-server",
   ip: "iproute2",

@@ -67,6 +67,7 @@ const planning = () => import("./commands/plan/planned.ts");
 const users = () => import("./commands/user/users.ts");
 const why = () => import("./commands/why/why.ts");
 const alerts = () => import("./commands/alert/alerts.ts");
+const routes = () => import("./commands/route/routes.ts");
 const contexts = () => import("./commands/context/contexts.ts");
 const contextFiles = () => import("./commands/context/transfer.ts");
 const stacks = () => import("./commands/stack/stacks.ts");
@@ -479,6 +480,29 @@ export const groups: CommandGroup[] = [
       },
     ],
   },
+  {
+    name: "route",
+    summary: "host names and paths that lead to services",
+    commands: [
+      command(
+        "ca",
+        "print the root certificate of the cluster's CA for sites",
+        async () => (await routes()).ca,
+      ),
+      command("logs", "show the last requests to all nodes", async () => (await routes()).logs),
+      command(
+        "ls",
+        "list routes, with their tasks and certificates",
+        async () => (await routes()).ls,
+        "list",
+      ),
+      command(
+        "settings",
+        "show the settings for certificates and trusted proxies",
+        async () => (await routes()).settings,
+      ),
+    ],
+  },
   secretOrConfigGroup("secret", "confidential values for services"),
   {
     name: "service",
@@ -591,6 +615,11 @@ export const groups: CommandGroup[] = [
     commands: [
       command("endpoint", "where connections to a name or address go", async () => (await why()).endpoint),
       command("node", "why a node gets no tasks, or has lost tasks", async () => (await why()).node),
+      command(
+        "route",
+        "what a host name lacks: DNS, port 80, a certificate, tasks",
+        async () => (await why()).route,
+      ),
       command("service", "why a service is not in its desired state", async () => (await why()).service),
       command(
         "stack",

@@ -30,6 +30,7 @@ import { checkHosts, listenAll } from "./listen.ts";
 import { Metrics } from "./metrics/metrics.ts";
 import { serveMetrics } from "./metrics/server.ts";
 import { writePidfile } from "./pidfile.ts";
+import { ProxySupervisor } from "./proxy/supervisor.ts";
 import { UserPort } from "./users/port.ts";
 import { createUsers } from "./users/users.ts";
 
@@ -84,6 +85,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const fatal = new Promise<CreelError>((resolve) => {
       onFatal = resolve;
     });
+    const proxy = new ProxySupervisor(config, engine, clock, logger);
     const taskApi = new TaskApi(join(config.execRoot, "tasks.sock"));
     const auditLog = new AuditLog(join(config.dataRoot, "audit"), logger);
     cleanups.push(() => auditLog.close());
@@ -91,6 +93,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const dependencies: NodeDependencies = {
       engine,
       taskApi,
+      proxy,
       auditLog,
       onManager: (member) => userPort.follow(context, member),
       engineSupervisor,
@@ -118,6 +121,8 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     });
     await engineSupervisor.start();
     cleanups.push(() => engineSupervisor.detach());
+    proxy.start();
+    cleanups.push(() => proxy.detach());
     const volumesRecovered = recoverVolumes({ ...volumeFolders(config), engine, clock, logger });
     const events = new EventHub(engine, cluster, clock, logger);
     cleanups.push(() => events.close());

@@ -4,6 +4,7 @@ import { CreelError, sleep, systemClock } from "@creel/shared";
 import { connectEngine } from "@creel/worker";
 import type { DaemonConfig } from "./config.ts";
 import { livePid, runningDaemon } from "./pidfile.ts";
+import { killProxies } from "./proxy/supervisor.ts";
 
 /** A container may have a grace period of any length. The service manager limits the time of a shutdown. */
 const TIMEOUT_MS = 24 * 3_600_000;
@@ -11,15 +12,17 @@ const TIMEOUT_MS = 24 * 3_600_000;
 const END_TIMEOUT_MS = 20_000;
 
 /**
- * Ends all containers, each with its stop signal and grace period, and then creel-engine: before a shutdown of the machine.
+ * Ends the proxy, all containers, each with its stop signal and grace period, and then creel-engine: before a shutdown of the machine.
  * The next start of creeld starts those again whose restart policy says so.
  */
-export async function stopContainers({ engineSocket, execRoot, pidfile }: DaemonConfig): Promise<void> {
+export async function stopContainers(config: DaemonConfig): Promise<void> {
+  const { engineSocket, execRoot, pidfile } = config;
   const pid = runningDaemon(pidfile);
   if (pid !== undefined)
     throw new CreelError("conflict", {
       message: `creeld is running (PID ${pid}) and would start containers again: stop it first`,
     });
+  killProxies(config);
   if (!existsSync(engineSocket)) return;
   const client = connectEngine(engineSocket);
   try {

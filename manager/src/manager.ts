@@ -26,6 +26,7 @@ import { Orchestrator } from "./orchestrator.ts";
 import { ChangePlan } from "./plan/plan.ts";
 import { Replica } from "./replica/replica.ts";
 import { withTimeout } from "./replica/with-timeout.ts";
+import { RouteQueries } from "./routes/queries.ts";
 import { dependenciesOf } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";
 import { newMember, readMember } from "./startup/raft-member.ts";
@@ -227,6 +228,13 @@ export class Manager {
   /** Explains the state of a service, task or node. */
   async why(kind: Why["kind"], id: string): Promise<Why> {
     return why(await this.#replica.linearizableView(), kind, id, this.#options.clock.now());
+  }
+
+  /** Answers questions about HTTP routes. */
+  async routes(): Promise<RouteQueries> {
+    const { identity, clock } = this.#options;
+    const { web } = dependenciesOf(this.#options);
+    return new RouteQueries(await this.#replica.linearizableView(), { identity, web, clock });
   }
 
   /** Why a service cannot reach its desired state without intervention; empty while it can. */

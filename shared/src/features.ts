@@ -6,7 +6,9 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "./gen/creel/cluster/v1/objects.ts";
+
 import { hostnameOf } from "./node-name.ts";
+import { routeLabels } from "./route-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
@@ -72,6 +74,7 @@ const FEATURES: readonly Feature[] = [
     level: 1,
     service: ({ task }) => task?.reservations?.named.length,
   },
+  { what: "a route", level: 2, everywhere: true, service: (spec) => Object.keys(routeLabels(spec)).length },
   { what: "apparmor=unconfined", level: 1, service: ({ task }) => task?.container?.apparmorDisabled },
 ];
 

@@ -38,6 +38,8 @@ export interface Plan {
   index: number;
   at: Millis;
   services: PlannedService[];
+  /** The HTTP routes that change. */
+  routes: { id: string; change: "create" | "update" | "remove"; serviceName: string }[];
   /** The host names of the nodes in the plan, by id. */
   nodeNames: Record<string, string>;
   /** Whether the change leaves no further task without a node. */

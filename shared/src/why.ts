@@ -29,6 +29,10 @@ export type WhyCode =
   | "resources"
   | "avoided"
   | "port-taken"
+  | "route"
+  | "no-task"
+  | "dns"
+  | "certificate"
   | "loop-failed"
   | "not-encrypted";
 

@@ -1,10 +1,14 @@
 import type { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Attachments } from "./attachments/attachments.ts";
+import type { HttpProxy } from "./dependencies.ts";
 import type { Reporter } from "./reporter/reporter.ts";
 import type { Networks } from "./tasks/networks.ts";
 import type { SecretsAndConfigs } from "./tasks/secrets-and-configs.ts";
 import type { Tasks } from "./tasks/tasks.ts";
+
+export const NO_ROUTES: RoutingUpdate = { full: true, set: {}, remove: [] };
 
 /** The parts of a worker that assignments change. */
 export interface AssignmentTargets {
@@ -13,6 +17,7 @@ export interface AssignmentTargets {
   secretsAndConfigs: SecretsAndConfigs;
   tasks: Tasks;
   reporter: Reporter;
+  proxy?: HttpProxy | undefined;
 }
 
 /**
@@ -20,9 +25,11 @@ export interface AssignmentTargets {
  * first: a new network cannot be created while a removed one, kept by its tasks, has its name or VXLAN identifier.
  */
 export async function applyAssignments(
-  { networks, attachments, secretsAndConfigs, tasks, reporter }: AssignmentTargets,
+  { networks, attachments, secretsAndConfigs, tasks, reporter, proxy }: AssignmentTargets,
   assignments: Assignments,
 ): Promise<void> {
+  const routing = assignments.routing ?? (assignments.full ? NO_ROUTES : undefined);
+  if (routing) proxy?.update(routing);
   for (const [i, task] of assignments.setTasks.entries()) {
     task.spec = assignments.specs[assignments.specOf[i]!];
     if (isStopping(task)) tasks.set(task);

@@ -1,5 +1,6 @@
 import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -73,3 +74,10 @@ export interface DispatcherStream {
 
 /** Opens a stream to the manager at `addr` (host:port); rejects with `remote_unreachable` if it cannot connect. */
 export type DispatcherConnector = (addr: string) => Promise<DispatcherStream>;
+
+/** The node's HTTP proxy. */
+export interface HttpProxy {
+  update(update: RoutingUpdate): void;
+  /** Sends the task no more requests. Resolves when those that it has have ended, or after `ms`; never rejects. */
+  drain(taskId: string, ms: number): Promise<void>;
+}

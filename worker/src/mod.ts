@@ -1,6 +1,6 @@
 export { TASK_LABEL } from "@creel/shared/task-template";
 export type { AddressLease } from "./attachments/attachments.ts";
-export type { DispatcherConnector, DispatcherStream, Engine } from "./dependencies.ts";
+export type { DispatcherConnector, DispatcherStream, Engine, HttpProxy } from "./dependencies.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";
@@ -12,10 +12,12 @@ export { ClusterPeers } from "./images/peers.ts";
 export { nodeImagesService } from "./images/service.ts";
 export { TransferTracker } from "./images/transfer-tracker.ts";
 export { UsedTags } from "./images/used-tags.ts";
+
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
 export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";
+export { GATEWAY_BRIDGE } from "./tasks/spec.ts";
 export { recoverVolumes, serveVolumes } from "./volumes/service.ts";
 export { startWorker, type Worker, type WorkerOptions } from "./worker.ts";

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { applyAssignments } from "./assignments.ts";
+import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
-import type { DispatcherConnector, Engine, FileWriter } from "./dependencies.ts";
+import type { DispatcherConnector, Engine, FileWriter, HttpProxy } from "./dependencies.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";
@@ -19,6 +19,7 @@ export interface WorkerOptions {
   engine: Engine;
   /** Without it, tasks with sent files are rejected. */
   files?: FileWriter;
+  proxy?: HttpProxy;
   /** The IPv4 address at which VXLAN traffic reaches this node. */
   dataPathAddr: string;
   clock: Clock;
@@ -60,7 +61,7 @@ const DESCRIBE_MS = 5_000;
 
 /** Starts a node's agent. Containers of existing tasks are adopted. */
 export function startWorker(options: WorkerOptions): Worker {
-  const { engine, logger, clock, random, nodeId } = options;
+  const { engine, proxy, logger, clock, random, nodeId } = options;
   const stop = new AbortController();
   let description: NodeDescription | undefined;
   const reporter = new Reporter(() => session.scheduleReports());
@@ -69,6 +70,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const tasks = new Tasks({
     engine,
     files: options.files,
+    proxy,
     clock,
     logger,
     context: (task) => ({ task, nodeId, node: description! }),
@@ -86,7 +88,7 @@ export function startWorker(options: WorkerOptions): Worker {
     logger,
     send: (requests) => session.sendAttachments(requests),
   });
-  const targets = { networks, attachments, secretsAndConfigs, tasks, reporter };
+  const targets = { networks, attachments, secretsAndConfigs, tasks, reporter, proxy };
   let adopted: Promise<void> | undefined;
 
   const session = new Session({
@@ -113,7 +115,10 @@ export function startWorker(options: WorkerOptions): Worker {
       onRole: (role) => options.onRole?.(role),
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
       onOpened: () => attachments.onSessionOpened(),
-      onRemoved: () => tasks.retain(new Set()),
+      onRemoved() {
+        proxy?.update(NO_ROUTES);
+        tasks.retain(new Set());
+      },
       onRefusal: (refusal) => attachments.onRefusal(refusal),
     },
   });

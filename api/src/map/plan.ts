@@ -32,6 +32,14 @@ export function toPlan(plan: Plan): PlanResponse {
         Tasks: listed.map(task),
       };
     }),
+    Routes:
+      plan.routes.length === 0
+        ? undefined
+        : plan.routes.map(({ id, change, serviceName }) => ({
+            ID: id,
+            Change: change,
+            ServiceName: serviceName,
+          })),
     Truncated: plan.services.reduce((sum, { tasks }) => sum + tasks.length, 0) > MAX_TASKS,
     Fits: plan.fits,
     WithoutANode: {

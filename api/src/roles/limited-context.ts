@@ -10,6 +10,7 @@ import { onlyMethods, override } from "../override.ts";
 import { checkChange } from "./changes.ts";
 import { limitedEngine } from "./limited-engine.ts";
 import { limitedMonitor } from "./limited-monitor.ts";
+import { limitedRoutes } from "./limited-routes.ts";
 import { limitedVolumes } from "./limited-volumes.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
@@ -63,6 +64,7 @@ function limitedCluster(
       monitor: async () => limitedMonitor(await cluster.monitor(), () => scopeOf(cluster)),
       jobs: () => cluster.jobs(),
       volumeAdmin: async () => limitedVolumes(await cluster.volumeAdmin(), await scopeOf(cluster)),
+      routes: async () => limitedRoutes(await cluster.routes(), await scopeOf(cluster)),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       plan: (change) => cluster.plan((planned) => change(limited(planned))),

@@ -16,6 +16,7 @@ import { containerRoutes } from "./containers.ts";
 import { debugRoutes } from "./debug.ts";
 import { diskUsageRoutes } from "./disk-usage.ts";
 import { execRoutes } from "./exec.ts";
+import { httpRouteRoutes } from "./http-routes.ts";
 import { imageArchiveRoutes } from "./image-archives.ts";
 import { imageRoutes } from "./images.ts";
 import { jobRoutes } from "./jobs.ts";
@@ -66,6 +67,7 @@ export function registerRoutes(routes: RouteTable, context: ApiContext): void {
   serviceRoutes(routes, context, lookups);
   stackRoutes(routes, context, lookups);
   portForwardRoutes(routes, context);
+  httpRouteRoutes(routes, context);
   serviceLogRoutes(routes, context);
   jobRoutes(routes, context);
   taskRoutes(routes, context);

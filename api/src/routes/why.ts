@@ -26,12 +26,14 @@ export function whyRoutes(routes: RouteTable, { cluster, clock }: ApiContext): v
       const explained = await whyEndpoint(cluster, await cluster.view({ linearizable: true }), endpoint);
       return { ...explained, Now: fromMillis(clock.now()) };
     }
+    const host = text(query, "route");
+    if (host !== "") return toWhy({ ...(await (await cluster.routes()).why(host)), kind: "route" });
     const kinds = (Object.keys(finders) as Why["kind"][]).filter((kind) => text(query, kind) !== "");
     const [kind] = kinds;
     if (kind === undefined || kinds.length > 1) {
       throw new CreelError("invalid_parameter", {
         message:
-          "exactly one service, task, node or endpoint must be given, as in GET /creel/why?service=NAME",
+          "exactly one service, task, node, route or endpoint must be given, as in GET /creel/why?service=NAME",
       });
     }
     const view = await cluster.view({ linearizable: true });
@@ -55,7 +57,7 @@ function newestTask(view: ClusterView, name: string): Task | undefined {
     );
 }
 
-function toWhy(why: Why): Explanation {
+function toWhy(why: Omit<Why, "kind"> & { kind: string }): Explanation {
   return {
     Kind: why.kind,
     ID: why.id,

@@ -5,6 +5,7 @@ import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { EngineClient } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { EngineSupervisor } from "../engine-supervisor.ts";
+import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import type { NodeAddresses } from "./addresses.ts";
 import type { TaskApi } from "./task-api.ts";
 
@@ -13,6 +14,7 @@ export interface NodeDependencies {
   engine: EngineClient;
   engineSupervisor: EngineSupervisor;
   taskApi: TaskApi;
+  proxy: ProxySupervisor;
   auditLog: AuditLog;
   facts: NodeFacts;
   hostname(): string;

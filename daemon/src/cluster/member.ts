@@ -22,6 +22,7 @@ import {
   workerEngine,
 } from "@creel/worker";
 import { serveAudit } from "../audit/nodes.ts";
+import { serveProxy } from "../proxy/service.ts";
 import { UsageMeter } from "../usage/meter.ts";
 import { isLocal } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -118,7 +119,11 @@ export class Member {
   /** Faults that leave the rest of the node or the cluster working. */
   warnings(): string[] {
     const loops = this.#manager?.view().cluster().failingLoops ?? [];
-    return [...loops.map(loopFailureText), ...(this.#worker?.warnings() ?? [])];
+    return [
+      ...loops.map(loopFailureText),
+      ...(this.#worker?.warnings() ?? []),
+      ...this.#dependencies.proxy.warnings(),
+    ];
   }
 
   get certificateExpired(): boolean {
@@ -196,7 +201,7 @@ export class Member {
   }
 
   #startWorker(port: number): void {
-    const { engine, taskApi, facts, clock, random, logger } = this.#dependencies;
+    const { engine, taskApi, proxy, facts, clock, random, logger } = this.#dependencies;
     const { addresses, managers } = this.state;
     const images = startImageExchange(this.#dependencies, this.identity, () => this.state.managers);
     const workerPort = workerEngine(
@@ -215,6 +220,7 @@ export class Member {
         },
         identity: () => this.identity.current(),
         port,
+        proxyKey: proxy.join(this.identity.current().nodeId, port),
       },
       clock,
       logger,
@@ -225,6 +231,7 @@ export class Member {
       connect: dispatcherConnector(this.identity),
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
+      proxy,
       dataPathAddr: addresses.dataPath,
       clock,
       random,
@@ -257,6 +264,7 @@ export class Member {
     const { dataRoot } = this.#dependencies;
     const meter = new UsageMeter({ engine: engine.containers, dataRoot, clock, logger });
     meter.serve(this.#server, this.#stopping.signal);
+    serveProxy(this.#server, proxy);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock);
   }
 

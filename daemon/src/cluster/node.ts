@@ -12,6 +12,7 @@ import type {
   NodeImages,
   PlannedCluster,
   RestoreRequest,
+  RoutesBackend,
 } from "@creel/api";
 import {
   describeJobs,
@@ -228,6 +229,7 @@ export class ClusterNode implements ClusterBackend {
       if (manager) await this.#member?.waitConnected(RECONNECT_TIMEOUT_MS).catch(() => {});
       await this.#member?.leave();
       this.#reset();
+      await this.#dependencies.proxy.leave();
       await removeClusterResources(this.#dependencies.engine, this.#dependencies.logger);
       this.#files.clear();
     });
@@ -305,6 +307,10 @@ export class ClusterNode implements ClusterBackend {
 
   async testReceivers(receivers: AlertReceiver[]): Promise<AlertTest[]> {
     return await (await this.#requireManager()).alerts.test(receivers);
+  }
+
+  async routes(): Promise<RoutesBackend> {
+    return await (await this.#requireManager()).routes();
   }
 
   stuck(serviceId: string): string {

@@ -15,6 +15,7 @@ import {
   ControlService,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { routeLabels } from "@creel/shared/route-labels";
 import { leaderOf, type NodeConnector } from "@creel/shared/tls";
 import { unaryMethod } from "../grpc/unary-method.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -240,11 +241,12 @@ function checkFeatures(request: ControlRequest, view: StoreView): void {
   if (features.length > 0) requireFeatures(features, view.nodes());
 }
 
-/** Whether the request may publish ports; a rollback may restore those of the previous spec. */
+/** Whether the request may publish ports or claim routes; a rollback may restore those of the previous spec. */
 function publishesPorts({ kind }: ControlRequest): boolean {
   if (kind?.$case !== "createService" && kind?.$case !== "updateService") return false;
   const rollback = kind.$case === "updateService" && kind.value.rollback;
-  return rollback || (kind.value.spec?.endpoint?.ports.length ?? 0) > 0;
+  const { spec } = kind.value;
+  return rollback || (spec?.endpoint?.ports.length ?? 0) + Object.keys(routeLabels(spec)).length > 0;
 }
 
 function required<T>(spec: T | undefined): T {

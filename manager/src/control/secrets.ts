@@ -11,6 +11,7 @@ import type {
 import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
+import { checkSecretRemoval, checkSecretValue } from "./routes.ts";
 import { checkTemplate } from "./templates.ts";
 import { invalid } from "./validation.ts";
 
@@ -100,6 +101,7 @@ export function removeSecretOrConfig(
   { view }: RequestContext,
 ): Proposal {
   findSecretOrConfig(kind, id, view);
+  checkSecretRemoval(id, view);
   return { actions: [kind.remove(id)], id, warnings: [] };
 }
 
@@ -110,6 +112,7 @@ export function rotateSecretOrConfig(
   context: RequestContext,
 ): Proposal {
   const existing = findSecretOrConfig(kind, id, context.view);
+  checkSecretValue(id, data, context.view);
   const { add, rotation } = nextRevision(kind, existing, data, context);
   const value = {
     id,

@@ -21,6 +21,7 @@ import { checkSchedule } from "./jobs.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
+import { checkRoutes } from "./routes.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkStackReferences, optionsWithHostAccess } from "./task-options.ts";
 import { invalid } from "./validation.ts";
@@ -34,6 +35,7 @@ export function createService(spec: ServiceSpec, { view, random, clock }: Reques
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
   const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(spec, view));
+  const routeWarnings = checkRoutes("", resolved, view);
   checkPublishedPorts("", resolved, view);
   if (publishesOnInternal(resolved, view))
     throw invalid(
@@ -53,7 +55,12 @@ export function createService(spec: ServiceSpec, { view, random, clock }: Reques
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [...warnings, ...volumeWarnings(resolved, undefined, view), ...labelWarnings(resolved)],
+    warnings: [
+      ...warnings,
+      ...routeWarnings,
+      ...volumeWarnings(resolved, undefined, view),
+      ...labelWarnings(resolved),
+    ],
   };
 }
 
@@ -81,6 +88,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
   const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
+  const routeWarnings = checkRoutes(existing.id, resolved, view);
   checkPublishedPorts(existing.id, resolved, view);
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
   const rollback = request.rollback && !existing.jobStatus;
@@ -99,6 +107,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
     warnings: [
       ...oneMode.warnings,
       ...warnings,
+      ...routeWarnings,
       ...volumeWarnings(resolved, existing.spec, view),
       ...labelWarnings(resolved),
     ],

@@ -1,5 +1,6 @@
 import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type RoutingTable, RoutingTracker } from "../routes/table.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { dataVolumes, isNeeded } from "../volumes/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -33,6 +34,7 @@ export class AssignmentTracker {
   /** The same, as last applied by the node. */
   #applied = new Map<string, number>();
   readonly #data = new SecretTracker();
+  readonly #routing = new RoutingTracker();
   #attachments = "";
 
   constructor(nodeId: string) {
@@ -72,7 +74,7 @@ export class AssignmentTracker {
   }
 
   /** The changes for this node since the last call; undefined if there are none. */
-  next(view: StoreView, endpoints: Endpoints): Assignments | undefined {
+  next(view: StoreView, endpoints: Endpoints, routing?: RoutingTable): Assignments | undefined {
     const message: Assignments = {
       sequence: this.#sequence + 1,
       full: this.#full,
@@ -86,6 +88,7 @@ export class AssignmentTracker {
       specs: [],
       specOf: [],
       attachments: undefined,
+      routing: routing && this.#routing.next(routing),
     };
     if (this.#full)
       for (const task of view.recordsOnNode(this.nodeId)) this.#diffTask(view, task.id, message);
@@ -183,8 +186,8 @@ function isAssigned(task: TaskRecord): boolean {
 }
 
 function isEmpty(message: Assignments): boolean {
-  const { sequence, full, attachments, ...lists } = message;
-  return attachments === undefined && Object.values(lists).every((list) => list.length === 0);
+  const { sequence, full, attachments, routing, ...lists } = message;
+  return !attachments && !routing && Object.values(lists).every((list) => list.length === 0);
 }
 
 function add<K>(counts: Map<K, number>, key: K, sign: 1 | -1): void {

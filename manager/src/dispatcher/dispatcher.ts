@@ -29,6 +29,7 @@ import { errorStatus } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { Batcher } from "../replica/batcher.ts";
 import type { Replica } from "../replica/replica.ts";
+import { RoutingTable } from "../routes/table.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -83,6 +84,7 @@ export class Dispatcher implements SessionHandler {
   readonly #unconfirmed = new Set<string>();
   readonly #draining: DrainingTasks;
   #endpoints = new Endpoints();
+  readonly #routing = new RoutingTable();
   #serving = false;
   #flushTimer: Timer | undefined;
   #pauseUntil = 0;
@@ -124,6 +126,7 @@ export class Dispatcher implements SessionHandler {
     this.#serving = true;
     this.#endpoints = new Endpoints();
     this.#endpoints.apply(fullChange(view.index, view.time), view);
+    this.#routing.apply(fullChange(view.index, view.time), view);
     for (const node of view.nodes()) {
       if (!isReady(node) && !isAwaited(node)) continue;
       this.#liveness.touch(node.id);
@@ -156,7 +159,8 @@ export class Dispatcher implements SessionHandler {
         tracker.touchAll(view);
       }
     }
-    let all = changes.full || changes.cluster || changes.networks.size > 0;
+    let all =
+      this.#routing.apply(changes, view) || changes.full || changes.cluster || changes.networks.size > 0;
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);
@@ -378,7 +382,7 @@ export class Dispatcher implements SessionHandler {
         if (node) session.sendRole(effectiveRole(node));
         session.sendManagers(managers);
         if (roots) session.sendTrustedRoots(roots);
-        session.flush(view, this.#endpoints);
+        session.flush(view, this.#endpoints, this.#routing);
       } catch (error) {
         this.#log.error(
           { node: session.nodeId, error: messageOf(error) },

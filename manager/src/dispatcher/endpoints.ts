@@ -9,7 +9,7 @@ import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandTemplate, taskName } from "@creel/shared/task-template";
-import { type ChangeSet, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { acceptsTraffic, type ChangeSet, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
@@ -54,15 +54,6 @@ function ownNames(record: TaskRecord, view: StoreView): string[] {
 
 /** The length of a container's id as its host name. */
 const SHORT_ID = 12;
-
-/** Whether the task accepts new connections: it runs, is not unhealthy and is not being stopped. */
-function acceptsTraffic(task: TaskRecord): boolean {
-  return (
-    task.state === TaskState.TASK_STATE_RUNNING &&
-    task.err === "" &&
-    task.desiredState === TaskState.TASK_STATE_RUNNING
-  );
-}
 
 function isStarting(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_STARTING && task.desiredState === TaskState.TASK_STATE_RUNNING;

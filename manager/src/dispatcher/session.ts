@@ -9,6 +9,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
+import type { RoutingTable } from "../routes/table.ts";
 import type { StoreView } from "../store/mod.ts";
 import { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -94,9 +95,9 @@ export class Session {
   }
 
   /** Sends changed assignments, unless the last ones are not acknowledged yet; `onAcknowledged` is called then. */
-  flush(view: StoreView, endpoints: Endpoints): void {
+  flush(view: StoreView, endpoints: Endpoints, routing: RoutingTable): void {
     if (!this.open || this.#unacknowledged !== 0) return;
-    const assignments = this.tracker.next(view, endpoints);
+    const assignments = this.tracker.next(view, endpoints, routing);
     if (!assignments) return;
     this.#unacknowledged = assignments.sequence;
     this.#send({ kind: { $case: "assignments", value: assignments } });

@@ -3,6 +3,7 @@ import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
 import { proposalFor } from "../control/control.ts";
+import { routeChanges } from "../routes/claims.ts";
 import type { Store, StoreView } from "../store/mod.ts";
 import { differences, unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
@@ -73,6 +74,7 @@ export class ChangePlan {
       index: this.#before.index,
       at: this.#environment.clock.now(),
       services,
+      routes: routeChanges(this.#before, after),
       nodeNames: namesOf(this.#before),
       fits,
       withoutANode: { ...without, fits: fits && without.fits },

@@ -1,6 +1,7 @@
 import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
 import { issueCertificate } from "../ca/certificates.ts";
+import { systemWeb, type Web } from "../routes/web.ts";
 import { type CallWebhook, callWebhook } from "../webhook.ts";
 import { diskFiles, type Files } from "./files.ts";
 
@@ -11,6 +12,8 @@ export interface ManagerDependencies {
   callWebhook: CallWebhook;
   /** Signs a node's certificate request with the cluster's root. */
   issueCertificate: typeof issueCertificate;
+  /** For ordering the certificates of routes. */
+  web: Web;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
   raftTransport?: (id: number) => RaftOptions["transport"];
 }
@@ -27,6 +30,7 @@ export function dependenciesOf({
     peers: tlsNodeConnector(identity),
     files: diskFiles,
     callWebhook,
+    web: systemWeb,
     issueCertificate,
     ...dependencies,
   };

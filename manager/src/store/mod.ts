@@ -36,5 +36,13 @@ export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";
 export type { TaskGroup, TaskNetwork, TaskRecord } from "./task-row.ts";
-export { couldNotStart, hasFailed, isFinished, isLive, isWanted, occupiesNode } from "./task-state.ts";
+export {
+  acceptsTraffic,
+  couldNotStart,
+  hasFailed,
+  isFinished,
+  isLive,
+  isWanted,
+  occupiesNode,
+} from "./task-state.ts";
 export type { StoreView } from "./view.ts";

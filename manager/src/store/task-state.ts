@@ -16,6 +16,15 @@ export function isLive(task: TaskRecord): boolean {
   return isWanted(task) && !isFinished(task);
 }
 
+/** Whether the task accepts new connections: it runs, is not unhealthy and is not being stopped. */
+export function acceptsTraffic(task: TaskRecord): boolean {
+  return (
+    task.state === TaskState.TASK_STATE_RUNNING &&
+    task.err === "" &&
+    task.desiredState === TaskState.TASK_STATE_RUNNING
+  );
+}
+
 /** Whether the task uses resources, addresses and ports of its node. */
 export function occupiesNode(task: TaskRecord): boolean {
   return task.nodeId !== "" && task.state >= TaskState.TASK_STATE_ASSIGNED && !isFinished(task);

@@ -1,3 +1,5 @@
+import { maybe, type Static, Type } from "./schema.ts";
+
 /** A host name and path that the proxies of all nodes serve. */
 export interface HttpRoute {
   /** `HOST/PATH`, such as `shop.example/` or `shop.example/api`. */
@@ -95,9 +97,30 @@ export interface HttpSettings {
   TrustedProxies: string[];
 }
 
+/** A change of {@link HttpSettings}: absent fields stay as they are. */
+export const HttpSettingsSchema = Type.Object({
+  AcmeEmail: maybe(Type.String({ maxLength: 254 })),
+  AcmeDirectory: maybe(Type.String({ maxLength: 2_000 })),
+  AcmeCA: maybe(Type.String({ maxLength: 500_000 })),
+  AcmeSkipCheck: maybe(Type.Boolean()),
+  TrustedProxies: maybe(Type.Array(Type.String())),
+});
+
+/** The REST routes about HTTP routes. */
 export interface HttpRouteRoutes {
-  /** Lists the routes, by host and path. */
-  "GET /creel/routes": { response: HttpRoute[] };
-  /** Asks the proxies of all nodes for their state and counters. */
+  /** Lists the routes, by host and path. With `check`, the nodes' proxies are asked for their errors too. */
+  "GET /creel/routes": { query: { check?: boolean }; response: HttpRoute[] };
+  /** Asks the proxies of all nodes for their state and counters. Empty while there are no routes. */
   "GET /creel/routes/proxies": { response: ProxyStatus[] };
+  /** The last requests to all nodes, the oldest first. `Missing` are the nodes that have not answered. */
+  "GET /creel/routes/log": {
+    query: { host?: string; tail?: number };
+    response: { Entries: AccessLogEntry[]; Missing: string[] };
+  };
+  /** The root certificate of the cluster's CA for sites, as PEM. It is made for the first route with HTTPS. */
+  "GET /creel/routes/ca": { response: { Certificate: string } };
+  /** The settings for all routes. */
+  "GET /creel/routes/settings": { response: HttpSettings };
+  /** Changes the settings for all routes. */
+  "POST /creel/routes/settings": { body: Static<typeof HttpSettingsSchema>; response: HttpSettings };
 }

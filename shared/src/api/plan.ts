@@ -44,6 +44,8 @@ export interface PlanResponse {
   Version: { Index: number };
   At: string;
   Services: ServicePlan[];
+  /** The HTTP routes that change; absent if none does. */
+  Routes?: { ID: string; Change: "create" | "update" | "remove"; ServiceName: string }[];
   /** Whether more tasks change than are listed. */
   Truncated: boolean;
   /** Whether the change leaves no further task without a node. */

@@ -41,9 +41,9 @@ export interface Explanation {
 
 /** The routes that explain. */
 export interface WhyRoutes {
-  /** Explains the state of one service, task or node, or where connections to a name or address go. */
+  /** Explains the state of one service, task or node, what the routes of a host lack, or where connections to a name or address go. */
   "GET /creel/why": {
-    query: { service?: string; task?: string; node?: string; endpoint?: string };
+    query: { service?: string; task?: string; node?: string; endpoint?: string; route?: string };
     response: Explanation;
   };
 }

@@ -375,6 +375,12 @@ export const ERRORS = {
     text: "stack {stack} has no {which}",
     hint: "see creel stack history {stack}",
   },
+  no_such_route: {
+    status: 404,
+    grpc: NOT_FOUND,
+    text: "no route has the host {host}{more}",
+    hint: "a service gets one with the label creel.http.hosts",
+  },
   no_such_service: { status: 404, grpc: NOT_FOUND, text: "service {id} not found" },
   no_such_task: { status: 404, grpc: NOT_FOUND, text: "task {id} not found" },
   no_such_endpoint: {
@@ -474,6 +480,18 @@ export const ERRORS = {
     grpc: INVALID,
     text: "this cluster does not allow services access to its nodes ({options})",
     hint: "allow it with creel swarm update --host-access=true; services can then get root on all nodes",
+  },
+  port_of_routes: {
+    status: 400,
+    grpc: INVALID,
+    text: "port {port} is in use by the cluster's routes, such as {route}",
+    hint: "give the service a route with the label creel.http.hosts, or publish another port",
+  },
+  route_taken: {
+    status: 409,
+    grpc: EXISTS,
+    text: "the route {route} belongs to service {service}",
+    hint: "remove it from that service first, or choose another host or path",
   },
   port_of_program: {
     status: 400,

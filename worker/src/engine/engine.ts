@@ -24,6 +24,8 @@ export interface NodeFacts {
   identity(): { certificate: string; root: string };
   /** TCP port on which this node serves other nodes. */
   port: number;
+  /** The public key of its proxy. */
+  proxyKey?: string;
 }
 
 const RETRY_MS = 500;
@@ -68,6 +70,7 @@ export function workerEngine(
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,
         fullDisk: disk.check(info.dataRoot, clock.now()),
+        proxyKey: facts.proxyKey,
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: named.map(({ name }) => name),
         volumesCreatedAt: named.map(createdAt),

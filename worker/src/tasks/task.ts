@@ -9,7 +9,7 @@ import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/cont
 import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import type { Engine, FileWriter } from "../dependencies.ts";
+import type { Engine, FileWriter, HttpProxy } from "../dependencies.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import { joinedContainers, neighboursOf, withNeighbours } from "./neighbours.ts";
 import type { NetworkKinds } from "./networks.ts";
@@ -36,6 +36,7 @@ const OTHERS_TIMEOUT_MS = 60_000;
 export interface TaskEnvironment {
   engine: Engine;
   files?: FileWriter | undefined;
+  proxy?: HttpProxy | undefined;
   clock: Clock;
   logger: Logger;
   context(task: Task): TemplateContext;
@@ -427,9 +428,14 @@ export class TaskRunner {
 
   async #stop(unhealthy = ""): Promise<void> {
     this.#unhealthy = unhealthy;
+    const drained = this.#env.proxy?.drain(
+      this.#task.id,
+      unhealthy === "" ? graceSeconds(this.#task) * 1000 : 0,
+    );
     if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && unhealthy === "") {
       await sleep(this.#env.clock, DRAIN_MS);
     }
+    if (drained) await drained;
     await this.#stopContainer(graceSeconds(this.#task));
   }
 

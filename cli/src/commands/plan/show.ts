@@ -24,6 +24,10 @@ const CHANGE_TEXTS: Record<string, string> = {
 export function planLines(plan: PlanResponse, changesMore = false): string[] {
   const lines = plan.Services.flatMap((service) => [...serviceLines(service), ""]);
   if (plan.Services.length === 0 && !changesMore) lines.push("Nothing would change.", "");
+  const routes = plan.Routes?.map(
+    ({ ID, ServiceName, Change }) => `Route ${ID} of ${ServiceName} ${CHANGE_TEXTS[Change]}`,
+  );
+  if (routes) lines.push(routes.join("\n"), "");
   if (plan.Truncated) lines.push("More tasks change than are listed: see the counts.", "");
   lines.push(`Fits: ${plan.Fits ? "yes" : "no"}`);
   if (plan.Fits || plan.WithoutANode.Losses.length > 0) lines.push(...lossLines(plan.WithoutANode));

@@ -4,6 +4,12 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
+import {
+  changeRouteSettings,
+  type RouteSettings,
+  routeSettingOptions,
+  withoutRouteSettings,
+} from "../route/settings.ts";
 import { merge } from "../service/changes.ts";
 import { autolockText } from "./lock.ts";
 
@@ -57,9 +63,12 @@ export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSet
 
 /** `creel swarm update` */
 export function update(command: Command, bind: Bind): void {
-  settingOptions(command).action(
-    bind(async ({ client, print }: Context, o: ClusterSettings) => {
+  routeSettingOptions(settingOptions(command), parseBoolean).action(
+    bind(async (context: Context, o: ClusterSettings & RouteSettings) => {
+      const { client, print } = context;
       if (Object.keys(o).length === 0) throw invalid("no setting to change was given: see --help");
+      await changeRouteSettings(context, o);
+      if (withoutRouteSettings(o).length === 0) return print("Swarm updated.");
       const { Version, Spec } = await client.call("GET /swarm");
       const before = Spec.EncryptionConfig;
       await client.call("POST /swarm/update", {
@@ -76,6 +85,7 @@ export function update(command: Command, bind: Bind): void {
     command,
     "creel swarm update --task-history-limit 10",
     "creel swarm update --autolock=true",
+    "creel swarm update --acme-email admin@shop.example",
     "creel swarm update --dispatcher-heartbeat 10s --cert-expiry 720h",
   );
 }

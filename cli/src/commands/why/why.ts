@@ -14,6 +14,8 @@ export const task = (command: Command, bind: Bind) =>
   why(command, bind, "task", ["creel why task web.3", "creel why task --json 3tfrlfqgqbyx"]);
 export const node = (command: Command, bind: Bind) =>
   why(command, bind, "node", ["creel why node node2", "creel why node self"]);
+export const route = (command: Command, bind: Bind) =>
+  why(command, bind, "route", ["creel why route shop.example", "creel why route --json shop.example"]);
 export const endpoint = (command: Command, bind: Bind) =>
   why(command, bind, "endpoint", ["creel why endpoint web", "creel why endpoint 10.0.1.5"]);
 

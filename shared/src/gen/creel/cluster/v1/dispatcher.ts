@@ -29,6 +29,7 @@ import {
   Task,
   TaskSpec,
 } from "./objects.ts";
+import { RoutingUpdate } from "./routes.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -170,7 +171,11 @@ export interface Assignments {
   /** for each of `set_tasks`: the index of its spec in `specs` */
   specOf: number[];
   /** absent: unchanged */
-  attachments: NodeAttachments | undefined;
+  attachments:
+    | NodeAttachments
+    | undefined;
+  /** absent: unchanged, or with `full` no routes */
+  routing?: RoutingUpdate | undefined;
 }
 
 export interface NodeAttachments {
@@ -1590,6 +1595,7 @@ function createBaseAssignments(): Assignments {
     specs: [],
     specOf: [],
     attachments: undefined,
+    routing: undefined,
   };
 }
 
@@ -1634,6 +1640,9 @@ export const Assignments: MessageFns<Assignments> = {
     }
     if (message.attachments !== undefined) {
       NodeAttachments.encode(message.attachments, writer.uint32(98).fork()).join();
+    }
+    if (message.routing !== undefined) {
+      RoutingUpdate.encode(message.routing, writer.uint32(602).fork()).join();
     }
     return writer;
   },
@@ -1757,6 +1766,14 @@ export const Assignments: MessageFns<Assignments> = {
             message.attachments = NodeAttachments.decode(reader, reader.uint32());
             continue;
           }
+          case 75: {
+            if (tag !== 602) {
+              break;
+            }
+
+            message.routing = RoutingUpdate.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1813,6 +1830,7 @@ export const Assignments: MessageFns<Assignments> = {
         ? object.spec_of.map((e: any) => globalThis.Number(e))
         : [],
       attachments: isSet(object.attachments) ? NodeAttachments.fromJSON(object.attachments) : undefined,
+      routing: isSet(object.routing) ? RoutingUpdate.fromJSON(object.routing) : undefined,
     };
   },
 
@@ -1854,6 +1872,9 @@ export const Assignments: MessageFns<Assignments> = {
     if (message.attachments !== undefined) {
       obj.attachments = NodeAttachments.toJSON(message.attachments);
     }
+    if (message.routing !== undefined) {
+      obj.routing = RoutingUpdate.toJSON(message.routing);
+    }
     return obj;
   },
 
@@ -1875,6 +1896,9 @@ export const Assignments: MessageFns<Assignments> = {
     message.specOf = object.specOf?.map((e) => e) || [];
     message.attachments = (object.attachments !== undefined && object.attachments !== null)
       ? NodeAttachments.fromPartial(object.attachments)
+      : undefined;
+    message.routing = (object.routing !== undefined && object.routing !== null)
+      ? RoutingUpdate.fromPartial(object.routing)
       : undefined;
     return message;
   },

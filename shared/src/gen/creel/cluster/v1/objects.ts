@@ -657,6 +657,10 @@ export interface NodeDescription {
   volumes: string[];
   /** its public WireGuard key, for encrypted networks; empty: it cannot encrypt */
   tunnelKey: Buffer;
+  /** the public key of its proxy: SubjectPublicKeyInfo in base64 */
+  proxyKey?:
+    | string
+    | undefined;
   /** its overlay networks can have IPv6 */
   ipv6: boolean;
   /** IPv4 CIDRs of the host's own routes, which allocated subnets avoid */
@@ -3924,6 +3928,7 @@ function createBaseNodeDescription(): NodeDescription {
     listeners: [],
     volumes: [],
     tunnelKey: Buffer.alloc(0),
+    proxyKey: undefined,
     ipv6: false,
     routedSubnets: [],
     featureLevel: 0,
@@ -3972,6 +3977,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.tunnelKey.length !== 0) {
       writer.uint32(98).bytes(message.tunnelKey);
+    }
+    if (message.proxyKey !== undefined) {
+      writer.uint32(602).string(message.proxyKey);
     }
     if (message.ipv6 !== false) {
       writer.uint32(104).bool(message.ipv6);
@@ -4115,6 +4123,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.tunnelKey = Buffer.from(reader.bytes());
             continue;
           }
+          case 75: {
+            if (tag !== 602) {
+              break;
+            }
+
+            message.proxyKey = reader.string();
+            continue;
+          }
           case 13: {
             if (tag !== 104) {
               break;
@@ -4234,6 +4250,11 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : isSet(object.tunnel_key)
         ? Buffer.from(bytesFromBase64(object.tunnel_key))
         : Buffer.alloc(0),
+      proxyKey: isSet(object.proxyKey)
+        ? globalThis.String(object.proxyKey)
+        : isSet(object.proxy_key)
+        ? globalThis.String(object.proxy_key)
+        : undefined,
       ipv6: isSet(object.ipv6) ? globalThis.Boolean(object.ipv6) : false,
       routedSubnets: globalThis.Array.isArray(object?.routedSubnets)
         ? object.routedSubnets.map((e: any) => globalThis.String(e))
@@ -4305,6 +4326,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.tunnelKey.length !== 0) {
       obj.tunnelKey = base64FromBytes(message.tunnelKey);
     }
+    if (message.proxyKey !== undefined) {
+      obj.proxyKey = message.proxyKey;
+    }
     if (message.ipv6 !== false) {
       obj.ipv6 = message.ipv6;
     }
@@ -4355,6 +4379,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.listeners = object.listeners?.map((e) => HostListener.fromPartial(e)) || [];
     message.volumes = object.volumes?.map((e) => e) || [];
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
+    message.proxyKey = object.proxyKey ?? undefined;
     message.ipv6 = object.ipv6 ?? false;
     message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
     message.featureLevel = object.featureLevel ?? 0;

@@ -1,0 +1,27 @@
+import { hostName } from "@creel/shared/route-labels";
+import type { RoutesBackend } from "../backend.ts";
+import type { Scope } from "./scope.ts";
+
+/** A viewer sees the requests and causes of all routes, a deployer only of hosts that are wholly their stacks'. */
+export function limitedRoutes(routes: RoutesBackend, scope: Scope): RoutesBackend {
+  async function checkOwns(host: string): Promise<void> {
+    if (scope.user.role === "viewer") return;
+    const own = (await routes.list(false)).filter(({ Host }) => Host === hostName(host));
+    if (own.length === 0) throw scope.refuse("read the requests of all hosts: name one of a route");
+    for (const { ServiceID } of own)
+      scope.checkOwns("look into the service", scope.view.service(ServiceID)?.spec);
+  }
+  return {
+    list: (check) => routes.list(check),
+    proxies: () => routes.proxies(),
+    async why(host) {
+      const explained = await routes.why(host);
+      await checkOwns(explained.id);
+      return explained;
+    },
+    async log(host, lines) {
+      await checkOwns(host);
+      return await routes.log(host, lines);
+    },
+  };
+}

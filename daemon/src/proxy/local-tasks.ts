@@ -1,0 +1,57 @@
+import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { type EngineClient, GATEWAY_BRIDGE, TASK_LABEL } from "@creel/worker";
+
+const RETRY_MS = 500;
+const TIMEOUT_MS = 10_000;
+
+/** How the proxy reaches a task on its own node. */
+export interface LocalTask {
+  id: string;
+  /** On a bridge of the node, which all tasks have for their way out. Empty if the task has none. */
+  address: string;
+  pid: number;
+  /** The TCP ports that its image exposes. */
+  exposed: number[];
+  /** The only one of them; 0 otherwise. */
+  port: number;
+}
+
+/** Asks the engine until it answers, as long as `isWanted`. Undefined if the task's container does not run. */
+export async function findTask(
+  id: string,
+  isWanted: () => boolean,
+  { engine, clock, logger }: { engine: EngineClient; clock: Clock; logger: Logger },
+): Promise<LocalTask | undefined> {
+  for (; isWanted(); await sleep(clock, RETRY_MS)) {
+    try {
+      const limit = { timeoutMs: TIMEOUT_MS };
+      const [found] = (await engine.containers.list({ all: false, labels: { [TASK_LABEL]: id } }, limit))
+        .containers;
+      return found && toLocalTask(id, await engine.containers.inspect({ id: found.id }, limit));
+    } catch (error) {
+      logger.debug({ task: id, error: messageOf(error) }, "could not find a task for the proxy; retrying");
+    }
+  }
+  return undefined;
+}
+
+function toLocalTask(
+  id: string,
+  { spec, state, endpoints, mergedExposedPorts }: Container,
+): LocalTask | undefined {
+  if (!state?.pid) return undefined;
+  const bridged = endpoints.find(({ networkName }) => [GATEWAY_BRIDGE, "bridge"].includes(networkName));
+  const address = spec?.networkMode === "host" ? "127.0.0.1" : (bridged?.address ?? "");
+  const exposed = mergedExposedPorts
+    .filter((port) => /^\d+(\/tcp)?$/.test(port))
+    .map((port) => Number.parseInt(port, 10));
+  return { id, address, pid: state.pid, exposed, port: exposed.length === 1 ? exposed[0]! : 0 };
+}
+
+/** Why the task gets no requests of a route with this port; empty if it does. */
+export function obstacleOf({ id, address, exposed, port }: LocalTask, routePort: number): string {
+  if (address === "") return `task ${id} has no network that leads to its node`;
+  if (routePort !== 0 || port !== 0) return "";
+  return `the image exposes ${exposed.length === 0 ? "no port" : `the ports ${exposed.join(", ")}`}: name one in the label creel.http.port`;
+}

@@ -1,0 +1,240 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { connect, type Socket } from "node:net";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { type Clock, CreelError, sleep } from "@creel/shared";
+import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import { livePid } from "../pidfile.ts";
+
+const START_TIMEOUT_MS = 30_000;
+/** A process that does not answer for so long is killed. */
+const CALL_TIMEOUT_MS = 30_000;
+
+/** Where the proxy and its files are. */
+export interface ProxyPaths {
+  binary: string;
+  /** For control sockets, pidfiles and the key. */
+  runDir: string;
+  /** The only folder that the proxy sees; it has the access log. */
+  rootDir: string;
+  /** For its own messages. */
+  logFile: string;
+}
+
+/** The ports to listen on; 0: none. */
+export type Ports = Record<"http" | "https" | "peers", number>;
+
+/** See `status` in runtime-native/proxy/src/control.rs. */
+export interface ProcessStatus {
+  retired: boolean;
+  ports: { port: number; error: string }[];
+  routes: RouteMetrics[];
+  /** Tasks and nodes that accept no connections. */
+  failures: { id: string; isTask: boolean; addr: string; error: string }[];
+}
+
+/** One running creel-proxy, through its control socket. */
+export class ProxyProcess {
+  /** Its files are this path with `.sock` and `.pid`. */
+  readonly base: string;
+  /** As it has last said. */
+  ports: ProcessStatus["ports"] = [];
+  retired = false;
+  /** It needs a successor: it has got SIGTERM, or is of another release. */
+  isLeaving = false;
+  closed = false;
+  /** Called when it has got SIGTERM, and when it has ended. */
+  onChange: () => void = () => {};
+  readonly #socket: Socket;
+  readonly #clock: Clock;
+  readonly #pending = new Map<number, (result: unknown, error?: Error) => void>();
+  #sent: Map<string, string> | undefined;
+  #nextId = 1;
+
+  private constructor(base: string, socket: Socket, clock: Clock) {
+    this.base = base;
+    this.#socket = socket;
+    this.#clock = clock;
+    createInterface({ input: socket })
+      .on("line", (line) => this.#receive(line))
+      .on("error", () => {});
+    socket.on("close", () => {
+      this.closed = true;
+      for (const settle of this.#pending.values())
+        settle(undefined, new CreelError("stopped", { what: "creel-proxy" }));
+      this.onChange();
+    });
+  }
+
+  /** Connects to a running process; rejects if there is none. */
+  static async adopt(base: string, clock: Clock): Promise<ProxyProcess> {
+    const socket = connect(`${base}.sock`);
+    await once(socket, "connect");
+    const adopted = new ProxyProcess(base, socket, clock);
+    await adopted.status();
+    return adopted;
+  }
+
+  /** Starts a process, which takes over the sockets of `predecessor`. It accepts connections once it has got entries. */
+  static async start(
+    paths: ProxyPaths,
+    base: string,
+    ports: Ports,
+    predecessor: ProxyProcess | undefined,
+    clock: Clock,
+  ): Promise<ProxyProcess> {
+    const { binary, rootDir, logFile } = paths;
+    const fail = (why: string) =>
+      new CreelError("internal", { message: `creel-proxy did not start: ${why}` });
+    if (!existsSync(binary)) throw fail(`${binary} is missing: install Creel again`);
+    mkdirSync(rootDir, { recursive: true, mode: 0o700 });
+    const args = [
+      ...["--root", rootDir, "--control", `${base}.sock`],
+      ...(predecessor ? ["--succeed", `${predecessor.base}.sock`] : []),
+      ...Object.entries(ports).flatMap(([role, port]) => (port === 0 ? [] : [`--${role}`, String(port)])),
+    ];
+    const log = openSync(logFile, "a", 0o640);
+    const child = spawn(binary, args, { detached: true, stdio: ["ignore", log, log], cwd: "/", env: {} });
+    closeSync(log);
+    child.unref();
+    let ended = "";
+    child.once("error", (error) => (ended = error.message));
+    child.once("exit", (code, signal) => (ended ||= `${signal ?? `exit status ${code}`}; see ${logFile}`));
+    try {
+      writeFileSync(`${base}.pid`, `${child.pid}\n`);
+      for (
+        const end = clock.now() + START_TIMEOUT_MS;
+        ended === "" && clock.now() < end;
+        await sleep(clock, 5)
+      ) {
+        const started = await ProxyProcess.adopt(base, clock).catch(() => undefined);
+        if (started) return started;
+      }
+      throw fail(ended || "it does not answer");
+    } catch (error) {
+      child.kill("SIGKILL");
+      removeFiles(base);
+      throw error;
+    }
+  }
+
+  /** Whether it runs another program file than a new one would. */
+  isOutdated(binary: string): boolean {
+    try {
+      // The link of a file that was replaced ends with " (deleted)".
+      return readlinkSync(`/proc/${pidOf(this.base)}/exe`) !== realpathSync(binary);
+    } catch {
+      return false;
+    }
+  }
+
+  /** Makes its entries equal to these. Resolves with the errors of those that it cannot read. */
+  async send(entries: ReadonlyMap<string, string>): Promise<string[]> {
+    const sent = this.#sent;
+    const set = [...entries].filter(([key, json]) => sent?.get(key) !== json);
+    const remove = [...(sent?.keys() ?? [])].filter((key) => !entries.has(key));
+    if (sent && set.length + remove.length === 0) return [];
+    this.#sent = new Map(entries);
+    return await this.#call({ apply: { full: !sent, set: Object.fromEntries(set), remove } });
+  }
+
+  dump(): Promise<Record<string, string>> {
+    return this.#call({ dump: {} });
+  }
+
+  async status(): Promise<ProcessStatus> {
+    const status = await this.#call<ProcessStatus>({ status: {} });
+    this.ports = status.ports;
+    this.retired ||= status.retired;
+    return status;
+  }
+
+  /** Resolves when a task that is no longer among its entries has no requests, or after `ms`. */
+  drain(task: string, ms: number): Promise<void> {
+    return this.#call({ drain: { task, ms } }, ms);
+  }
+
+  /** It accepts no more connections, and ends with its last one. */
+  retire(): Promise<void> {
+    this.retired = true;
+    return this.#call({ retire: {} });
+  }
+
+  kill(): void {
+    killProxy(this.base);
+    this.#socket.destroy();
+  }
+
+  /** It keeps running. */
+  detach(): void {
+    this.onChange = () => {};
+    this.#socket.destroy();
+  }
+
+  #call<T>(call: object, takesMs = 0): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.closed) return reject(new CreelError("stopped", { what: "creel-proxy" }));
+      const id = this.#nextId++;
+      // Twice, as this process may be the one that was held up.
+      let timer = this.#clock.after(takesMs + CALL_TIMEOUT_MS / 2, () => {
+        timer = this.#clock.after(CALL_TIMEOUT_MS / 2, () => this.kill());
+      });
+      this.#pending.set(id, (result, error) => {
+        timer.cancel();
+        this.#pending.delete(id);
+        if (error) reject(error);
+        else resolve(result as T);
+      });
+      this.#socket.write(`${JSON.stringify({ id, call })}\n`);
+    });
+  }
+
+  #receive(line: string): void {
+    try {
+      const { id, result, terminated } = JSON.parse(line);
+      this.#pending.get(id)?.(result);
+      this.isLeaving ||= terminated === true;
+      if (terminated) this.onChange();
+    } catch {
+      this.kill();
+    }
+  }
+}
+
+function pidOf(base: string): number | undefined {
+  return livePid(`${base}.pid`, /creel-proxy/);
+}
+
+export function killProxy(base: string): void {
+  const pid = pidOf(base);
+  try {
+    if (pid !== undefined) process.kill(pid, "SIGKILL");
+  } catch {
+    // it has just ended
+  }
+}
+
+export function removeFiles(base: string): void {
+  for (const ending of [".sock", ".pid"]) rmSync(base + ending, { force: true });
+}
+
+/** The {@link ProxyProcess.base} of the processes that may be running, the oldest first. */
+export function basesIn(runDir: string): string[] {
+  const names = existsSync(runDir) ? readdirSync(runDir).filter((name) => name.endsWith(".pid")) : [];
+  return names
+    .map((name) => Number.parseInt(name, 10))
+    .sort((a, b) => a - b)
+    .map((number) => join(runDir, String(number)));
+}

@@ -1,0 +1,170 @@
+import { mkdirSync } from "node:fs";
+import { createServer } from "node:net";
+import { basename, join } from "node:path";
+import { type Clock, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
+import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFiles } from "./process.ts";
+
+const MIN_RETRY_MS = 100;
+const MAX_RETRY_MS = 5_000;
+/** A process that has run for so long was not failing. */
+const STABLE_MS = 30_000;
+/** A port of another program is taken once it was free at three looks in a row: that program may only be restarting. */
+const PORT_LOOK_MS = 4_000;
+const FREE_LOOKS = 3;
+
+/**
+ * Keeps one creel-proxy accepting connections. It is replaced by a successor when it has ended or got SIGTERM, after an upgrade, and
+ * when its ports change. Its predecessors finish their connections, and get all changes until then.
+ */
+export class ProxyProcesses {
+  /** Why no proxy could be started; empty if one runs, or none is needed. */
+  error = "";
+  readonly #paths: ProxyPaths;
+  readonly #entries: ReadonlyMap<string, string>;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  /** The oldest first. */
+  #all: ProxyProcess[] = [];
+  #ports: Ports | undefined;
+  #isStarting = false;
+  #timer: Timer | undefined;
+  #retryMs = MIN_RETRY_MS;
+  #startedAt = 0;
+  #freeLooks = 0;
+  #detached = false;
+
+  constructor(paths: ProxyPaths, entries: ReadonlyMap<string, string>, clock: Clock, logger: Logger) {
+    this.#paths = paths;
+    this.#entries = entries;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  get current(): ProxyProcess | undefined {
+    return this.#all.findLast(({ retired }) => !retired);
+  }
+
+  /** Finds the processes of an earlier creeld, and returns the entries that they serve. */
+  async adopt(): Promise<Record<string, string>> {
+    let entries: Record<string, string> = {};
+    for (const base of basesIn(this.#paths.runDir)) {
+      try {
+        const adopted = await ProxyProcess.adopt(base, this.#clock);
+        const own = await adopted.dump();
+        adopted.isLeaving ||= adopted.isOutdated(this.#paths.binary);
+        // A successor that has no entries yet accepts nothing. Its predecessor goes on.
+        if (Object.keys(own).length === 0 && !adopted.retired) adopted.kill();
+        else this.#add(adopted);
+        if (Object.keys(own).length > 0) entries = own;
+      } catch {
+        killProxy(base);
+        removeFiles(base);
+      }
+    }
+    return entries;
+  }
+
+  /** Sends the entries to all processes. `ports`: undefined if no proxy is needed. */
+  sync(ports: Ports | undefined): void {
+    if (this.#detached) return;
+    this.#ports = ports;
+    for (const each of this.#all) this.#send(each).catch(() => {});
+    this.#review();
+  }
+
+  async drain(taskId: string, ms: number): Promise<void> {
+    await Promise.allSettled(this.#all.map((each) => each.drain(taskId, ms)));
+  }
+
+  killAll(): void {
+    this.#ports = undefined;
+    for (const each of this.#all) each.kill();
+  }
+
+  /** The processes keep running. */
+  detach(): void {
+    this.#detached = true;
+    this.#timer?.cancel();
+    for (const each of this.#all) each.detach();
+  }
+
+  #add(added: ProxyProcess): void {
+    this.#all.push(added);
+    added.onChange = () => {
+      if (added.closed) {
+        if (!added.retired && this.#ports) this.#logger.error({}, "creel-proxy has exited; restarting it");
+        this.#all = this.#all.filter((each) => each !== added);
+        killProxy(added.base);
+        removeFiles(added.base);
+      }
+      this.#review();
+    };
+    if (added.closed) added.onChange();
+  }
+
+  async #send(to: ProxyProcess): Promise<void> {
+    for (const error of await to.send(this.#entries))
+      this.#logger.error({ error }, "creel-proxy cannot read an entry");
+  }
+
+  #review(): void {
+    if (this.#isStarting || this.#detached) return;
+    const [ports, current] = [this.#ports, this.current];
+    for (const each of this.#all)
+      if (!each.retired && (!ports || each !== current)) each.retire().catch(() => {});
+    if (!ports) this.error = "";
+    else if (!current || this.#isUnfit(current, ports)) void this.#replace(ports, current);
+    else if (current.ports.some(({ error }) => error !== ""))
+      this.#timer ??= this.#clock.after(PORT_LOOK_MS, () => void this.#lookAtPorts(current));
+  }
+
+  #isUnfit(current: ProxyProcess, ports: Ports): boolean {
+    const wanted = Object.values(ports).filter((port) => port !== 0);
+    const hasPorts = wanted.join() === current.ports.map(({ port }) => port).join();
+    return current.isLeaving || !hasPorts || this.#freeLooks >= FREE_LOOKS;
+  }
+
+  async #lookAtPorts({ ports }: ProxyProcess): Promise<void> {
+    const free = await Promise.all(ports.filter(({ error }) => error !== "").map(({ port }) => isFree(port)));
+    this.#freeLooks = free.includes(true) ? this.#freeLooks + 1 : 0;
+    this.#timer = undefined;
+    this.#review();
+  }
+
+  async #replace(ports: Ports, predecessor: ProxyProcess | undefined): Promise<void> {
+    const clock = this.#clock;
+    this.#isStarting = true;
+    // One that keeps ending is started ever more seldom.
+    const isSoon = clock.now() - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
+    if (isSoon) await sleep(clock, this.#retryMs);
+    this.#retryMs = isSoon ? Math.min(2 * this.#retryMs, MAX_RETRY_MS) : MIN_RETRY_MS;
+    this.#startedAt = clock.now();
+    this.#freeLooks = 0;
+    try {
+      if (this.#detached) return;
+      const { runDir } = this.#paths;
+      mkdirSync(runDir, { recursive: true, mode: 0o700 });
+      const base = join(runDir, String(Number(basename(basesIn(runDir).at(-1) ?? "0")) + 1));
+      removeFiles(base);
+      const started = await ProxyProcess.start(this.#paths, base, ports, predecessor, clock);
+      this.#add(started);
+      if (this.#detached) return started.kill();
+      await this.#send(started);
+      this.error = "";
+      this.#logger.info({ ports: started.ports }, "creel-proxy started");
+    } catch (error) {
+      this.error = messageOf(error);
+      this.#logger.error({ error: this.error }, "could not start creel-proxy; retrying");
+    } finally {
+      this.#isStarting = false;
+      this.#review();
+    }
+  }
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy()).once("error", () => resolve(false));
+    server.listen(port, () => server.close(() => resolve(true)));
+  });
+}

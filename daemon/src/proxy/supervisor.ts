@@ -1,0 +1,226 @@
+import { createPublicKey, generateKeyPairSync } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type Clock, type Logger, messageOf } from "@creel/shared";
+import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type {
+  ProxyProblem,
+  ProxyReport,
+  RoutingEntry,
+  RoutingUpdate,
+} from "@creel/shared/gen/cluster/v1/routes.ts";
+import { proxyPort } from "@creel/shared/kinds/routes";
+import type { EngineClient, HttpProxy } from "@creel/worker";
+import { lastRequests } from "./access-log.ts";
+import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
+import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
+import { ProxyProcesses } from "./processes.ts";
+
+/** The managers' entries, and those that this node adds. */
+type Entry =
+  | NonNullable<RoutingEntry["kind"]>
+  | { $case: "task"; value: LocalTask }
+  | { $case: "identity"; value: { nodeId: string; key: string; port: number } };
+type ValueOf<Case> = Extract<Entry, { $case: Case }>["value"];
+
+interface Roots {
+  engineBinary: string;
+  dataRoot: string;
+  execRoot: string;
+}
+
+function pathsOf({ engineBinary, dataRoot, execRoot }: Roots): ProxyPaths {
+  return {
+    binary: join(dirname(engineBinary), "creel-proxy"),
+    runDir: join(execRoot, "proxy"),
+    rootDir: join(dataRoot, "proxy"),
+    logFile: join(dataRoot, "proxy.log"),
+  };
+}
+
+/** Ends the proxies of a node whose creeld is not running. */
+export function killProxies(roots: Roots): void {
+  for (const base of basesIn(pathsOf(roots).runDir)) killProxy(base);
+}
+
+/**
+ * This node's creel-proxy: tells it the managers' routes, and where the node's own tasks are. It runs only while there are routes,
+ * and goes on without creeld and without managers.
+ */
+export class ProxySupervisor implements HttpProxy {
+  readonly #paths: ProxyPaths;
+  readonly #tools: { engine: EngineClient; clock: Clock; logger: Logger };
+  readonly #entries = new Map<string, Entry>();
+  /** The same, as the proxy gets them. */
+  readonly #texts = new Map<string, string>();
+  readonly #processes: ProxyProcesses;
+  /** This node's tasks that the managers list, with their services. */
+  #listed = new Map<string, string>();
+  /** Those of them that were looked for, and those that are being stopped. */
+  readonly #sought = new Set<string>();
+  readonly #draining = new Set<string>();
+  #adopted: Promise<void> = Promise.resolve();
+  #key: string | undefined;
+
+  constructor(roots: Roots, engine: EngineClient, clock: Clock, logger: Logger) {
+    this.#paths = pathsOf(roots);
+    this.#tools = { engine, clock, logger: logger.child({ part: "proxy" }) };
+    this.#processes = new ProxyProcesses(this.#paths, this.#texts, clock, this.#tools.logger);
+  }
+
+  /** Adopts a running proxy with its routes, in the background. */
+  start(): void {
+    this.#adopted = this.#processes
+      .adopt()
+      .then((texts) => {
+        for (const [key, text] of Object.entries(texts)) this.#set(key, JSON.parse(text));
+        this.#sync();
+      })
+      .catch((error: unknown) =>
+        this.#tools.logger.error({ error: messageOf(error) }, "could not adopt creel-proxy"),
+      );
+  }
+
+  /** Says who this node is, and returns the public key of its proxy. `port`: where the node serves other nodes. */
+  join(nodeId: string, port: number): string {
+    const key = this.#privateKey();
+    void this.#change(() =>
+      this.#set("identity", { $case: "identity", value: { nodeId, key, port: proxyPort(port) } }),
+    );
+    return createPublicKey(key).export({ type: "spki", format: "der" }).toString("base64");
+  }
+
+  /** Ends the proxy, and forgets its routes and its key. */
+  async leave(): Promise<void> {
+    await this.#change(() => {
+      this.#processes.killAll();
+      for (const key of this.#entries.keys()) this.#delete(key);
+    });
+    this.#key = undefined;
+    rmSync(join(this.#paths.runDir, "key"), { force: true });
+  }
+
+  /** The proxy keeps running. */
+  async detach(): Promise<void> {
+    await this.#adopted;
+    this.#listed.clear();
+    this.#processes.detach();
+  }
+
+  update({ full, set, remove }: RoutingUpdate): void {
+    void this.#change(() => {
+      const isOwn = (key: string) => key === "identity" || key.startsWith("task/");
+      const gone = full ? [...this.#entries.keys()].filter((key) => !isOwn(key) && !set[key]) : remove;
+      for (const key of gone) this.#delete(key);
+      for (const [key, { kind }] of Object.entries(set)) if (kind) this.#set(key, kind);
+    });
+  }
+
+  async drain(taskId: string, ms: number): Promise<void> {
+    await this.#change(() => this.#draining.add(taskId));
+    await this.#processes.drain(taskId, ms);
+  }
+
+  /** The counters of the routes that have had requests through this node. */
+  async metrics(): Promise<RouteMetrics[]> {
+    return (await this.#processes.current?.status().catch(() => undefined))?.routes ?? [];
+  }
+
+  /** For `docker info`. */
+  warnings(): string[] {
+    const { error, current } = this.#processes;
+    const closed = current?.ports.filter((port) => port.error !== "") ?? [];
+    const texts = closed.map(
+      ({ port, error }) => `the proxy cannot open port ${port}: ${error.replace(/ \(os error \d+\)/, "")}`,
+    );
+    return error === "" ? texts : [error, ...texts];
+  }
+
+  async report(): Promise<ProxyReport> {
+    const status = await this.#processes.current?.status().catch(() => undefined);
+    const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "" }));
+    const routes = Map.groupBy(this.#all("route"), ({ serviceId }) => serviceId);
+    for (const task of this.#all("task")) {
+      const serviceId = this.#listed.get(task.id) ?? "";
+      const forwarded = routes.get(serviceId)?.filter(({ redirect }) => redirect === "") ?? [];
+      const text = forwarded.map(({ port }) => obstacleOf(task, port)).find(Boolean);
+      if (text) problems.push({ text, serviceId });
+    }
+    for (const { id, isTask, addr, error } of status?.failures ?? []) {
+      const text = isTask
+        ? `task ${id} accepts no connections on port ${addr.split(":").at(-1)} (${error}): it must listen there, on all addresses`
+        : `cannot reach the proxy of node ${id} at ${addr} (${error}): this port must be open between the nodes`;
+      problems.push({ text: text.replace(/ \(os error \d+\)/, ""), serviceId: this.#listed.get(id) ?? "" });
+    }
+    return { problems, metrics: JSON.stringify(status?.routes ?? []) };
+  }
+
+  lastRequests(host: string, count: number): Promise<string[]> {
+    return lastRequests(this.#paths.rootDir, host, count);
+  }
+
+  #all<Case extends Entry["$case"]>(kind: Case): ValueOf<Case>[] {
+    return [...this.#entries.values()]
+      .filter(({ $case }) => $case === kind)
+      .map(({ value }) => value as ValueOf<Case>);
+  }
+
+  #set(key: string, entry: Entry): void {
+    this.#entries.set(key, entry);
+    if (entry.$case !== "task" || entry.value.address !== "") this.#texts.set(key, JSON.stringify(entry));
+  }
+
+  #delete(key: string): void {
+    this.#entries.delete(key);
+    this.#texts.delete(key);
+  }
+
+  async #change(change: () => unknown): Promise<void> {
+    await this.#adopted;
+    change();
+    this.#sync();
+  }
+
+  #sync(): void {
+    const [[identity], [settings]] = [this.#all("identity"), this.#all("settings")];
+    this.#listed = new Map();
+    for (const { serviceId, tasks } of this.#all("backends"))
+      for (const { id, nodeId } of tasks) if (nodeId === identity?.nodeId) this.#listed.set(id, serviceId);
+    for (const ids of [this.#sought, this.#draining])
+      for (const id of ids) if (!this.#listed.has(id)) ids.delete(id);
+    for (const { id } of this.#all("task")) if (!this.#isServing(id)) this.#delete(`task/${id}`);
+    for (const id of this.#listed.keys())
+      if (!this.#entries.has(`task/${id}`) && !this.#sought.has(id)) void this.#seek(id);
+    this.#processes.sync(
+      settings && identity && { http: settings.httpPort, https: settings.httpsPort, peers: identity.port },
+    );
+  }
+
+  #isServing(taskId: string): boolean {
+    return this.#listed.has(taskId) && !this.#draining.has(taskId);
+  }
+
+  async #seek(taskId: string): Promise<void> {
+    this.#sought.add(taskId);
+    const value = await findTask(taskId, () => this.#isServing(taskId), this.#tools);
+    if (value) await this.#change(() => this.#set(`task/${taskId}`, { $case: "task", value }));
+  }
+
+  /** It lasts as long as a proxy can: until the machine stops. */
+  #privateKey(): string {
+    const path = join(this.#paths.runDir, "key");
+    this.#key ??= existsSync(path) ? readFileSync(path, "utf8") : undefined;
+    if (this.#key?.endsWith("-----\n")) return this.#key;
+    this.#key = generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+    try {
+      mkdirSync(this.#paths.runDir, { recursive: true, mode: 0o700 });
+      writeFileSync(path, this.#key, { mode: 0o600 });
+    } catch (error) {
+      this.#tools.logger.warn(
+        { error: messageOf(error) },
+        "could not save the proxy's key; the next start makes another",
+      );
+    }
+    return this.#key;
+  }
+}

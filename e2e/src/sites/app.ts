@@ -1,0 +1,42 @@
+// The program of the test sites: HTTP and WebSocket on port 8000, gRPC on 9000. It ends at once on SIGTERM, whatever it is doing.
+import { createServer } from "node:http";
+import { hostname } from "node:os";
+import { setTimeout as delay } from "node:timers/promises";
+import { WebSocketServer } from "ws";
+
+process.on("SIGTERM", () => process.exit(0));
+
+const server = createServer({ maxHeaderSize: 1 << 20 }, async (request, response) => {
+  const { method, url = "", rawHeaders } = request;
+  const query = new URLSearchParams(url.split("?")[1]);
+  if (query.has("echo")) return void request.pipe(response);
+  if (query.get("hangup") === hostname()) return void request.socket.destroy();
+  let bytes = 0;
+  try {
+    for await (const chunk of request) bytes += chunk.length;
+  } catch {
+    return;
+  }
+  if (query.has("wait")) await delay(Number(query.get("wait")));
+  const fields = rawHeaders.flatMap((name, i) =>
+    i % 2 ? [] : [`${name.toLowerCase()}: ${rawHeaders[i + 1]}`],
+  );
+  response.end(JSON.stringify({ site: process.env.SITE, task: hostname(), method, url, fields, bytes }));
+});
+server.listen(8000);
+new WebSocketServer({ server }).on("connection", (socket) => {
+  socket.on("message", (data) => socket.send(data)).on("error", () => {});
+});
+
+if (process.env.GRPC) {
+  const { Server, ServerCredentials, status } = await import("@grpc/grpc-js");
+  const same = (bytes: Buffer) => bytes;
+  const grpc = new Server();
+  type Call = import("@grpc/grpc-js").ServerDuplexStream<Buffer, Buffer>;
+  const echo = (call: Call) => {
+    call.on("data", (message) => call.write(message));
+    call.on("end", () => call.emit("error", { code: status.NOT_FOUND, details: "from the trailers" }));
+  };
+  grpc.register("/test.Echo/Echo", echo, same, same, "bidi");
+  grpc.bindAsync("0.0.0.0:9000", ServerCredentials.createInsecure(), () => {});
+}

@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import { type ClientHttp2Session, connect } from "node:http2";
+import { Agent } from "node:https";
+import { setTimeout as delay } from "node:timers/promises";
+import { ask } from "./sites.ts";
+
+/** Beyond this, a machine that is too slow gets fewer requests. */
+const MAX_OPEN = 300;
+
+async function* slowly(): AsyncGenerator<string> {
+  for (let i = 0; i < 10; i++) yield await delay(100, "0123456789");
+}
+
+/**
+ * Requests to a site at a steady rate, none of which is repeated: on standing and new connections, by HTTP/1.1 and HTTP/2, with
+ * slow answers and slow uploads.
+ */
+export class Visitors {
+  total = 0;
+  readonly failures: string[] = [];
+  /** What the test is doing, for the texts of failures. */
+  during = "the start";
+  readonly #url: string;
+  readonly #ca: string;
+  readonly #agent = new Agent({ keepAlive: true });
+  readonly #sessions = new Map<string, ClientHttp2Session>();
+  readonly #open = new Set<Promise<unknown>>();
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(addresses: string[], host: string, ca: string, rate: number) {
+    this.#url = `https://${host}/`;
+    this.#ca = ca;
+    this.#timer = setInterval(() => {
+      for (let i = 0; i < rate / 20 && this.#open.size < MAX_OPEN; i++) {
+        const address = addresses[this.total % addresses.length]!;
+        const kind = Math.floor(this.total++ / addresses.length) % 20;
+        const visit = this.#visit(address, kind)
+          .catch((error) =>
+            this.failures.push(`during ${this.during}, kind ${kind} through ${address}: ${error.message}`),
+          )
+          .finally(() => this.#open.delete(visit));
+        this.#open.add(visit);
+      }
+    }, 50);
+  }
+
+  /** Waits for the open requests. */
+  async stop(): Promise<void> {
+    clearInterval(this.#timer);
+    await Promise.all(this.#open);
+    this.#agent.destroy();
+    for (const session of this.#sessions.values()) session.destroy();
+  }
+
+  async #visit(address: string, kind: number): Promise<void> {
+    const [ca, agent] = [this.#ca, this.#agent];
+    if (kind >= 14) return await this.#visitByHttp2(address);
+    const body = kind === 0 ? slowly() : kind < 5 ? "0123456789".repeat(10) : "";
+    const url = kind === 5 ? `${this.#url}?wait=700` : this.#url;
+    const answer = await ask(address, url, {
+      ca,
+      body,
+      method: body ? "POST" : "GET",
+      ...(kind !== 6 && { agent }),
+    });
+    assert.equal(answer.status, 200, answer.body);
+    assert.equal(JSON.parse(answer.body).bytes, body ? 100 : 0);
+  }
+
+  #visitByHttp2(address: string): Promise<void> {
+    const { host } = new URL(this.#url);
+    let session = this.#sessions.get(address);
+    if (!session || session.closed || session.destroyed) {
+      session = connect(`https://${address}`, { ca: this.#ca, servername: host }).on("error", () => {});
+      this.#sessions.set(address, session);
+    }
+    const stream = session.request({ ":authority": host, ":path": "/", ":method": "POST" }).end("hello");
+    return new Promise((resolve, reject) => {
+      let status: unknown;
+      stream.on("response", (headers) => (status = headers[":status"])).on("error", reject);
+      stream.resume().on("close", () => (status === 200 ? resolve() : reject(new Error(`status ${status}`))));
+    });
+  }
+}

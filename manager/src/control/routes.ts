@@ -1,0 +1,127 @@
+// What is checked of routes before a service or a secret is changed.
+
+import { isDeepStrictEqual } from "node:util";
+import { CreelError } from "@creel/shared";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { httpSettings } from "@creel/shared/kinds/routes";
+import {
+  type LabelledRoute,
+  routeLabels,
+  routesOf,
+  secretsOfRoute,
+  validRoutesOf,
+} from "@creel/shared/route-labels";
+import { wildcardText } from "../routes/certificates.ts";
+import {
+  type Claim,
+  claimsOf,
+  HTTP_PORT,
+  HTTPS_PORT,
+  publishedText,
+  publisherOf,
+  publishes,
+  routesOfService,
+} from "../routes/claims.ts";
+import { currentValue, readSecrets, secretNamed } from "../routes/secrets.ts";
+import { listenersOn, type StoreView } from "../store/mod.ts";
+import { invalid } from "./validation.ts";
+
+const MAX_ROUTES = 5_000;
+const PROGRAM = "creel-proxy";
+
+/** Checks the resolved spec of a service, whose id is empty if it is new. Returns warnings. */
+export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): string[] {
+  const existing = view.service(id);
+  checkProxyPorts(id, spec, view);
+  const isUnchanged = isDeepStrictEqual(routeLabels(spec), routeLabels(existing?.spec));
+  const routes = isUnchanged ? validRoutesOf(spec) : routesOf(spec);
+  if (routes.length === 0) return [];
+  const obstacle = obstacleOf(spec, routes, view);
+  if (obstacle !== "" && !(isUnchanged && obstacleOf(existing!.spec!, routes, view) !== ""))
+    throw invalid(obstacle);
+  if (isUnchanged) return [];
+  const { served } = claimsOf(view);
+  if (served.size - routesOfService(existing).length + routes.length > MAX_ROUTES)
+    throw invalid(`a cluster has at most ${MAX_ROUTES} routes`);
+  for (const route of routes) {
+    const owner = served.get(route.id)?.service;
+    if (owner && owner.id !== id)
+      throw new CreelError("route_taken", { route: route.id, service: owner.spec!.name });
+    const { error } = readSecrets(view, spec, route, currentValue);
+    if (error !== "") throw invalid(error);
+  }
+  return [...portWarnings(id, spec, view), ...wildcardWarnings(routes, view)];
+}
+
+function obstacleOf({ mode, task }: ServiceSpec, routes: LabelledRoute[], view: StoreView): string {
+  if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";
+  const networks = task?.networks ?? [];
+  const isCutOff =
+    networks.length > 0 && networks.every(({ target }) => view.network(target)?.spec?.internal);
+  return isCutOff && routes.some(({ redirect }) => redirect === "")
+    ? "routes cannot reach the service, because all of its networks are internal: add one that is not"
+    : "";
+}
+
+/** Refuses to publish a port that the proxies have for other services' routes. */
+function checkProxyPorts(id: string, spec: ServiceSpec, view: StoreView): void {
+  for (const port of [HTTP_PORT, HTTPS_PORT]) {
+    if (!publishes(spec, port) || publisherOf(view, port)) continue;
+    const claim = [...claimsOf(view).served.values()].find(({ service }) => service.id !== id);
+    if (claim) throw new CreelError("port_of_routes", { port, route: claim.route.id });
+  }
+}
+
+function portWarnings(id: string, spec: ServiceSpec, view: StoreView): string[] {
+  return [HTTP_PORT, HTTPS_PORT].flatMap((port) => {
+    const other = publisherOf(view, port);
+    const publisher = publishes(spec, port) ? spec : other?.id === id ? undefined : other?.spec;
+    if (publisher) return [publishedText(port, publisher.name)];
+    const config = {
+      name: "",
+      protocol: "tcp",
+      targetPort: port,
+      publishedPort: port,
+      publishMode: "",
+      hostIp: "",
+    };
+    return listenersOn(view, config)
+      .filter(({ program }) => program !== PROGRAM)
+      .map(
+        ({ hostname, program }) =>
+          `${hostname} serves no routes on port ${port}, which ${program || "another program"} has`,
+      );
+  });
+}
+
+function wildcardWarnings(routes: LabelledRoute[], view: StoreView): string[] {
+  if (httpSettings(view).acmeEmail === "") return [];
+  const lacking = routes.filter(
+    ({ host, https, certificate }) => host.startsWith("*.") && https !== "off" && certificate.length === 0,
+  );
+  return [...new Set(lacking.map(({ host }) => wildcardText(host)))];
+}
+
+function readersOf(secretId: string, view: StoreView): Claim[] {
+  return [...claimsOf(view).served.values()].filter(({ route, service }) =>
+    secretsOfRoute(route).some((name) => secretNamed(view, service.spec, name)?.id === secretId),
+  );
+}
+
+/** Refuses to remove a secret that a route reads. */
+export function checkSecretRemoval(secretId: string, view: StoreView): void {
+  const [reader] = readersOf(secretId, view);
+  if (!reader) return;
+  const services = `service: ${reader.service.spec!.name} (route ${reader.route.id})`;
+  throw new CreelError("secret_in_use", { name: view.secret(secretId)!.spec!.name, services });
+}
+
+/** Refuses a value that a route could not read. */
+export function checkSecretValue(secretId: string, value: Uint8Array, view: StoreView): void {
+  for (const { route, service } of readersOf(secretId, view)) {
+    const { error } = readSecrets(view, service.spec, route, (it) =>
+      it.id === secretId ? value : currentValue(it),
+    );
+    if (error !== "") throw invalid(error);
+  }
+}

@@ -1,0 +1,54 @@
+// Which certificate a host is served with.
+import type { HostCertificate } from "@creel/shared/api/http-routes";
+import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES } from "@creel/shared/kinds/routes";
+import type { StoreView } from "../store/mod.ts";
+import { type Claim, claimsOf } from "./claims.ts";
+import { secretsOf } from "./secrets.ts";
+
+/** Names that no public authority signs, and that never leave a machine or an office. */
+const PRIVATE_NAME = /(^|\.)(localhost|internal|local|home\.arpa)$|^[^.]*$/;
+
+export interface ServedCertificate {
+  source: HostCertificate["Source"];
+  signed: SignedCertificate;
+}
+
+/** The user's own, else the authority's, else the cluster's. */
+export function certificateOf(view: StoreView, host: string): ServedCertificate | undefined {
+  const claims = claimsOf(view).byHost.get(host) ?? [];
+  if (!claims.some(hasHttps)) return undefined;
+  const own = claims
+    .map(({ service, route }) => secretsOf(view, service.spec, route).certificate)
+    .find(Boolean);
+  if (own) return { source: "secret", signed: own };
+  const ordered = view.of(ACME_CERTIFICATES).get(host)?.signed;
+  if (ordered) return { source: "acme", signed: ordered };
+  const signed = view.of(CLUSTER_CERTIFICATES).get(host)?.signed;
+  return signed && { source: "cluster", signed };
+}
+
+function hasHttps({ route }: Claim): boolean {
+  return route.https !== "off";
+}
+
+export function hostsWithHttps(view: StoreView): string[] {
+  return [...claimsOf(view).byHost].filter(([, claims]) => claims.some(hasHttps)).map(([host]) => host);
+}
+
+/** Whether an authority can check the name by HTTP. Wildcards would need the DNS. */
+export function isPublicName(host: string): boolean {
+  return !host.startsWith("*.") && !PRIVATE_NAME.test(host);
+}
+
+/** Whether the host gets its certificate by ACME, if that is turned on. */
+export function wantsAcme(view: StoreView, host: string): boolean {
+  const claims = claimsOf(view).byHost.get(host) ?? [];
+  return (
+    isPublicName(host) && claims.some(hasHttps) && claims.every(({ route }) => route.certificate.length === 0)
+  );
+}
+
+export function wildcardText(host: string): string {
+  return `no certificate is ordered for the wildcard ${host}: put one into a secret, and name it in creel.http.certificate`;
+}

@@ -1,0 +1,88 @@
+// Which service has which host and path.
+import { isDeepStrictEqual } from "node:util";
+import type { Plan } from "@creel/shared";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type LabelledRoute, validRoutesOf } from "@creel/shared/route-labels";
+import { type ChangeSet, isJob, type StoreView } from "../store/mod.ts";
+
+export const HTTP_PORT = 80;
+export const HTTPS_PORT = 443;
+
+/** A route with its service. */
+export interface Claim {
+  route: LabelledRoute;
+  service: Service;
+}
+
+/** The routes of a cluster. */
+export interface Claims {
+  /** Those that are served, by their ids. */
+  served: ReadonlyMap<string, Claim>;
+  /** Those that an older service has too. Requests refuse them, but an automatic rollback may bring one back. */
+  shadowed: Claim[];
+  /** The served ones by their hosts. */
+  byHost: ReadonlyMap<string, Claim[]>;
+}
+
+const routesBySpec = new WeakMap<ServiceSpec, LabelledRoute[]>();
+const claimsByView = new WeakMap<StoreView, Claims>();
+
+/** The routes of a stored service; the same objects as long as its spec is the same. */
+export function routesOfService(service: Service | undefined): LabelledRoute[] {
+  if (!service?.spec || isJob(service)) return [];
+  if (!routesBySpec.has(service.spec)) routesBySpec.set(service.spec, validRoutesOf(service.spec));
+  return routesBySpec.get(service.spec)!;
+}
+
+export function claimsOf(view: StoreView): Claims {
+  if (!claimsByView.has(view)) claimsByView.set(view, collect(view));
+  return claimsByView.get(view)!;
+}
+
+function collect(view: StoreView): Claims {
+  const served = new Map<string, Claim>();
+  const shadowed: Claim[] = [];
+  const services = view.services().filter((service) => routesOfService(service).length > 0);
+  const age = ({ meta }: Service) => meta?.createdAt ?? 0;
+  for (const service of services.sort((a, b) => age(a) - age(b) || (a.id < b.id ? -1 : 1))) {
+    for (const route of routesOfService(service)) {
+      if (served.has(route.id)) shadowed.push({ route, service });
+      else served.set(route.id, { route, service });
+    }
+  }
+  return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
+}
+
+/** Whether the spec of a service has changed that has or had routes. */
+export function routesChanged({ services }: ChangeSet): boolean {
+  for (const { before, after } of services.values()) {
+    const hasRoutes = routesOfService(before).length + routesOfService(after).length > 0;
+    if (hasRoutes && before?.spec !== after?.spec) return true;
+  }
+  return false;
+}
+
+/** The service that publishes this TCP port, on all nodes or on some. The proxies leave it alone. */
+export function publisherOf(view: StoreView, port: number): Service | undefined {
+  return view.services().find(({ spec }) => publishes(spec, port));
+}
+
+export function publishes(spec: ServiceSpec | undefined, port: number): boolean {
+  const ports = spec?.endpoint?.ports ?? [];
+  return ports.some((each) => each.protocol === "tcp" && (each.awaitedPort || each.publishedPort) === port);
+}
+
+/** The routes that differ between two states. */
+export function routeChanges(before: StoreView, after: StoreView): Plan["routes"] {
+  const [old, now] = [claimsOf(before).served, claimsOf(after).served];
+  return [...new Set([...old.keys(), ...now.keys()])].sort().flatMap((id) => {
+    const [was, is] = [old.get(id), now.get(id)];
+    if (was?.service.id === is?.service.id && isDeepStrictEqual(was?.route, is?.route)) return [];
+    const change = !was ? "create" : is ? "update" : "remove";
+    return [{ id, change, serviceName: (is ?? was)!.service.spec!.name }];
+  });
+}
+
+export function publishedText(port: number, service: string): string {
+  return `no routes are served on port ${port}, as service ${service} publishes it`;
+}

@@ -1,0 +1,68 @@
+import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
+import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { acceptsTraffic, isWanted, type StoreView, stackOf } from "../store/mod.ts";
+import { certificateOf, wantsAcme } from "./certificates.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publishedText, publisherOf } from "./claims.ts";
+import { secretsOf } from "./secrets.ts";
+
+const time = (ms: number) => new Date(ms).toISOString();
+
+/** All routes as the REST API lists them, by host and path. */
+export function listRoutes(view: StoreView): HttpRoute[] {
+  const { served, shadowed } = claimsOf(view);
+  if (served.size === 0) return [];
+  const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) => {
+    const publisher = publisherOf(view, port);
+    return publisher ? publishedText(port, publisher.spec!.name) : "";
+  });
+  const errorOf = ({ route, service }: Claim) =>
+    secretsOf(view, service.spec, route).error || (route.https !== "off" && https) || http!;
+  const ownerText = ({ route }: Claim) =>
+    `service ${served.get(route.id)!.service.spec!.name} has this host and path too, and gets the requests`;
+  return [
+    ...[...served.values()].map((claim) => toRoute(view, claim, errorOf(claim))),
+    ...shadowed.map((claim) => toRoute(view, claim, ownerText(claim))),
+  ].sort((a, b) => (a.ID < b.ID ? -1 : Number(a.ID > b.ID)));
+}
+
+function toRoute(view: StoreView, { route, service }: Claim, error: string): HttpRoute {
+  const tasks = view.recordsOfService(service.id);
+  const mode = service.spec?.mode;
+  return {
+    ID: route.id,
+    Host: route.host,
+    Path: route.path,
+    ServiceID: service.id,
+    ServiceName: service.spec!.name,
+    Stack: stackOf(service),
+    Redirect: route.redirect || undefined,
+    Tasks: {
+      Serving: tasks.filter(acceptsTraffic).length,
+      Desired: mode?.$case === "replicated" ? mode.value.replicas : tasks.filter(isWanted).length,
+    },
+    Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
+    Error: error || undefined,
+  };
+}
+
+function toCertificate(view: StoreView, host: string): HostCertificate | undefined {
+  const served = certificateOf(view, host);
+  if (!served) return undefined;
+  const { source, signed } = served;
+  const isOrdered = httpSettings(view).acmeEmail !== "" && wantsAcme(view, host);
+  const failure = isOrdered ? view.of(ACME_CERTIFICATES).get(host)?.failure : undefined;
+  return {
+    Host: host,
+    Source: source,
+    Issuer: signed.issuer,
+    NotBefore: time(signed.notBefore),
+    NotAfter: time(signed.notAfter),
+    RenewAt: source === "cluster" || (source === "acme" && isOrdered) ? time(signed.renewAt) : undefined,
+    Failure: failure && {
+      Message: failure.message,
+      Since: time(failure.since),
+      Attempts: failure.attempts,
+      RetryAt: time(failure.retryAt),
+    },
+  };
+}

@@ -1,0 +1,153 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type {
+  ProxyBackends,
+  ProxyRoute,
+  RoutingEntry,
+  RoutingUpdate,
+} from "@creel/shared/gen/cluster/v1/routes.ts";
+import {
+  ACME_CERTIFICATES,
+  CLUSTER_CERTIFICATES,
+  HTTP_SETTINGS,
+  httpSettings,
+  proxyPort,
+} from "@creel/shared/kinds/routes";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { acceptsTraffic, type ChangeSet, isWanted, type StoreView } from "../store/mod.ts";
+import { certificateOf } from "./certificates.ts";
+import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
+import { probeOf } from "./name-check.ts";
+import { secretsOf } from "./secrets.ts";
+
+type Kind = NonNullable<RoutingEntry["kind"]>;
+const KINDS = [HTTP_SETTINGS.name, CLUSTER_CERTIFICATES.name, ACME_CERTIFICATES.name];
+
+/** What all proxies are to know, kept up with the store. It is empty while there is no route. */
+export class RoutingTable {
+  /** An entry is the same object as long as its content is the same. */
+  readonly entries = new Map<string, RoutingEntry>();
+  /** Grows with each change. */
+  version = 0;
+  /** What each entry was made of, which spares making it again. */
+  readonly #sources = new Map<string, unknown[]>();
+
+  /** Returns whether the table has changed. */
+  apply(changes: ChangeSet, view: StoreView): boolean {
+    const before = this.version;
+    if (changes.full) this.#sources.clear();
+    if (changes.full || (this.entries.size > 0 ? concernsRoutes(changes) : routesChanged(changes)))
+      this.#rebuild(view);
+    if (this.entries.size === 0) return this.version !== before;
+    const services = new Set<string>();
+    for (const { before, after } of changes.tasks.values()) services.add((after ?? before)!.serviceId);
+    for (const id of services) {
+      const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
+      if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
+    }
+    return this.version !== before;
+  }
+
+  #rebuild(view: StoreView): void {
+    const unused = new Set(this.entries.keys());
+    const put = (key: string, sources: unknown[], make: () => Kind) => {
+      unused.delete(key);
+      if (sources.length > 0 && this.#sources.get(key)?.every((source, i) => source === sources[i])) return;
+      this.#sources.set(key, sources);
+      this.#set(key, make());
+    };
+    const { served, byHost } = claimsOf(view);
+    for (const [id, claim] of served) {
+      const { route, service } = claim;
+      const { users } = secretsOf(view, service.spec, route);
+      put(`route/${id}`, [route, users], () => ({ $case: "route", value: { ...routeOf(claim), users } }));
+      put(`backends/${service.id}`, [service], () => ({
+        $case: "backends",
+        value: backendsOf(service, view),
+      }));
+    }
+    for (const host of byHost.keys()) {
+      const { chain, key } = certificateOf(view, host)?.signed ?? {};
+      if (chain && key)
+        put(`certificate/${host}`, [chain], () => ({ $case: "certificate", value: { host, chain, key } }));
+      const { token, answer } = view.of(ACME_CERTIFICATES).get(host)?.order ?? {};
+      if (token && answer)
+        put(`challenge/${host}`, [answer], () => ({ $case: "challenge", value: { token, answer } }));
+    }
+    if (served.size > 0) {
+      const [httpPort, httpsPort] = [HTTP_PORT, HTTPS_PORT].map((port) =>
+        publisherOf(view, port) ? 0 : port,
+      );
+      const { trustedProxies } = httpSettings(view);
+      put("settings", [], () => ({
+        $case: "settings",
+        value: { httpPort: httpPort!, httpsPort: httpsPort!, trustedProxies },
+      }));
+      put("probe", [view.cluster().id], () => ({ $case: "challenge", value: probeOf(view.cluster().id) }));
+      for (const node of view.nodes()) put(`peer/${node.id}`, [node], () => peerOf(node));
+    }
+    for (const key of unused) {
+      this.entries.delete(key);
+      this.#sources.delete(key);
+      this.version++;
+    }
+  }
+
+  #set(key: string, kind: Kind): void {
+    if (isDeepStrictEqual(this.entries.get(key)?.kind, kind)) return;
+    this.entries.set(key, { kind });
+    this.version++;
+  }
+}
+
+/** What one node has been sent of the table. */
+export class RoutingTracker {
+  readonly #sent = new Map<string, RoutingEntry>();
+  #version = -1;
+
+  /** The changes since the last call; undefined if there are none. */
+  next({ entries, version }: RoutingTable): RoutingUpdate | undefined {
+    if (version === this.#version) return undefined;
+    const update: RoutingUpdate = { full: this.#version === -1, set: {}, remove: [] };
+    this.#version = version;
+    let changed = 0;
+    for (const [key, entry] of entries) {
+      if (this.#sent.get(key) === entry) continue;
+      this.#sent.set(key, entry);
+      update.set[key] = entry;
+      changed++;
+    }
+    update.remove = [...this.#sent.keys()].filter((key) => !entries.has(key));
+    for (const key of update.remove) this.#sent.delete(key);
+    return changed + update.remove.length > 0 ? update : undefined;
+  }
+}
+
+function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boolean {
+  if (services.size + secrets.size + nodes.size > 0) return true;
+  return objects.values().some(({ before, after }) => KINDS.includes((after ?? before)!.kind));
+}
+
+function routeOf({ route, service }: Claim): Omit<ProxyRoute, "users"> {
+  const { id: _, certificate: __, basicAuth, rate, ...options } = route;
+  return {
+    ...options,
+    serviceId: service.id,
+    basicAuth: basicAuth !== "",
+    rateRequests: rate?.requests ?? 0,
+    rateSeconds: rate?.seconds ?? 0,
+  };
+}
+
+function backendsOf(service: Service, view: StoreView): ProxyBackends {
+  const records = view.recordsOfService(service.id);
+  const tasks = records.filter(acceptsTraffic).map(({ id, nodeId }) => ({ id, nodeId }));
+  const mode = service.spec?.mode;
+  const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
+  return { serviceId: service.id, tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)), awaited };
+}
+
+function peerOf(node: Node): Kind {
+  const addr = nodeAddress(node).replace(/\d+$/, (port) => String(proxyPort(Number(port))));
+  return { $case: "peer", value: { nodeId: node.id, addr, key: node.description?.proxyKey ?? "" } };
+}

@@ -1,0 +1,32 @@
+import {
+  AcmeAccount,
+  AcmeCertificate,
+  ClusterCertificate,
+  HttpSettings,
+  SiteAuthority,
+} from "../gen/creel/cluster/v1/routes.ts";
+import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
+
+/** The id of the only {@link HTTP_SETTINGS}, and of the only {@link SITE_AUTHORITY}. */
+export const ONLY = "cluster";
+
+export const HTTP_SETTINGS: Kind<HttpSettings> = defineKind("http-settings", HttpSettings);
+export const SITE_AUTHORITY: Kind<SiteAuthority> = defineKind("site-authority", SiteAuthority);
+export const CLUSTER_CERTIFICATES: Kind<ClusterCertificate> = defineKind(
+  "cluster-certificate",
+  ClusterCertificate,
+);
+export const ACME_ACCOUNTS: Kind<AcmeAccount> = defineKind("acme-account", AcmeAccount);
+export const ACME_CERTIFICATES: Kind<AcmeCertificate> = defineKind("acme-certificate", AcmeCertificate);
+
+const DEFAULTS = Object.freeze(HttpSettings.fromPartial({ id: ONLY }));
+
+/** The cluster's settings for routes. */
+export function httpSettings(view: { of<T extends Stored>(kind: Kind<T>): Objects<T> }): HttpSettings {
+  return view.of(HTTP_SETTINGS).get(ONLY) ?? DEFAULTS;
+}
+
+/** The port on which a node's proxy serves the other proxies, by the port on which the node serves other nodes. */
+export function proxyPort(clusterPort: number): number {
+  return clusterPort > 65_525 ? clusterPort - 10 : clusterPort + 10;
+}
