@@ -48,5 +48,6 @@ export function href(...parts: string[]): string {
 export function hrefOf({ Kind, ID, Name }: Subject): string {
   if (Kind === "service" || Kind === "stack") return href(`${Kind}s`, Name);
   if (Kind === "node") return href("nodes", ID);
-  return Kind === "cluster" ? href("nodes") : `${href(`${Kind}s`)}?q=${encodeURIComponent(Name)}`;
+  if (Kind === "route") return `${href("routes")}?q=${encodeURIComponent(Name)}`;
+  return href(Kind === "cluster" ? "nodes" : "volumes");
 }

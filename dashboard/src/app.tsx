@@ -5,12 +5,15 @@ import { cluster, lost, useCluster } from "./cluster.ts";
 import { count, timeOfDay } from "./format.ts";
 import { Empty, Page } from "./parts/basics.tsx";
 import { Icon, type IconName } from "./parts/icon.tsx";
+import { DeploymentsView } from "./views/deployments.tsx";
 import { EventsView } from "./views/events.tsx";
+import { JobsView } from "./views/jobs.tsx";
 import { NodesView, NodeView } from "./views/nodes.tsx";
 import { OverviewView } from "./views/overview.tsx";
 import { ServicesView, ServiceView } from "./views/services.tsx";
 import { StacksView, StackView, stacks } from "./views/stacks.tsx";
 import { TasksView, TaskView } from "./views/tasks.tsx";
+import { VolumesView } from "./views/volumes.tsx";
 
 interface Section {
   /** The first part of its addresses, and its icon. */
@@ -52,6 +55,9 @@ const SECTIONS: Section[] = [
     count: () => cluster.nodes.size,
     view: ([id]) => (id ? <NodeView id={id} /> : <NodesView />),
   },
+  { name: "jobs", title: "Jobs", key: "j", view: () => <JobsView /> },
+  { name: "volumes", title: "Volumes", key: "v", view: () => <VolumesView /> },
+  { name: "deployments", title: "Deployments", key: "d", view: () => <DeploymentsView /> },
   { name: "events", title: "Events", key: "e", view: () => <EventsView /> },
 ];
 

@@ -38,11 +38,16 @@ export function relative(time: string): string {
   return ahead > 0 ? `in ${text}` : `${text} ago`;
 }
 
+export function duration(ms: number): string {
+  if (ms < 120_000) return `${Number((ms / 1000).toFixed(ms < 10_000 ? 1 : 0))} s`;
+  return ms < 7_200_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
+}
+
 export function timeOfDay(time: string | number, withSeconds = true): string {
   return new Date(time).toTimeString().slice(0, withSeconds ? 8 : 5);
 }
 
 export function sentence(text: string): string {
   // names keep their case
-  return text.replace(/^(the|one|job|no) /, (word) => word[0]!.toUpperCase() + word.slice(1));
+  return text.replace(/^(the|one|job|no|a|deployment) /, (word) => word[0]!.toUpperCase() + word.slice(1));
 }

@@ -88,3 +88,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, task: db.1 }
             exp_annotations: { summary: db.1 uses 98% of its memory limit }
+
+  - name: a nightly backup is no alert, one that has stopped is
+    interval: 4m
+    input_series:
+      - series: 'creel_backup_last_success_timestamp_seconds{volume="nightly", node="a"}'
+        values: 0x359 86400x359
+      - series: 'creel_backup_last_success_timestamp_seconds{volume="stopped", node="a"}'
+        values: 0x719
+    alert_rule_test:
+      - alertname: CreelBackupOld
+        eval_time: 40h
+        exp_alerts:
+          - exp_labels: { severity: warning, volume: stopped, node: a }
+            exp_annotations: { summary: stopped has no recent backup }

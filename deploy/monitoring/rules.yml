@@ -73,6 +73,14 @@ groups:
         annotations:
           summary: "{{ $labels.task }} uses {{ $value | humanizePercentage }} of its memory limit"
 
+      - alert: CreelBackupOld
+        expr: time() - max by (volume, node) (creel_backup_last_success_timestamp_seconds) > 3600 * 12
+        # 38 hours in all; a new volume has none until the next night
+        for: 26h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ or $labels.volume "The cluster''s state" }} has no recent backup'
+
       - alert: CreelFailure
         expr: max by (kind, subject) (creel_problem{kind=~".+-failed"})
         labels: { severity: warning }

@@ -7,6 +7,7 @@ import { toPlan } from "../map/plan.ts";
 import { PlanningApi } from "../planning.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
+import { jobRoutes } from "./jobs.ts";
 import { networkRoutes } from "./networks.ts";
 import { nodeRoutes } from "./nodes.ts";
 import { serviceRoutes } from "./services.ts";
@@ -25,6 +26,7 @@ export function planRoutes(routes: RouteTable, context: ApiContext, lookups: Rec
     }
     const plan = await context.cluster.plan(async (cluster) => {
       const api = new PlanningApi(context, callerOf(request), cluster, [
+        jobRoutes,
         networkRoutes,
         nodeRoutes,
         (planned, plannedContext) => serviceRoutes(planned, plannedContext, lookups),

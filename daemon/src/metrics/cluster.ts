@@ -1,4 +1,4 @@
-import { type Monitor, summariesOf } from "@creel/manager";
+import { backupStatus, describeVolumes, type Monitor, type StoreView, summariesOf } from "@creel/manager";
 import type { ServiceSummary } from "@creel/shared/api/overview";
 import type { Sample, Scrape } from "./scrape.ts";
 
@@ -42,6 +42,7 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
     "Whether a node is connected to the managers",
     byState.map(({ Name, State }) => [{ node: Name }, Number(State === "ready")]),
   );
+  addBackups(scrape, health.view);
   scrape.gauge(
     "creel_problem",
     "A problem that `creel status` shows",
@@ -49,4 +50,24 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
       .filter(({ Severity }) => Severity !== "pending")
       .map(({ Kind, Severity, Subject }) => [{ kind: Kind, severity: Severity, subject: Subject.Name }, 1]),
   );
+}
+
+/** The cluster's own state has empty labels. What has no backup yet has the time 0. */
+function addBackups(scrape: Scrape, view: StoreView): void {
+  const { Repository, State } = backupStatus(view);
+  if (Repository === "") return;
+  const included = describeVolumes(view).filter(({ Included }) => Included);
+  const all = [{ Name: "", Node: "", Backup: State }, ...included];
+  const each = (time: "At" | "VerifiedAt") =>
+    all.map(({ Name, Node, Backup }): Sample => [{ volume: Name, node: Node }, secondsOf(Backup[time])]);
+  scrape.gauge("creel_backup_last_success_timestamp_seconds", "When a volume was last backed up", each("At"));
+  scrape.gauge(
+    "creel_backup_last_verified_timestamp_seconds",
+    "When its backup last restored on trial",
+    each("VerifiedAt"),
+  );
+}
+
+function secondsOf(time: string | undefined): number {
+  return time === undefined ? 0 : Date.parse(time) / 1000;
 }

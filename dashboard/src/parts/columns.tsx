@@ -59,9 +59,9 @@ export function usageColumns<T>(usageOf: (item: T) => Usage | undefined): Column
   ];
 }
 
-export function NodeLink({ id }: { id: string }) {
+export function NodeLink({ id, name }: { id: string; name?: string }) {
   const node = cluster.nodes.get(id);
-  return node ? <a href={href("nodes", id)}>{node.Name}</a> : NONE;
+  return node ? <a href={href("nodes", id)}>{node.Name}</a> : (name ?? NONE);
 }
 
 export function ServiceLink({ name }: { name: string }) {

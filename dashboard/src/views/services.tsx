@@ -9,6 +9,7 @@ import { Plots } from "../parts/plots.tsx";
 import { Problems, problems, Why } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
 import { EventList } from "./events.tsx";
+import { Runs } from "./jobs.tsx";
 import { TaskTable } from "./tasks.tsx";
 
 export function ServicesView() {
@@ -125,6 +126,7 @@ function Summary({ service }: { service: ServiceSummary }) {
   return (
     <>
       <Problems all={problems().filter(({ Subject }) => Subject.ID === ID)} />
+      {isJob(service) && <Runs id={ID} />}
       <Plots title="Usage" of={{ service: ID }} />
       <Card title="Tasks">
         <TaskTable

@@ -9,6 +9,7 @@ import { nameColumn, replicasColumn, stateColumn, usageColumns } from "../parts/
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { Deployments } from "./deployments.tsx";
 import { ServiceTable } from "./services.tsx";
 
 interface Stack {
@@ -102,6 +103,7 @@ export function StackView({ name }: { name: string }) {
       <Card title="Services">
         <ServiceTable services={services} />
       </Card>
+      <Deployments stack={name} />
     </Page>
   );
 }

@@ -2,53 +2,26 @@ import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { join } from "node:path";
-import type { Browser, Page } from "playwright-core";
-import { type Dashboard, startBrowser, startDashboard } from "../../../tools/src/dashboard.ts";
+import type { Page } from "playwright-core";
+import type { Dashboard } from "../../../tools/src/dashboard.ts";
 import { creel } from "../../src/cli.ts";
+import { useDashboard } from "../../src/dashboard.ts";
 import { pidOf, runningTasks } from "../../src/faults.ts";
-import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
-const AXE = readFileSync(new URL(import.meta.resolve("axe-core/axe.min.js")), "utf8");
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 describe("creel dashboard", function () {
   this.timeout(300_000);
-  const fixture = useLab({ nodes: 1 });
-  let browser: Browser;
+  const { fixture, now, start, open, view, shows, press, confirm, assertAccessible } = useDashboard();
   let admin: Dashboard;
   let page: Page;
-  const others: Dashboard[] = [];
-  /** Errors in any page, and its requests to other addresses. */
-  const complaints: string[] = [];
   const cli = () => creel(fixture.lab);
-  const host = () => ["-H", `unix://${fixture.lab.socket("node1")}`];
   const create = (name: string, ...args: string[]) =>
     cli().ok("service", "create", "-d", "--name", name, "--stop-grace-period", "0s", ...args);
-  const view = (address: string) => page.goto(`${admin.origin}/#/${address}`);
-  const shows = (text: string | RegExp, on = page) => on.getByText(text).first().waitFor();
-  const press = (name: string, on = page) => on.getByRole("button", { name, exact: true }).click();
-
-  async function open({ address, origin }: Dashboard): Promise<Page> {
-    const opened = await browser.newPage();
-    opened.setDefaultTimeout(90_000);
-    opened.on("pageerror", (error) => complaints.push(String(error.stack)));
-    opened.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
-    opened.on("request", (sent) => sent.url().startsWith(`${origin}/`) || complaints.push(sent.url()));
-    await opened.goto(address);
-    return opened;
-  }
-
-  async function assertAccessible(): Promise<void> {
-    if (await page.evaluate("typeof axe === 'undefined'")) await page.evaluate(AXE);
-    const found =
-      "axe.run().then((result) => result.violations.map((each) => [each.id, each.nodes[0].html]))";
-    assert.deepEqual(await page.evaluate(found), [], page.url());
-  }
-
   before(async () => {
     takeOffline(fixture.lab);
     await loadTestImages(fixture.lab);
@@ -56,14 +29,7 @@ describe("creel dashboard", function () {
     const talk = `echo '${MARKUP}'; echo needle >&2; sleep 1000`;
     await create("shop_web", ...labels, "--replicas", "2", "busybox", "sh", "-c", talk);
     await create("stuck", "--constraint", "node.labels.disk==ssd", "whoami");
-    browser = await startBrowser();
-    admin = await startDashboard([...host(), "dashboard", "--no-open"]);
-    page = await open(admin);
-  });
-  afterEach(() => assert.deepEqual(complaints.splice(0), []));
-  after(async () => {
-    await browser?.close();
-    for (const each of [admin, ...others]) await each?.stop();
+    [admin, page] = [now.served, now.page];
   });
 
   it("keeps other pages and other users out", async () => {
@@ -97,8 +63,7 @@ describe("creel dashboard", function () {
   it("starts the browser with an address that works once", async () => {
     const opener = join(fixture.lab.dir, "browser");
     writeFileSync(opener, `#!/bin/sh\necho "$1" >${opener}.address\n`, { mode: 0o755 });
-    const started = await startDashboard([...host(), "dashboard"], { BROWSER: opener });
-    others.push(started);
+    const started = await start(undefined, { BROWSER: opener });
     const given = await until(
       "the browser",
       async () => /#token=(\S+)\n/.exec(readFileSync(`${opener}.address`, "utf8"))?.[1],
@@ -181,11 +146,6 @@ describe("creel dashboard", function () {
 
   it("shows the plan of each action before it acts", async () => {
     const tasks = () => runningTasks(fixture.lab, "node1", "shop_web");
-    const confirm = async (name: string, plan: string | RegExp) => {
-      await page.getByRole("dialog").getByText(plan).first().waitFor();
-      await press(name);
-      await page.getByRole("dialog").waitFor({ state: "detached" });
-    };
     await view("services/shop_web");
     await press("Scale shop_web");
     await page.getByLabel("Replicas").fill("3");
@@ -228,10 +188,9 @@ describe("creel dashboard", function () {
         role,
         ...(role === "deployer" ? ["--stack", "shop"] : []),
       );
-      const own = await startDashboard(["--context", role, "dashboard", "--no-open"], {
+      const own = await start(["--context", role], {
         DOCKER_CONFIG: config,
       });
-      others.push(own);
       const theirs = await open(own);
       await shows("stuck: 0 of 1 task runs", theirs);
       assert.equal(await theirs.getByText(/disk==ssd/).count(), role === "viewer" ? 1 : 0);
@@ -254,8 +213,7 @@ describe("creel dashboard", function () {
   });
 
   it("says when its stream is lost", async () => {
-    const own = await startDashboard([...host(), "dashboard", "--no-open"]);
-    others.push(own);
+    const own = await start();
     const theirs = await open(own);
     await shows("All tasks", theirs);
     await own.stop();

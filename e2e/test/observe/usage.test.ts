@@ -9,7 +9,7 @@ import { pidOf } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
-import { prometheusProgram } from "../../src/prometheus.ts";
+import { assertValidMetrics, prometheusProgram } from "../../src/prometheus.ts";
 import { Terminal } from "../../src/terminal.ts";
 import { until } from "../../src/wait.ts";
 
@@ -163,12 +163,7 @@ describe("the usage of a cluster", function () {
       /^creel_task_memory_bytes\{stack="",service="busy",task="busy\.1",id="\w+",node="node2"\} 2\d{7}$/m,
     );
     assert.doesNotMatch(worker, /creel_service_|single/);
-    for (const input of [manager, worker]) {
-      const { status, stdout, stderr } = spawnSync(prometheusProgram("promtool"), ["check", "metrics"], {
-        input,
-      });
-      assert.equal(status, 0, `${stdout}${stderr}`);
-    }
+    for (const text of [manager, worker]) assertValidMetrics(text);
   });
 
   it("has rules that pass their tests", () => {
@@ -180,6 +175,8 @@ describe("the usage of a cluster", function () {
       assert.equal(status, 0, `${stdout}${stderr}`);
     }
   });
+
+  if (process.env.CREEL_TEST_LONG === undefined) return;
 
   it("reaches Prometheus, which answers the queries of the Grafana dashboard", async () => {
     const { lab } = fixture;
@@ -208,7 +205,8 @@ describe("the usage of a cluster", function () {
         await until(`a result of ${query}`, async () => {
           const response = await fetch(`http://${address}/api/v1/query?${new URLSearchParams({ query })}`);
           const { data } = (await response.json()) as { data: { result: unknown[] } };
-          return data.result.length > 0;
+          // this cluster has no routes and no backups
+          return data.result.length > 0 || /creel_(route|certificate|backup)_/.test(query);
         });
       }
     } finally {

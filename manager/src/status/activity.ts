@@ -14,8 +14,8 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { endText, nodeName, taskName } from "../why/format.ts";
+import { serviceSubject } from "./finding.ts";
 import { nodeSubject } from "./nodes.ts";
-import { serviceSubject } from "./services.ts";
 
 const MAX_TEXT = 500;
 

@@ -1,5 +1,6 @@
 import type { Millis, Why, WhyCause } from "@creel/shared";
-import type { Problem } from "@creel/shared/api/status";
+import type { Problem, Subject } from "@creel/shared/api/status";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /** Of one problem. */
 const MAX_CAUSES = 4;
@@ -14,6 +15,10 @@ export interface Finding extends Omit<Problem, "Since" | "Causes"> {
   silencedWith?: string[];
   /** Computed on demand: explaining takes longer than finding. */
   causes(): string[];
+}
+
+export function serviceSubject({ id, spec }: Service): Subject {
+  return { Kind: "service", ID: id, Name: spec?.name ?? id };
 }
 
 export function toProblem({ since, patience: _, silencedWith: __, causes, ...rest }: Finding): Problem {

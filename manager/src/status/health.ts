@@ -2,9 +2,11 @@ import type { Millis } from "@creel/shared";
 import type { ClusterStatus, Severity } from "@creel/shared/api/status";
 import { hasLeft, isJob, isReady, type StoreView } from "../store/mod.ts";
 import { nodeName } from "../why/format.ts";
+import { deploymentFindings } from "./deployments.ts";
 import { type Finding, toProblem } from "./finding.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
+import { backupFindings, servicesOnHold } from "./volumes.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
@@ -21,16 +23,23 @@ export interface Health {
 
 /** Runs all checks. */
 export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health {
-  const services = view.services().map((service) => serviceHealth(view, service, now));
+  const onHold = servicesOnHold(view);
+  const services = view
+    .services()
+    .map((service) => serviceHealth(view, service, now, onHold.has(service.id)));
+  const ofServices = services.flatMap((each) => each.findings);
   const findings = [
     ...managerFindings(view, raft, now),
     ...nodeFindings(view, now),
-    ...services.flatMap((each) => each.findings),
+    ...deploymentFindings(view, ofServices),
+    ...ofServices,
+    ...backupFindings(view),
   ];
   // a node that was drained before it went down is no problem itself
   const ids = new Set(findings.map(({ ID }) => ID));
   for (const finding of findings) if (finding.CausedBy && !ids.has(finding.CausedBy)) delete finding.CausedBy;
-  const rank = ({ Severity, CausedBy }: Finding) => (CausedBy ? RANKS.warning + 0.5 : RANKS[Severity]);
+  const rank = ({ Severity, CausedBy }: Finding) =>
+    CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
   return { view, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
 }
 

@@ -21,6 +21,9 @@ const CRASHES = 3;
 const CRASH_WINDOW_MS = 10 * 60_000;
 const STABLE_MS = 60_000;
 
+/** How long a first start may take, with its download and its health check, before it is a problem. */
+export const START_MS = 120_000;
+
 /** A replica that does not run. */
 export interface MissingReplica {
   since: Millis;

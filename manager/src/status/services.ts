@@ -1,17 +1,14 @@
 import { type Millis, minOf, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
-import type { Subject } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
-import { endText, taskName } from "../why/format.ts";
 import { whyService } from "../why/service.ts";
-import { causeLines, type Finding } from "./finding.ts";
+import { causeLines, type Finding, serviceSubject } from "./finding.ts";
+import { jobFinding, jobState } from "./jobs.ts";
 import { nodeDownId } from "./nodes.ts";
-import { type Replicas, replicasOf } from "./replicas.ts";
+import { type Replicas, replicasOf, START_MS } from "./replicas.ts";
 
-/** How long a first start may take, with its download and its health check, before it is a problem. */
-const START_MS = 120_000;
 /** A replica that is back within this time is worth no alert. */
 const PATIENCE_MS = 30_000;
 
@@ -23,27 +20,28 @@ export interface ServiceHealth {
   state: ServiceState;
 }
 
-export function serviceHealth(view: StoreView, service: Service, now: Millis): ServiceHealth {
+/** `isOnHold`: its tasks may be stopped on purpose. */
+export function serviceHealth(
+  view: StoreView,
+  service: Service,
+  now: Millis,
+  isOnHold: boolean,
+): ServiceHealth {
   const replicas = replicasOf(view, service, now);
-  const own = isJob(service)
-    ? jobFinding(view, service, replicas, now)
-    : replicaFinding(view, service, replicas, now);
+  const own = (isJob(service) ? jobFinding : replicaFinding)(view, service, replicas, now);
+  if (isOnHold && own?.Kind === "replicas-missing") own.Severity = "pending";
   const findings = [own, updateFinding(view, service, now)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
-  return { service, replicas, findings, state: stateOf(service, replicas, own) };
+  return {
+    service,
+    replicas,
+    findings,
+    state: (isJob(service) ? jobState : stateOf)(service, replicas, own),
+  };
 }
 
-export function serviceSubject({ id, spec }: Service): Subject {
-  return { Kind: "service", ID: id, Name: spec?.name ?? id };
-}
-
-function stateOf(service: Service, { desired, running, completed }: Replicas, own?: Finding): ServiceState {
-  if (isJob(service)) {
-    if (own && own.Severity !== "pending") return "failed";
-    if (desired === 0) return "stopped";
-    return completed >= desired ? "completed" : "running";
-  }
+function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {
   if (own && own.Severity !== "pending") return running === 0 ? "down" : "degraded";
   if (isUpdating(service)) return "updating";
   if (own) return "starting";
@@ -84,32 +82,6 @@ function replicaFinding(
     patience: PATIENCE_MS,
     ...(followsNode && { CausedBy: nodeDownId(failed[0]!.lostNodeId) }),
   };
-}
-
-/** A failure lasts until a run succeeds: meanwhile the next run is pending. */
-function jobFinding(
-  view: StoreView,
-  service: Service,
-  { desired, completed, failures, missing }: Replicas,
-  now: Millis,
-): Finding | undefined {
-  // the user of a one-off task sees how it ends
-  if (completed >= desired || service.spec?.labels["creel.run"] !== undefined) return undefined;
-  const Subject = serviceSubject(service);
-  const common = { ID: `service/${service.id}`, Kind: "job-failed", Subject, patience: 0 } as const;
-  const causes = () => causeLines(whyService(view, service, now));
-  const [failure] = failures;
-  if (failure) {
-    const ended = () => [`${taskName(view, failure)}: ${endText(view, failure)}`];
-    const Summary = `job ${Subject.Name} has failed`;
-    return { ...common, Severity: "warning", Summary, since: failure.updatedAt, causes: ended };
-  }
-  const since = minOf(missing.map((each) => each.since));
-  if (now - since >= START_MS)
-    return { ...common, Severity: "warning", Summary: `job ${Subject.Name} does not start`, since, causes };
-  const Summary = `job ${Subject.Name}: ${completed} of ${plural(desired, "task")} completed`;
-  const startedAt = service.jobStatus?.lastExecution ?? now;
-  return { ...common, Severity: "pending", Summary, since: startedAt, causes: () => [] };
 }
 
 /** A failed update is a problem until the service is updated again. */

@@ -29,7 +29,7 @@ export interface AlertReceiver {
 
 /** No alerts begin for a subject until a time. */
 export interface AlertSilence {
-  /** The name of a service, stack, node, volume or route; empty: all. */
+  /** The name of a service, stack, node or host, or `backups`; empty: all. */
   Subject: string;
   /** RFC 3339 */
   Until: string;

@@ -2,7 +2,15 @@
 import type { PlanResponse } from "./plan.ts";
 
 /** The routes of the REST API that the page may read, below /api. */
-export const READ_ROUTES = ["GET /creel/why", "GET /creel/stats/history"] as const;
+export const READ_ROUTES = [
+  "GET /creel/why",
+  "GET /creel/stats/history",
+  "GET /creel/deployments",
+  "GET /creel/jobs",
+  "GET /creel/volumes",
+  "GET /creel/backups",
+  "GET /creel/operations",
+] as const;
 
 /** One line of a task's log, without control characters. */
 export interface LogLine {

@@ -19,7 +19,7 @@ export interface NodeSummary {
   Tasks: number;
 }
 
-/** The state of a service in a word. Only a job is `completed` or `failed`. */
+/** The state of a service in a word. Only a job is `scheduled`, `completed` or `failed`. */
 export type ServiceState =
   | "running"
   | "starting"
@@ -27,6 +27,7 @@ export type ServiceState =
   | "degraded"
   | "down"
   | "stopped"
+  | "scheduled"
   | "completed"
   | "failed";
 

@@ -18,7 +18,7 @@ export type Severity = "critical" | "warning" | "pending";
 
 /** The object that a problem or an event is about. */
 export interface Subject {
-  Kind: "cluster" | "node" | "service" | "stack" | "volume" | "route";
+  Kind: "cluster" | "node" | "service" | "stack" | "route" | "backups";
   ID: string;
   Name: string;
 }

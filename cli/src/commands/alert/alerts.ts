@@ -109,7 +109,7 @@ export function test(command: Command, bind: Bind): void {
 
 export function silence(command: Command, bind: Bind): void {
   command
-    .argument("[name]", "a service, stack, node, volume or host name (default: everything)")
+    .argument("[name]", "a service, stack, node or host name, or backups (default: everything)")
     .addOption(
       new Option("--for <duration>", "how long (default: 1h)").argParser(parseDuration).conflicts("end"),
     )

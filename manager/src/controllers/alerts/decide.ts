@@ -81,7 +81,9 @@ function calmOf({ returns }: AlertRecord): Millis {
 
 function withConsequences(finding: Finding, all: Finding[]): AlertProblem {
   const problem = toProblem(finding);
-  const consequences = all.filter(({ CausedBy }) => CausedBy === finding.ID);
+  const consequences = all.filter(
+    ({ CausedBy, Severity }) => CausedBy === finding.ID && Severity !== "pending",
+  );
   const lines = consequences.slice(0, MAX_CONSEQUENCES).map(({ Summary }) => `affected: ${Summary}`);
   if (consequences.length > lines.length) lines.push(`affected: ${consequences.length - lines.length} more`);
   append(problem.Causes, lines);

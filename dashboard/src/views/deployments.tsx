@@ -1,0 +1,88 @@
+import type { Deployment } from "@creel/shared/api/stacks";
+import { href } from "../address.ts";
+import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
+import { NONE, stateColumn } from "../parts/columns.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { useRead } from "../use-read.ts";
+
+const MAX_CHANGES = 4;
+
+function changeLines({ Changes, RollbackTo, Steps, State }: Deployment): string[] {
+  const changes = Changes.map(
+    ({ Name, Action, Details }) => `${Name}: ${Details.join(", ") || `${Action}d`}`,
+  );
+  const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
+  const done = Steps.filter((step) => step.State === "done").length;
+  return [
+    ...(State === "running" ? [`${done} of ${Steps.length} services are done`] : []),
+    ...(RollbackTo ? [`rollback to deployment ${RollbackTo}`] : []),
+    ...changes.slice(0, MAX_CHANGES),
+    ...more,
+  ];
+}
+
+const COLUMNS: Column<Deployment>[] = [
+  {
+    title: "Deployment",
+    cell: (each) => (
+      <a class="name" href={href("stacks", each.Stack)}>
+        {each.Stack} #{each.Number}
+      </a>
+    ),
+  },
+  // not the green of a service that runs
+  stateColumn(({ State }) => (State === "running" ? "under way" : State)),
+  { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
+  { title: "By", class: "minor", cell: ({ Author }) => Author || NONE },
+  {
+    title: "Changes",
+    class: "text",
+    cell: (each) => (
+      <>
+        {each.Error && <p class="failure">{each.Error}</p>}
+        {changeLines(each).map((line) => (
+          <p key={line}>{line}</p>
+        ))}
+      </>
+    ),
+  },
+];
+
+export function DeploymentsView() {
+  return (
+    <Page
+      title="Deployments"
+      subtitle="The last ten of each stack"
+      tools={<Search label="Filter deployments" />}
+    >
+      <Deployments />
+    </Page>
+  );
+}
+
+/** Of all stacks, or of one. */
+export function Deployments({ stack }: { stack?: string }) {
+  const { value, error } = useRead("GET /creel/deployments", { stack });
+  const empty = (
+    <Empty title="No deployments yet" command="creel up">
+      Each run of this command is one.
+    </Empty>
+  );
+  const found = searched(value ?? [], ({ Stack, State, Author }) => `${Stack} ${State} ${Author}`);
+  return (
+    <>
+      <Note>{error}</Note>
+      {value && (
+        <Card title={stack && "Deployments"}>
+          <Table
+            label="deployments"
+            items={found}
+            columns={COLUMNS}
+            keyOf={(each) => `${each.Stack} ${each.Number}`}
+            empty={empty}
+          />
+        </Card>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,146 @@
+import type { BackupResult, BackupStatus } from "@creel/shared/api/backups";
+import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { bytes } from "../format.ts";
+import { Card, Empty, Facts, Note, Page, Search, State, searched, Time } from "../parts/basics.tsx";
+import { NONE, NodeLink, ServiceLink, stateColumn } from "../parts/columns.tsx";
+import { Problems, problems } from "../parts/problems.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { useRead } from "../use-read.ts";
+
+/** Measuring reads all directories of all volumes. */
+const SIZES_MS = 10 * 60_000;
+
+const keyOf = ({ Name, NodeID }: ClusterVolume) => `${Name} ${NodeID}`;
+
+function LastBackup({ of: { At, Method, Error: error, VerifyError } }: { of: BackupResult }) {
+  return (
+    <span class="title">
+      {(error || VerifyError) && <State is="failed" />}
+      {At ? (
+        <span>
+          <Time at={At} /> <span class="muted">({Method})</span>
+        </span>
+      ) : (
+        !error && <span class="muted">none yet</span>
+      )}
+    </span>
+  );
+}
+
+function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
+  const size = (volume: ClusterVolume) => sizes.get(keyOf(volume)) ?? -1;
+  return [
+    {
+      title: "Volume",
+      cell: ({ Name }) => (
+        <strong class="name" title={Name}>
+          {Name}
+        </strong>
+      ),
+      by: ({ Name }) => Name,
+    },
+    stateColumn(({ State, Activity }) => Activity || State),
+    {
+      title: "Node",
+      class: "narrow",
+      cell: ({ NodeID, Node }) => <NodeLink id={NodeID} name={Node} />,
+      by: ({ Node }) => Node,
+    },
+    {
+      title: "Services",
+      class: "minor",
+      cell: ({ Services }) => (
+        <span class="title">
+          {Services.length > 0
+            ? Services.slice(0, 3).map((name) => <ServiceLink key={name} name={name} />)
+            : NONE}
+        </span>
+      ),
+    },
+    {
+      title: "Size",
+      class: "number narrow",
+      cell: (volume) => (size(volume) < 0 ? NONE : bytes(size(volume))),
+      by: size,
+    },
+    {
+      title: "Last backup",
+      cell: ({ Backup, Included }) =>
+        Included || Backup.At ? <LastBackup of={Backup} /> : <span class="muted">not included</span>,
+      by: ({ Backup }) => Backup.At ?? "",
+    },
+  ];
+}
+
+const OPERATION_COLUMNS: Column<VolumeOperation>[] = [
+  {
+    title: "Operation",
+    cell: ({ Kind, Volumes }) => <span class="name">{`${Kind} ${Volumes.join(", ")}`}</span>,
+  },
+  stateColumn(({ State }) => (State === "running" ? "under way" : State)),
+  { title: "Started", class: "narrow", cell: ({ CreatedAt }) => <Time at={CreatedAt} /> },
+  { title: "Message", class: "text", cell: ({ Message }) => Message },
+];
+
+export function VolumesView() {
+  const { value, error } = useRead("GET /creel/volumes", {});
+  const measured = useRead("GET /creel/volumes", { sizes: true }, SIZES_MS).value ?? [];
+  const backups = useRead("GET /creel/backups", undefined).value;
+  const operations = useRead("GET /creel/operations", undefined).value ?? [];
+  const volumes = searched(
+    value ?? [],
+    ({ Name, Node, State, Services }) => `${Name} ${Node} ${State} ${Services}`,
+  );
+  const columns = volumeColumns(new Map(measured.map((volume) => [keyOf(volume), volume.Size])));
+  return (
+    <Page title="Volumes" tools={<Search label="Filter volumes" />}>
+      <Problems all={problems().filter(({ Kind }) => Kind === "backup-failed")} />
+      <Note>{error}</Note>
+      {value && (
+        <Card>
+          <Table
+            label="volumes"
+            items={volumes}
+            columns={columns}
+            keyOf={keyOf}
+            sortedBy="State"
+            rows={20}
+            empty={<Empty title="No named volumes" />}
+          />
+        </Card>
+      )}
+      {backups && (
+        <div class="columns">
+          <Card title="Backups, restores and moves">
+            <Table
+              label="operations"
+              items={operations}
+              columns={OPERATION_COLUMNS}
+              keyOf={({ ID }) => ID}
+              rows={10}
+              empty={<Empty title="None yet" />}
+            />
+          </Card>
+          <Card title="Backups">
+            <Backups status={backups} />
+          </Card>
+        </div>
+      )}
+    </Page>
+  );
+}
+
+function Backups({ status: { Repository, Settings, NextRun, NextVerify, State } }: { status: BackupStatus }) {
+  if (Repository === "") return <Empty title="Nothing is backed up" command="creel backup init REPOSITORY" />;
+  return (
+    <Facts
+      of={[
+        ["Repository", <code>{Repository}</code>],
+        ["Schedule", Settings && <code>{`${Settings.Schedule} ${Settings.TimeZone}`}</code>],
+        ["Next", NextRun && <Time at={NextRun} />],
+        ["Next trial", NextVerify && <Time at={NextVerify} />],
+        ["Own state", <LastBackup of={State} />],
+      ]}
+    />
+  );
+}

@@ -1,0 +1,38 @@
+import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
+import type { StoreView } from "../store/mod.ts";
+import type { Finding } from "./finding.ts";
+
+const MAX_LINES = 4;
+
+/**
+ * The stacks whose last deployment has failed or is under way. The failed updates and jobs among `ofServices` that are part of such a
+ * deployment are marked as its consequences.
+ */
+export function deploymentFindings(view: StoreView, ofServices: Finding[]): Finding[] {
+  const failures = ofServices.filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
+  return latestDeployments(view).flatMap((deployment): Finding[] => {
+    const { stack, number, state, error, steps } = deployment;
+    if (state === "completed") return [];
+    const ID = `deployment/${stack}`;
+    for (const finding of failures)
+      if (steps.some((step) => step.changes && step.service === finding.Subject.Name)) finding.CausedBy = ID;
+    const hasFailed = hasEnded(deployment);
+    const outcome = deployment.undone ? "has failed and was undone" : "has failed";
+    return [
+      {
+        ID,
+        Kind: "deployment-failed",
+        Severity: hasFailed ? "warning" : "pending",
+        Subject: { Kind: "stack", ID: stack, Name: stack },
+        Summary: `deployment ${number} of ${stack} ${hasFailed ? outcome : "is under way"}`,
+        since: deployment.endedAt || deployment.meta!.createdAt,
+        patience: 0,
+        causes: () =>
+          error
+            .split("\n", MAX_LINES)
+            .map((line) => line.trim())
+            .filter(Boolean),
+      },
+    ];
+  });
+}

@@ -1,0 +1,62 @@
+import { type Millis, minOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { ServiceState } from "@creel/shared/api/overview";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule } from "@creel/shared/schedule";
+import { openRun } from "../loops/schedules/runs.ts";
+import type { StoreView } from "../store/mod.ts";
+import { endText, taskName } from "../why/format.ts";
+import { scheduleCauses } from "../why/jobs.ts";
+import { whyService } from "../why/service.ts";
+import { causeLines, type Finding, serviceSubject } from "./finding.ts";
+import { type Replicas, START_MS } from "./replicas.ts";
+
+/** A failure lasts until a run succeeds. */
+export function jobFinding(
+  view: StoreView,
+  job: Service,
+  replicas: Replicas,
+  now: Millis,
+): Finding | undefined {
+  const Subject = serviceSubject(job);
+  const finding = (what: string, since: Millis, causes: () => string[]): Finding => ({
+    ID: `service/${job.id}`,
+    Kind: "job-failed",
+    Severity: "warning",
+    Subject,
+    Summary: `job ${Subject.Name}${what}`,
+    since,
+    patience: 0,
+    causes,
+  });
+  // the user of a one-off task sees how it ends
+  if (job.spec?.labels["creel.run"] !== undefined) return undefined;
+  if (hasSchedule(job.spec)) {
+    const [cause] = scheduleCauses(job);
+    if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
+    if (!isInRun(job)) return undefined;
+  }
+  const { desired, completed, failures, missing } = replicas;
+  if (completed >= desired) return undefined;
+  const [failure] = failures;
+  if (failure)
+    return finding(" has failed", failure.updatedAt, () => [
+      `${taskName(view, failure)}: ${endText(view, failure)}`,
+    ]);
+  const since = minOf(missing.map((each) => each.since));
+  if (now - since >= START_MS)
+    return finding(" does not start", since, () => causeLines(whyService(view, job, now)));
+  const progress = `: ${completed} of ${plural(desired, "task")} completed`;
+  return { ...finding(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
+}
+
+export function jobState(job: Service, { desired, completed }: Replicas, finding?: Finding): ServiceState {
+  if (finding && finding.Severity !== "pending") return "failed";
+  if (hasSchedule(job.spec)) return isInRun(job) ? "running" : "scheduled";
+  if (desired === 0) return "stopped";
+  return completed >= desired ? "completed" : "running";
+}
+
+function isInRun({ jobStatus }: Service): boolean {
+  return jobStatus !== undefined && Boolean(openRun(jobStatus));
+}
