@@ -9,9 +9,9 @@ import {
 } from "@creel/shared/api/stacks";
 import { DEPLOYING, nodesWithout } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { DEPLOYMENTS, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { hostnameOf } from "@creel/shared/node-name";
 import { STACK_NAME } from "@creel/shared/stack";
 import type { FastifyRequest } from "fastify";
 import { callerOf } from "../access.ts";
@@ -123,17 +123,16 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
       const nodes = (await currentView()).nodes();
       const isAsked = Paths.length > 0 && callerOf(request).role === "admin";
       const found = isAsked ? await cluster.findPaths(Paths) : undefined;
-      const nameOf = ({ id, description }: Node) => description?.hostname || id;
       return {
         Nodes: nodes.map((node) => ({
           ID: node.id,
-          Hostname: nameOf(node),
+          Hostname: hostnameOf(node),
           Paths: found ? found.get(node.id) : [],
         })),
         Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
           name.startsWith(prefix),
         ),
-        OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(nameOf),
+        OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(hostnameOf),
       };
     },
   );

@@ -7,6 +7,7 @@ import {
   type ServiceSpec,
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostAccessOf } from "@creel/shared/host-access";
 import { checkBackupLabels } from "../backups/labels.ts";
 import {
   findPortClash,
@@ -23,7 +24,7 @@ import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkRoutes } from "./routes.ts";
 import { checkServiceSpec } from "./service-spec.ts";
-import { checkStackReferences, optionsWithHostAccess } from "./task-options.ts";
+import { checkStackReferences } from "./task-options.ts";
 import { invalid } from "./validation.ts";
 import { volumeWarnings } from "./volumes.ts";
 
@@ -154,23 +155,9 @@ function publishesOnInternal({ task, endpoint }: ServiceSpec, view: StoreView): 
 /** Refuses options that give root on the nodes, unless the cluster allows them or the service has them already. */
 function checkHostAccess(spec: ServiceSpec, existing: ServiceSpec | undefined, view: StoreView): void {
   if (view.cluster().spec?.allowHostAccess) return;
-  const known = hostAccess(existing);
-  const options = hostAccess(spec).filter((option) => !known.includes(option));
+  const known = hostAccessOf(existing?.task?.container);
+  const options = hostAccessOf(spec.task?.container).filter((option) => !known.includes(option));
   if (options.length > 0) throw new CreelError("host_access_denied", { options: options.join(", ") });
-}
-
-/** The options of the spec that give its containers access to the nodes themselves. */
-function hostAccess(spec: ServiceSpec | undefined): string[] {
-  const container = spec?.task?.container;
-  if (!container) return [];
-  return [
-    ...(container.privileged ? ["privileged"] : []),
-    ...container.devices.map(({ hostPath }) => `device ${hostPath}`),
-    ...(container.pidMode === "host" ? ["pid=host"] : []),
-    ...(container.ipcMode === "host" ? ["ipc=host"] : []),
-    ...(container.unmaskPaths ? ["systempaths=unconfined"] : []),
-    ...optionsWithHostAccess(container.runOptions),
-  ];
 }
 
 /** Refuses ports that the service does not publish yet, and that a program of a node listens on. */

@@ -1,22 +1,8 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { joinedServices, MAX_SENT_BYTES, sentParts } from "@creel/shared/stack";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { invalid } from "./validation.ts";
-
-/** The options of `docker run` that give a container access to its node. */
-export function optionsWithHostAccess(options: RunOptions | undefined): string[] {
-  if (!options) return [];
-  return [
-    ...options.deviceCgroupRules.map((rule) => `device-cgroup-rule ${rule}`),
-    ...(options.utsMode ? [`uts=${options.utsMode}`] : []),
-    ...(options.cgroupnsMode === "host" ? ["cgroupns=host"] : []),
-    ...(options.usernsMode ? [`userns=${options.usernsMode}`] : []),
-    ...(options.cgroupParent ? [`cgroup-parent=${options.cgroupParent}`] : []),
-    ...(options.runtime ? [`runtime=${options.runtime}`] : []),
-  ];
-}
 
 /** Refuses sent files that are not stored, and files and namespaces of another stack. */
 export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {

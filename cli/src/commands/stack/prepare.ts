@@ -1,5 +1,6 @@
 import { hostname, userInfo } from "node:os";
 import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
+import { removeHostAccess } from "@creel/shared/host-access";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { checkExternal, type StackObjects } from "../../compose/changes.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../compose/convert/deployment.ts";
@@ -8,7 +9,6 @@ import { Values } from "../../compose/convert/places.ts";
 import type { StackSpecs } from "../../compose/convert/specs.ts";
 import { stackSpecs } from "../../compose/convert/stack.ts";
 import { shareVolumes } from "../../compose/convert/volumes-from.ts";
-import { removeHostAccess } from "../../compose/host-access.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { boundPaths, type Place, placePaths } from "../../compose/paths.ts";
 import type { Context } from "../../context.ts";
@@ -127,14 +127,18 @@ export async function dropHostAccess(
   { client, warn }: Context,
   specs: Pick<StackSpecs, "services">,
 ): Promise<void> {
-  if (removeHostAccess(structuredClone(specs)).length === 0) return;
+  const removeFrom = ({ services }: typeof specs) =>
+    services.flatMap(({ Name, TaskTemplate }) =>
+      removeHostAccess(TaskTemplate.ContainerSpec).map((key) => `${Name}: ${key}`),
+    );
+  if (removeFrom(structuredClone(specs)).length === 0) return;
   // those who may not read the setting may not use these options, and are told so
   const swarm = await client
     .call("GET /swarm")
     .catch((error: DaemonError) => (error.status === 403 ? undefined : Promise.reject(error)));
   if (!swarm || swarm.Spec.ServiceConfig?.AllowHostAccess) return;
   warn(
-    `Ignoring options that give access to the nodes (${removeHostAccess(specs).join(", ")}): allow them with creel swarm update --host-access=true`,
+    `Ignoring options that give access to the nodes (${removeFrom(specs).join(", ")}): allow them with creel swarm update --host-access=true`,
   );
 }
 
