@@ -23,6 +23,8 @@ const wanted = [
   { program: "podman", packages: ["podman"] },
   { program: "go", packages: ["golang-go"] },
   { program: "docker-registry", packages: ["docker-registry"] },
+  { program: "rclone", packages: ["rclone"] },
+  { program: "fusermount3", packages: ["fuse3"] },
   { program: "htpasswd", packages: ["apache2-utils"] },
   { program: "skopeo", packages: ["skopeo"] },
   { program: "buildah", packages: ["buildah"] },

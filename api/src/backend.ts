@@ -39,6 +39,7 @@ import type {
   ResolveReply,
   VolumesServer,
 } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { PluginsServer } from "@creel/shared/gen/engine/v1/plugin.ts";
 import type { Kind, Objects, Stored } from "@creel/shared/kind";
 
 /** Docker's `Swarm.LocalNodeState`. */
@@ -297,4 +298,5 @@ export interface EngineBackend {
   networks: PromiseClient<NetworksServer>;
   volumes: PromiseClient<VolumesServer>;
   builds: PromiseClient<BuildsServer>;
+  plugins: PromiseClient<PluginsServer>;
 }

@@ -36,6 +36,8 @@ export { clientSocket } from "./http/client-socket.ts";
 export { MIN_VERSION } from "./http/version.ts";
 export { toEvent } from "./map/event.ts";
 export { toStats } from "./map/stats.ts";
+export { ClusterPluginSync } from "./plugins/cluster-sync.ts";
+export { ManagedPlugins } from "./plugins/managed.ts";
 export { limitedContext } from "./roles/limited-context.ts";
 export { type Api, createApi } from "./server.ts";
 export { type LogEntry, LogEntryReader, nanosOf } from "./service-logs/entries.ts";

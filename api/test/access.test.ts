@@ -8,7 +8,7 @@ import {
   LOCAL_ADMIN,
   type Route,
 } from "../src/mod.ts";
-import { noCluster, startApi, type TestApi } from "./support.ts";
+import { noCluster, startApi, type TestApi, unavailableEngine } from "./support.ts";
 
 const ID = "a".repeat(64);
 
@@ -36,7 +36,10 @@ describe("the check of calls", () => {
       assert.fail("the plan's request was not refused");
     };
     api = await startApi(
-      undefined,
+      new Proxy(unavailableEngine, {
+        get: (engine, part) =>
+          part === "plugins" ? { list: async () => ({ plugins: [] }) } : Reflect.get(engine, part),
+      }),
       undefined,
       { ...noCluster, plan },
       {

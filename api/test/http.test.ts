@@ -43,16 +43,9 @@ describe("the HTTP API", function () {
     const missing = await api.call("PUT", "/v1.42/volumes/x");
     assert.equal(missing.status, 501);
     assert.match(missing.json().message!, /PUT \/volumes\/\{name\} is not implemented/);
-    assert.equal((await api.call("POST", "/plugins/vendor/name/enable")).status, 501);
-    const plugin = await api.call("GET", "/plugins/vendor/name:1/json");
-    assert.deepEqual([plugin.status, plugin.json().message], [404, 'plugin "vendor/name:1" not found']);
     // the same applies if the body is not JSON
     const archive = Buffer.alloc(12 << 20, 7);
-    const pull = await api.call("POST", "/v1.45/plugins/pull?remote=x", archive);
-    assert.deepEqual(
-      [pull.status, pull.json().message],
-      [501, "POST /plugins/pull is not implemented by this version of Creel"],
-    );
+    assert.equal((await api.call("PUT", "/v1.45/volumes/x", archive)).status, 501);
     assert.equal((await api.call("PUT", "/containers/x/archive?path=/", archive)).status, 503);
     assert.equal((await api.call("POST", "/nowhere", archive)).status, 404);
   });
@@ -117,7 +110,7 @@ describe("the HTTP API", function () {
   it("ignores requests for an upgrade on other routes", async () => {
     for (const [target, status] of [
       ["GET /_ping", 200],
-      ["POST /plugins/x/enable", 501],
+      ["PUT /volumes/x", 501],
       ["GET //", 404],
       ["POST /exec/%zz/start", 400],
     ] as const) {

@@ -16,7 +16,7 @@ function slowEngine() {
       list: () => {
         onRequest();
         return new Promise((resolve) => {
-          respond = () => resolve({ volumes: [] });
+          respond = () => resolve({ volumes: [], warnings: [] });
         });
       },
     },

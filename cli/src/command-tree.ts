@@ -57,6 +57,8 @@ const login = () => import("./commands/registry/login.ts");
 const networks = () => import("./commands/network/networks.ts");
 const volumes = () => import("./commands/volume/volumes.ts");
 const nodes = () => import("./commands/node/nodes.ts");
+const plugins = () => import("./commands/plugin/plugins.ts");
+const pluginPulls = () => import("./commands/plugin/install.ts");
 const services = () => import("./commands/service/services.ts");
 const secretsAndConfigs = () => import("./commands/secrets-and-configs/commands.ts");
 const swarm = () => import("./commands/swarm/swarm.ts");
@@ -478,6 +480,27 @@ export const groups: CommandGroup[] = [
           ),
         ],
       },
+    ],
+  },
+  {
+    name: "plugin",
+    summary: "drivers of volumes, logs and networks",
+    commands: [
+      command("create", "create a plugin from a directory", async () => (await plugins()).create),
+      command("disable", "stop a plugin", async () => (await plugins()).disable),
+      command("enable", "start a plugin", async () => (await plugins()).enable),
+      command("inspect", "show all that is known of plugins", async () => (await plugins()).inspect),
+      command("install", "install a plugin from a registry", async () => (await pluginPulls()).install),
+      command("logs", "show the output of a plugin", async () => (await plugins()).logs),
+      command("ls", "list plugins", async () => (await import("./commands/plugin/list.ts")).ls, "list"),
+      command("push", "upload a plugin to a registry", async () => (await plugins()).push),
+      command("rm", "remove plugins", async () => (await plugins()).rm, "remove"),
+      command("set", "change the settings of a disabled plugin", async () => (await plugins()).set),
+      command(
+        "upgrade",
+        "replace a disabled plugin by another version",
+        async () => (await pluginPulls()).upgrade,
+      ),
     ],
   },
   {

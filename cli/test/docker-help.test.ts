@@ -5,7 +5,7 @@ import { loadCommand } from "../src/command.ts";
 import { makeProgram } from "../src/program.ts";
 
 /** The commands that docs/cli.md names as missing. */
-const MISSING = ["checkpoint", "manifest", "plugin", "trust", "volume update"];
+const MISSING = ["checkpoint", "manifest", "trust", "volume update"];
 
 describe("creel's help beside docker's", function () {
   this.timeout(300_000);

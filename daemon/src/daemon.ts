@@ -1,7 +1,14 @@
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { type ApiContext, type AuditBackend, auditGuard, createApi, EventHub } from "@creel/api";
+import {
+  type ApiContext,
+  type AuditBackend,
+  auditGuard,
+  createApi,
+  EventHub,
+  ManagedPlugins,
+} from "@creel/api";
 import { createBuilder } from "@creel/builder";
 import {
   type CreelError,
@@ -97,6 +104,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       auditLog,
       onManager: (member) => userPort.follow(context, member),
       engineSupervisor,
+      plugins: new ManagedPlugins(engine, registry, (...event) => events.publishLocal("plugin", ...event)),
       facts,
       hostname,
       registry,
@@ -124,7 +132,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     proxy.start();
     cleanups.push(() => proxy.detach());
     const volumesRecovered = recoverVolumes({ ...volumeFolders(config), engine, clock, logger });
-    const events = new EventHub(engine, cluster, clock, logger);
+    const events: EventHub = new EventHub(engine, cluster, clock, logger);
     cleanups.push(() => events.close());
     cleanups.push(() => cluster.stop());
     let bus: Bus | undefined;

@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Messages that are also saved on disk, as JSON.
-const STORED: [&str; 19] = [
+const STORED: [&str; 22] = [
+    "Plugin",
+    "PluginProcess",
+    "Volume",
     "HealthResult",
     "ContainerSpec",
     "Mount",
@@ -35,7 +38,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     println!("cargo:rerun-if-changed=build.rs");
     let files = protox::compile(
-        ["creel/engine/v1/engine.proto", "creel/engine/v1/build.proto"],
+        [
+            "creel/engine/v1/engine.proto",
+            "creel/engine/v1/build.proto",
+            "creel/engine/v1/plugin.proto",
+        ],
         [&root],
     )?;
     let mut builder = tonic_prost_build::configure()

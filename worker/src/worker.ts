@@ -1,7 +1,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import { applyAssignments, NO_ROUTES } from "./assignments.ts";
+
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
 import type { DispatcherConnector, Engine, FileWriter, HttpProxy } from "./dependencies.ts";
 import { Reporter } from "./reporter/reporter.ts";
@@ -31,6 +33,8 @@ export interface WorkerOptions {
   onRole?: (role: NodeRole) => void;
   /** The root certificates that this node has to trust (PEM). */
   onTrustedRoots?: (roots: string) => void;
+  /** The plugins that every node has to have. */
+  onPlugins?: (plugins: ClusterPlugin[]) => void;
 }
 
 /** A node's agent: receives assignments from the leader, carries them out with the engine, and reports task statuses. */
@@ -114,6 +118,7 @@ export function startWorker(options: WorkerOptions): Worker {
       onManagers: (addrs) => options.onManagers?.(addrs),
       onRole: (role) => options.onRole?.(role),
       onTrustedRoots: (roots) => options.onTrustedRoots?.(roots),
+      onPlugins: (plugins) => options.onPlugins?.(plugins),
       onOpened: () => attachments.onSessionOpened(),
       onRemoved() {
         proxy?.update(NO_ROUTES);
@@ -123,7 +128,7 @@ export function startWorker(options: WorkerOptions): Worker {
     },
   });
 
-  /** Sends the node's description to the managers if its ports, volumes, routes, labels or resources have changed. */
+  /** Sends the node's description to the managers if its ports, volumes, routes, plugins, labels or resources have changed. */
   async function refreshDescription(): Promise<void> {
     const before = description;
     const { description: now } = await engine.describe();
@@ -134,6 +139,8 @@ export function startWorker(options: WorkerOptions): Worker {
       node.routedSubnets,
       node.fullDisk,
       node.engineLabels,
+      node.plugins,
+      node.clusterPlugins,
       node.resources,
     ];
     if (before && !isDeepStrictEqual(compared(before), compared(now))) await session.sendDescription();

@@ -143,8 +143,10 @@ function networksOf(body: CreateContainer, host: HostConfig): NetworkAttachment[
 }
 
 function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): Mount[] {
+  const withDriver = (mount: Mount) =>
+    mount.type === "volume" ? { ...mount, volumeDriver: host.VolumeDriver ?? "" } : mount;
   const mounts = [
-    ...(host.Binds ?? []).map((bind) => fromBind(bind)),
+    ...(host.Binds ?? []).map((bind) => withDriver(fromBind(bind))),
     ...(host.Mounts ?? []).map((mount) => fromMount(mount)),
     ...Object.entries(host.Tmpfs ?? {}).map(([target, options]) => fromTmpfs(target, options)),
   ];
@@ -156,7 +158,9 @@ function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): 
   }
   const overridable = [
     ...inherited,
-    ...Object.keys(body.Volumes ?? {}).map((target) => fromMount({ Type: "volume", Target: target })),
+    ...Object.keys(body.Volumes ?? {}).map((target) =>
+      withDriver(fromMount({ Type: "volume", Target: target })),
+    ),
   ];
   return [...mounts, ...overridable.filter(({ target }) => !targets.has(target))];
 }

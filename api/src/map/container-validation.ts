@@ -18,10 +18,6 @@ export function validateCreate(body: CreateContainer, host: HostConfig): void {
   if (Object.keys(host.StorageOpt ?? {}).length > 0) {
     throw invalid("--storage-opt is supported only for overlay over xfs with 'pquota' mount option");
   }
-  const driver = host.VolumeDriver ?? "";
-  if (driver !== "" && driver !== "local") {
-    throw invalid(`error looking up volume plugin ${driver}: plugin "${driver}" not found`);
-  }
   const isolation = host.Isolation ?? "";
   if (isolation !== "" && isolation !== "default")
     throw invalid(`invalid isolation (${isolation}): linux only supports 'default'`);

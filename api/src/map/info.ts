@@ -3,6 +3,7 @@ import { append } from "@creel/shared";
 import type { Info, SwarmInfo } from "@creel/shared/api/system";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { pluginsOfKind } from "@creel/shared/plugins";
 import type { ApiContext } from "../context.ts";
 import type { AtLeast } from "./at-least.ts";
 import { toNodeGeneric } from "./generic-resources.ts";
@@ -21,6 +22,7 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
   ]);
   const count = (...states: string[]) =>
     listed.containers.filter((container) => states.includes(container.state!.status)).length;
+  const ofKind = (kind: string) => pluginsOfKind(info.plugins, kind);
   const warnings = [...info.warnings, ...context.warnings(), ...ofCluster];
   const running = count("running", "restarting");
   const paused = count("paused");
@@ -34,10 +36,10 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
     Driver: info.storageDriver,
     DriverStatus: Object.entries(info.storageStatus).sort(),
     Plugins: {
-      Volume: ["local"],
-      Network: ["bridge", "host", "none", "overlay"],
+      Volume: ["local", ...ofKind("volumedriver")],
+      Network: ["bridge", "host", "none", "overlay", ...ofKind("networkdriver")],
       Authorization: null,
-      Log: info.logDrivers,
+      Log: [...info.logDrivers, ...ofKind("logdriver")],
     },
     MemoryLimit: true,
     SwapLimit: true,

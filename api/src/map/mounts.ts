@@ -101,9 +101,6 @@ export function fromMount(mount: DockerMount): Mount {
       throw bad("ReadOnlyForceRecursive cannot be combined with ReadOnlyNonRecursive or NonRecursive");
     if (bind.Propagation !== "rprivate") throw bad("ReadOnlyForceRecursive needs Propagation rprivate");
   }
-  const driver = mount.VolumeOptions?.DriverConfig?.Name;
-  if (driver && driver !== "local")
-    throw bad(`the volume driver ${driver} is a plugin, which Creel does not support: use local`);
   return {
     ...EMPTY,
     type,

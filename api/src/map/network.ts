@@ -32,7 +32,7 @@ export function toLocal(network: LocalNetwork): DockerNetwork {
     EnableIPv4: !network.noIpv4,
     EnableIPv6: network.ipv6,
     IPAM: {
-      Driver: "default",
+      Driver: network.ipamDriver ?? "default",
       Options: Object.keys(network.ipamOptions).length > 0 ? network.ipamOptions : null,
       Config: config.length + config6.length > 0 ? [...config, ...config6] : null,
     },
@@ -109,8 +109,6 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
   }
   if (body.ConfigOnly || body.ConfigFrom?.Network)
     throw unsupported("config-only networks are not supported");
-  if (body.IPAM?.Driver && body.IPAM.Driver !== "default")
-    throw unsupported(`the IPAM driver ${body.IPAM.Driver} is not supported: use the default driver`);
   const ipamOptions = body.IPAM?.Options ?? {};
   const config = body.IPAM?.Config ?? [];
   const isIpv6 = ({ Subnet }: { Subnet?: string | null }) => Subnet?.includes(":") === true;
@@ -138,12 +136,17 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
   };
 }
 
+function ipamPlugin({ IPAM }: NetworkCreate): string | undefined {
+  return IPAM?.Driver && IPAM.Driver !== "default" ? IPAM.Driver : undefined;
+}
+
 /** Converts the body of POST /networks/create to a network of this node. */
 export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
   return LocalNetwork.fromPartial({
     name: body.Name ?? "",
     driver: body.Driver || "bridge",
     ...ipamConfig(body),
+    ipamDriver: ipamPlugin(body),
     internal: body.Internal ?? false,
     attachable: body.Attachable ?? false,
     labels: body.Labels ?? {},
@@ -155,6 +158,10 @@ export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
 
 /** Converts the body of POST /networks/create to a network of the cluster. */
 export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
+  if (ipamPlugin(body) !== undefined)
+    throw new CreelError("unsupported", {
+      message: `the IPAM driver ${ipamPlugin(body)} is not supported on overlay networks: use the default driver`,
+    });
   // The managers always allocate addresses in turn.
   const { ipamOptions: _, ipRange6, auxAddresses6, ...addresses } = ipamConfig(body);
   if (ipRange6 !== "" || Object.keys(auxAddresses6).length > 0)

@@ -50,7 +50,7 @@ export function toNode(node: Node, manager: ManagerStatus | undefined): Api.Node
         EngineVersion: description?.engineVersion ?? "",
         Labels: description?.engineLabels ?? {},
         Plugins: (description?.plugins ?? []).map((plugin) => {
-          const [Type = "", Name = ""] = plugin.split("/");
+          const [Type = "", Name = ""] = plugin.split(/\/(.*)/);
           return { Type, Name };
         }),
       },

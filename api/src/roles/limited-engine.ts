@@ -24,12 +24,14 @@ export function limitedEngine(
   const hide = <V extends { options: Record<string, string> }>(volume: V) => ({
     ...volume,
     options: hideValues(volume.options),
+    status: undefined,
   });
   const parts: { [K in keyof EngineBackend]?: Part<K> } = {
     engine: { info: engine.engine.info },
+    plugins: { list: engine.plugins.list, inspect: engine.plugins.inspect },
     networks: { list: networks.list, inspect: networks.inspect },
     volumes: {
-      list: async (...call) => ({ volumes: (await volumes.list(...call)).volumes.map(hide) }),
+      list: async (...call) => ({ volumes: (await volumes.list(...call)).volumes.map(hide), warnings: [] }),
       inspect: async (...call) => hide(await volumes.inspect(...call)),
     },
     containers: {

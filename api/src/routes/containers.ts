@@ -58,7 +58,11 @@ export function containerRoutes(routes: RouteTable, context: ApiContext): void {
       containers.create({ name, spec }),
     ).catch((error: unknown) => {
       // Docker's client takes any 404 for a missing image, which it would pull
-      if (!isCreelError(error, "no_such_network")) throw error;
+      if (
+        !isCreelError(error) ||
+        !["no_such_network", "no_such_plugin", "no_such_volume"].includes(error.code)
+      )
+        throw error;
       throw CreelError.withText("invalid_parameter", error.message);
     });
     const Warnings = [...createWarnings(body), ...limitWarnings(body.HostConfig ?? {}), ...warnings];

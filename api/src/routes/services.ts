@@ -20,6 +20,8 @@ import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
 import { type PinOptions, type PinResult, pinImage } from "../service-image.ts";
 
+import { nameGlobalDrivers } from "../service-volumes.ts";
+
 const readSpec = bodyOf(ServiceSpecSchema);
 const MODES: Record<string, string> = {
   replicated: "replicated",
@@ -77,6 +79,7 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
     spec.name ||= randomName();
     const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
     setAuth(spec, auth);
+    await nameGlobalDrivers(context.engine, spec, undefined);
     const image = await pin(request, spec, undefined);
     const { id, warnings } = await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "createService", value: { spec } } }),
@@ -111,6 +114,7 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
     let image: PinResult = { warnings: [] };
     if (body) {
       keepOwnFields(spec, body, service);
+      await nameGlobalDrivers(context.engine, spec, service.spec);
       const auth =
         readRegistryAuth(request.headers[AUTH_HEADER]) ??
         existingAuth(service, text(query, "registryAuthFrom"));

@@ -27,14 +27,15 @@ export function volumeRoutes(routes: RouteTable, context: ApiContext): void {
     const filters = parseFilters(text(request.query, "filters"), ["dangling", "driver", "label", "name"]);
     const dangling = booleanFilter(filters, "dangling");
     const isUsed = dangling === undefined ? () => false : await usageTest();
-    const found = (await volumes.list({ sizes: false })).volumes.filter(
+    const listed = await volumes.list({ sizes: false, plugins: true });
+    const found = listed.volumes.filter(
       (volume) =>
         anyOf(filters, "driver", (driver) => volume.driver === driver) &&
         nameMatches(filters, "name", volume.name) &&
         labelsMatch(filters, "label", volume.labels) &&
         (dangling === undefined || dangling !== isUsed(volume)),
     );
-    return { Volumes: found.map(toVolume), Warnings: null };
+    return { Volumes: found.map(toVolume), Warnings: listed.warnings.length > 0 ? listed.warnings : null };
   });
 
   routes.add("POST /volumes/create", "admin:volume", async (request, reply) => {
@@ -112,6 +113,7 @@ export function toVolume(volume: Volume): DockerVolume {
     Mountpoint: volume.mountpoint,
     Name: volume.name,
     Options: Object.keys(volume.options).length > 0 ? volume.options : null,
-    Scope: "local",
+    Scope: volume.scope ?? "local",
+    ...(volume.status !== undefined && { Status: JSON.parse(volume.status) }),
   };
 }

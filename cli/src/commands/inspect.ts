@@ -14,6 +14,7 @@ const ROUTES = {
   secret: "GET /secrets/:id",
   config: "GET /configs/:id",
   task: "GET /tasks/:id",
+  plugin: "GET /plugins/*name/json",
 } as const;
 type Kind = keyof typeof ROUTES;
 

@@ -1,4 +1,4 @@
-import type { NodeFacts } from "@creel/api";
+import type { ManagedPlugins, NodeFacts } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -15,6 +15,7 @@ export interface NodeDependencies {
   engineSupervisor: EngineSupervisor;
   taskApi: TaskApi;
   proxy: ProxySupervisor;
+  plugins: ManagedPlugins;
   auditLog: AuditLog;
   facts: NodeFacts;
   hostname(): string;

@@ -1,3 +1,4 @@
+import { ClusterPluginSync } from "@creel/api";
 import {
   type Manager,
   type NewCluster,
@@ -57,6 +58,7 @@ export class Member {
   readonly #stopping = new AbortController();
   #manager: Manager | undefined;
   #worker: Worker | undefined;
+  #plugins: ClusterPluginSync | undefined;
   #images: ImageExchange | undefined;
   #stopVolumeSteps: () => Promise<void> = async () => {};
   readonly #renewal: CertificateRenewal;
@@ -190,6 +192,7 @@ export class Member {
     await this.#stopVolumeSteps();
     await this.#worker?.stop();
     this.#images?.stop();
+    this.#plugins?.stop();
     await this.#stopManager();
     await this.#server.stop();
   }
@@ -204,6 +207,10 @@ export class Member {
     const { engine, taskApi, proxy, facts, clock, random, logger } = this.#dependencies;
     const { addresses, managers } = this.state;
     const images = startImageExchange(this.#dependencies, this.identity, () => this.state.managers);
+    const plugins = new ClusterPluginSync(this.#dependencies.plugins, clock, logger, () =>
+      worker.refreshDescription(),
+    );
+    this.#plugins = plugins;
     const workerPort = workerEngine(
       engine,
       images.ensure,
@@ -219,6 +226,7 @@ export class Member {
           return facts.genericResources;
         },
         identity: () => this.identity.current(),
+        clusterPlugins: () => plugins.states(),
         port,
         proxyKey: proxy.join(this.identity.current().nodeId, port),
       },
@@ -239,6 +247,7 @@ export class Member {
       onManagers: (addrs) => this.#setManagers(addrs),
       onRole: (role) => this.#setRole(role),
       onTrustedRoots: (roots) => this.#setTrustedRoots(roots),
+      onPlugins: (wanted) => plugins.want(wanted),
     });
     this.#worker = worker;
     this.#images = images;

@@ -21,6 +21,7 @@ import {
   type NodeStatus,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
 import { trustedRoots } from "../ca/root-rotation.ts";
@@ -32,6 +33,7 @@ import type { Replica } from "../replica/replica.ts";
 import { RoutingTable } from "../routes/table.ts";
 import {
   type ChangeSet,
+  changesOf,
   fullChange,
   isAwaited,
   isFinished,
@@ -161,6 +163,8 @@ export class Dispatcher implements SessionHandler {
     }
     let all =
       this.#routing.apply(changes, view) || changes.full || changes.cluster || changes.networks.size > 0;
+
+    all ||= changes.objects.size > 0 && changesOf(CLUSTER_PLUGINS, changes).length > 0;
     for (const [id, { before, after }] of changes.nodes) {
       if (after) this.#markChanged(id);
       else this.#onNodeRemoved(id);
@@ -373,6 +377,7 @@ export class Dispatcher implements SessionHandler {
     const view = this.#replica.view();
     const managers = managerAddrs(view, this.#replica.leaderAddr());
     const period = this.#heartbeatPeriod();
+    const plugins = view.of(CLUSTER_PLUGINS).list();
     const { rootCa } = view.cluster();
     const roots = rootCa && trustedRoots(rootCa);
     for (const session of due.splice(0, MAX_SESSIONS_PER_TURN)) {
@@ -382,6 +387,7 @@ export class Dispatcher implements SessionHandler {
         if (node) session.sendRole(effectiveRole(node));
         session.sendManagers(managers);
         if (roots) session.sendTrustedRoots(roots);
+        session.sendPlugins(plugins, node?.description?.clusterPlugins !== undefined);
         session.flush(view, this.#endpoints, this.#routing);
       } catch (error) {
         this.#log.error(

@@ -8,6 +8,7 @@ import type {
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
 import type { RoutingTable } from "../routes/table.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -55,6 +56,7 @@ export class Session {
   #sentRole: NodeRole | undefined;
   #sentManagers = "";
   #sentRoots: Buffer | undefined;
+  #sentPlugins: string | undefined;
 
   constructor(
     stream: AgentStream,
@@ -123,6 +125,14 @@ export class Session {
     if (!this.open || this.#sentRoots?.equals(roots)) return;
     this.#sentRoots = roots;
     this.#send({ kind: { $case: "trustedRoots", value: roots } });
+  }
+
+  /** Sends the cluster's plugins if they have changed. A node that has none need not be told that there are none. */
+  sendPlugins(plugins: ClusterPlugin[], nodeHasSome: boolean): void {
+    const text = plugins.map(({ id, meta }) => `${id} ${meta?.version}`).join();
+    if (!this.open || text === (this.#sentPlugins ?? (nodeHasSome ? undefined : ""))) return;
+    this.#sentPlugins = text;
+    this.#send({ kind: { $case: "plugins", value: { plugins } } });
   }
 
   /** Reports why a container cannot be attached to a network. */

@@ -1,6 +1,7 @@
 import { levelOf } from "@creel/shared/features";
 import type { Node, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt } from "@creel/shared/network-encryption";
+import { hasPlugin } from "@creel/shared/plugins";
 import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
 import type { NodeInfo } from "./node-info.ts";
@@ -41,7 +42,8 @@ const release: Filter = {
 const plugin: Filter = {
   name: "plugin",
   stable: true,
-  passes: ({ plugins }, { node }) => plugins.every((name) => node.description?.plugins.includes(name)),
+  passes: ({ plugins }, { node }) =>
+    plugins.every((name) => hasPlugin(node.description?.plugins ?? [], name)),
   short: onNodes("missing plugin"),
   detail: ({ plugins }) => `needs the plugin ${plugins.join(", ")}`,
 };

@@ -59,7 +59,7 @@ impl DiskLimits {
 
     /// Warnings for `docker info` about what has no limit although nobody chose that.
     pub fn warnings(&self, config: &Config) -> Vec<String> {
-        let json = driver::by_name(&config.log.driver).is_ok_and(|driver| driver == Driver::JsonFile);
+        let json = driver::by_name(&config.log.driver) == Driver::JsonFile;
         let lacking = [
             (
                 json && !config.log.options.contains_key("max-size"),

@@ -15,7 +15,9 @@ use crate::error::{EngineError, ErrorCode, Result, storage_error};
 use crate::events::Events;
 use crate::ids;
 use crate::images::Images;
+use crate::logs::driver;
 use crate::network::Networks;
+use crate::plugin::{PluginAccess, PluginStore, Plugins};
 use crate::shutdown::Shutdown;
 use crate::start_limiter::StartLimiter;
 use crate::stream_socket::StreamSockets;
@@ -34,6 +36,7 @@ pub struct Engine {
     pub networks: Arc<Networks>,
     pub containers: Arc<Containers>,
     pub builds: Arc<Builds>,
+    pub plugins: Arc<Plugins>,
     _lock: fs::File,
 }
 
@@ -53,6 +56,11 @@ impl Engine {
         let index = Arc::new(ContainerIndex::default());
         let stream_sockets = Arc::new(StreamSockets::open(&config.exec_root.join("streams"))?);
 
+        let plugin_store = Arc::new(PluginStore::open(&config)?);
+        let access = PluginAccess::open(root, plugin_store.clone())?;
+        if !access.directory.is_installed(&config.log.driver) {
+            driver::check_exists(&config.log.driver, &access.directory)?;
+        }
         let images = Images::open(
             root,
             storage.clone(),
@@ -61,9 +69,22 @@ impl Engine {
             stream_sockets.clone(),
         );
         let images = Arc::new(images?);
-        let volumes = Arc::new(Volumes::open(root, index.clone(), events.clone())?);
-        let networks =
-            Arc::new(Networks::open(&config, index.clone(), events.clone(), starts.clone()).await?);
+        let volumes = Arc::new(Volumes::open(
+            root,
+            access.clone(),
+            index.clone(),
+            events.clone(),
+        )?);
+        let networks = Arc::new(
+            Networks::open(
+                &config,
+                access.clone(),
+                index.clone(),
+                events.clone(),
+                starts.clone(),
+            )
+            .await?,
+        );
         let needed = container::Dependencies {
             config: config.clone(),
             index,
@@ -75,6 +96,7 @@ impl Engine {
             stream_sockets: stream_sockets.clone(),
             starts: starts.clone(),
             shutdown: shutdown.clone(),
+            plugins: access.clone(),
             disk_limits,
         };
         let containers = Containers::open(needed).await?;
@@ -82,12 +104,22 @@ impl Engine {
             images: images.clone(),
             storage: storage.clone(),
             containers: containers.clone(),
-            stream_sockets,
+            stream_sockets: stream_sockets.clone(),
             shutdown: shutdown.clone(),
         };
         let builds = Arc::new(Builds::open(root, cache_limit, needed)?);
 
-        containers.restore().await?;
+        let leases = access.leases.clone();
+        let plugins = Arc::new(Plugins::new(
+            plugin_store,
+            access,
+            containers.clone(),
+            volumes.clone(),
+            stream_sockets,
+        ));
+
+        plugins.restore(containers.restore().await?).await;
+        leases.release_inherited(|owner| containers.is_running(owner) || networks.has(owner));
         builds.limit_cache();
         Ok(Arc::new(Self {
             config,
@@ -101,6 +133,7 @@ impl Engine {
             networks,
             containers,
             builds,
+            plugins,
             _lock: lock,
         }))
     }

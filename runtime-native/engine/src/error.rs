@@ -45,6 +45,7 @@ error_codes! {
     NoSuchPath = "no_such_path", NotFound;
     NoSuchNetwork = "no_such_network", NotFound;
     NoSuchVolume = "no_such_volume", NotFound;
+    NoSuchPlugin = "no_such_plugin", NotFound;
     AmbiguousId = "ambiguous_id", InvalidArgument;
     NameInUse = "name_in_use", AlreadyExists;
     Conflict = "conflict", FailedPrecondition;
@@ -58,6 +59,7 @@ error_codes! {
     AddressPoolExhausted = "address_pool_exhausted", ResourceExhausted;
     CommandNotFound = "command_not_found", InvalidArgument;
     ContainerFailed = "container_failed", Internal;
+    PluginFailed = "plugin_failed", Internal;
     RegistryNotFound = "registry_not_found", NotFound;
     RegistryUnauthorized = "registry_unauthorized", Unauthenticated;
     RegistryLoginRequired = "registry_login_required", Unauthenticated;

@@ -52,6 +52,7 @@ pub fn info(engine: &Engine) -> InfoReply {
         runtimes: engine.config.runtimes.names(),
         data_root: engine.config.data_root.to_string_lossy().into_owned(),
         images: engine.images.count(),
+        plugins: engine.plugins.available(),
         log_driver: engine.config.log.driver.clone(),
         log_drivers: driver::NAMES.map(|(name, _)| name.into()).into(),
         warnings,

@@ -23,6 +23,7 @@ mod logs;
 mod name_locks;
 mod network;
 mod option_values;
+mod plugin;
 mod progress;
 pub mod proto;
 mod runtimes;

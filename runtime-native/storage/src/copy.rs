@@ -17,6 +17,7 @@ use crate::tree::{self, READ_DIR};
 
 /// All extended attributes of `path`, sorted by name. Use `follow` only for paths that end in a descriptor.
 pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    const FUSE: rustix::fs::FsWord = 0x6573_5546;
     let list = |buffer: &mut [u8]| match follow {
         true => rustix::fs::listxattr(path, buffer),
         false => rustix::fs::llistxattr(path, buffer),
@@ -28,6 +29,10 @@ pub fn xattrs(path: &Path, follow: bool) -> rustix::io::Result<Vec<(Vec<u8>, Vec
     let mut names = vec![0u8; 1024];
     let size = match list(&mut names) {
         Ok(0) | Err(Errno::NOTSUP) => return Ok(Vec::new()),
+        // How some file systems in user space say that they have none, such as rclone 1.60.
+        Err(Errno::IO) if rustix::fs::statfs(path).is_ok_and(|found| found.f_type == FUSE) => {
+            return Ok(Vec::new());
+        }
         Err(Errno::RANGE) => {
             names.resize(65536, 0);
             list(&mut names)?

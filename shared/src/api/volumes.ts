@@ -24,6 +24,8 @@ export interface Volume {
   Scope: string;
   Labels: Labels | null;
   Options: Labels | null;
+  /** What its plugin says of it. */
+  Status?: Record<string, unknown>;
   /** Only in GET /system/df. */
   UsageData?: { Size: number; RefCount: number };
 }

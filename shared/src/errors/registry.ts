@@ -105,6 +105,7 @@ export const ERRORS = {
   port_taken: { status: 500, grpc: EXISTS, text: "{message}" },
   address_pool_exhausted: { status: 400, grpc: EXHAUSTED, text: "{message}" },
   command_not_found: { status: 400, grpc: INVALID, text: "{message}" },
+  plugin_failed: { status: 500, grpc: INTERNAL, text: "{message}" },
   container_failed: { status: 500, grpc: INTERNAL, text: "{message}" },
   unsupported: { status: 501, grpc: UNIMPLEMENTED, text: "{message}" },
   disk_full: {

@@ -13,6 +13,7 @@ import {
   type VolumesServer,
   VolumesService,
 } from "@creel/shared/gen/engine/v1/engine.ts";
+import { type PluginsServer, PluginsService } from "@creel/shared/gen/engine/v1/plugin.ts";
 import { credentials } from "@grpc/grpc-js";
 import { ContainerListDecoder } from "./container-list.ts";
 import { Suspension } from "./suspension.ts";
@@ -26,6 +27,7 @@ export interface EngineClient {
   networks: PromiseClient<NetworksServer>;
   volumes: PromiseClient<VolumesServer>;
   builds: PromiseClient<BuildsServer>;
+  plugins: PromiseClient<PluginsServer>;
   /** Resolves when the engine responds, also while calls are suspended; rejects with `timeout` or the transport's error. */
   ready(ms: number, signal?: AbortSignal): Promise<void>;
   /** Makes all calls fail with `error`, including those in progress, until `resume`: for an engine that hangs. */
@@ -88,6 +90,7 @@ export function connectEngine(socket: string): EngineClient {
     networks: calls<NetworksServer>(NetworksService),
     volumes: calls<VolumesServer>(VolumesService),
     builds: calls<BuildsServer>(BuildsService),
+    plugins: calls<PluginsServer>(PluginsService),
     ready: async (ms, signal) => void (await info({}, { timeoutMs: ms, ...(signal && { signal }) })),
     suspend: (error) => suspension.begin(error),
     resume: () => suspension.end(),

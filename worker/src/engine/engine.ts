@@ -1,8 +1,13 @@
 import { X509Certificate } from "node:crypto";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
-import { NodeDescription, type NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  NodeDescription,
+  type NodePlugin,
+  type NodeResources,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { describePlugins } from "@creel/shared/plugins";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { nodeTlsInfo } from "@creel/shared/tls";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
@@ -22,6 +27,8 @@ export interface NodeFacts {
   genericResources: Pick<NodeResources, "generic" | "named">;
   /** The node's certificate and the roots that it trusts, PEM. */
   identity(): { certificate: string; root: string };
+  /** What this node has made of the cluster's plugins. */
+  clusterPlugins?(): Promise<NodePlugin[]>;
   /** TCP port on which this node serves other nodes. */
   port: number;
   /** The public key of its proxy. */
@@ -50,9 +57,10 @@ export function workerEngine(
         engine.info({}, limit),
         // an engine of an earlier release that is still running does not know this call
         networks.listListeners({}, limit).catch(() => ({ listeners: [] })),
-        client.volumes.list({ sizes: false }, limit),
+        client.volumes.list({ sizes: false, knownOfPlugins: true }, limit),
       ]);
       const named = await reportedVolumes(client, volumes.volumes);
+      const clusterPlugins = (await facts.clusterPlugins?.()) ?? [];
       const description = NodeDescription.fromPartial({
         hostname: facts.hostname(),
         platform: { os: info.osType || "linux", architecture: info.architecture },
@@ -65,7 +73,9 @@ export function workerEngine(
           "Network/host",
           "Network/overlay",
           "Volume/local",
+          ...describePlugins(info.plugins),
         ],
+        clusterPlugins: clusterPlugins.length > 0 ? { plugins: clusterPlugins } : undefined,
         certificate: new X509Certificate(facts.identity().certificate).raw,
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,

@@ -8,6 +8,7 @@ import type {
   Welcome,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { DispatcherStream } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
 
@@ -27,6 +28,7 @@ export interface SessionHandlers {
   onManagers(addrs: string[]): void;
   onRole(role: NodeRole): void;
   onTrustedRoots(roots: string): void;
+  onPlugins?(plugins: ClusterPlugin[]): void;
   /** A manager has confirmed the session. */
   onOpened(): void;
   onRefusal(refusal: AttachmentRefusal): void;
@@ -148,6 +150,9 @@ export class SessionStream {
         break;
       case "refusal":
         handlers.onRefusal(kind.value);
+        break;
+      case "plugins":
+        handlers.onPlugins?.(kind.value.plugins);
         break;
       case "trustedRoots":
         handlers.onTrustedRoots(Buffer.from(kind.value).toString());

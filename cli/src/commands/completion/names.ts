@@ -101,6 +101,7 @@ const FINDERS: Record<string, FindNames> = {
   "network-rm": networks,
   volume: volumes,
   node: nodes,
+  plugin: async ({ client }) => (await client.call("GET /plugins")).map(({ Name }) => [Name, ""]),
   service: services,
   stack: stacks,
   project: stacks,

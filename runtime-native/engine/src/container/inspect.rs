@@ -172,7 +172,7 @@ impl Containers {
         more: impl IntoIterator<Item = (String, String)>,
     ) {
         let definition = container.definition();
-        if definition.build {
+        if definition.is_hidden() {
             return;
         }
         let mut attributes: HashMap<String, String> = definition.merged.labels.clone().into_iter().collect();

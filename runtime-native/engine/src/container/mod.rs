@@ -30,6 +30,7 @@ use crate::events::Events;
 use crate::images::Images;
 use crate::init;
 use crate::network::Networks;
+use crate::plugin::PluginAccess;
 use crate::shutdown::Shutdown;
 use crate::start_limiter::StartLimiter;
 use crate::stream_socket::StreamSockets;
@@ -53,6 +54,7 @@ pub struct Dependencies {
     pub stream_sockets: Arc<StreamSockets>,
     pub starts: Arc<StartLimiter>,
     pub shutdown: Arc<Shutdown>,
+    pub plugins: PluginAccess,
     pub disk_limits: DiskLimits,
 }
 
@@ -69,6 +71,7 @@ pub struct Containers {
     starts: Arc<StartLimiter>,
     shutdown: Arc<Shutdown>,
     disk_limits: DiskLimits,
+    plugins: PluginAccess,
     execs: Execs,
     zygote: Zygote,
     filters: SeccompFilters,
@@ -104,6 +107,7 @@ impl Containers {
             starts: needed.starts,
             shutdown: needed.shutdown,
             disk_limits: needed.disk_limits,
+            plugins: needed.plugins,
             execs: Execs::default(),
             zygote,
             filters: SeccompFilters::new(config.exec_root.join("seccomp")),
@@ -119,6 +123,18 @@ impl Containers {
             }
         });
         Ok(containers)
+    }
+
+    /// Whether the container with this id runs.
+    pub fn is_running(&self, id: &str) -> bool {
+        self.index
+            .find(id)
+            .is_ok_and(|container| container.status().has_process())
+    }
+
+    /// The log driver of containers that name none.
+    pub fn default_log_driver(&self) -> &str {
+        &self.config.log.driver
     }
 
     /// Whether containers have an AppArmor profile by default.

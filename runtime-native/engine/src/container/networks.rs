@@ -190,7 +190,7 @@ impl Containers {
 
     /// Emits events for the networks and volumes that a container uses now, or no longer uses.
     pub(crate) fn emit_attachments(&self, container: &Container, begun: bool) {
-        if container.definition().build {
+        if container.definition().is_hidden() {
             return;
         }
         let (joined, mounted) = if begun {

@@ -68,6 +68,7 @@ impl engine_server::Engine for Service<Engine> {
     async fn shutdown(&self, request: Request<proto::ShutdownRequest>) -> Reply<proto::ShutdownReply> {
         if request.into_inner().stop_containers {
             self.0.containers.stop_all().await;
+            self.0.plugins.stop_all().await;
         }
         self.0.shutdown.request();
         Ok(Response::new(proto::ShutdownReply {}))

@@ -5,6 +5,7 @@ mod containers;
 mod engine;
 mod images;
 mod networks;
+mod plugins;
 mod volumes;
 
 use std::sync::Arc;
@@ -49,6 +50,10 @@ pub fn routes(engine: Arc<Engine>) -> Routes {
                 engine.containers.clone(),
             ))
             .max_decoding_message_size(LARGEST),
+        )
+        .add_service(
+            proto::plugins_server::PluginsServer::new(Service(engine.plugins.clone()))
+                .max_decoding_message_size(LARGEST),
         )
         .add_service(proto::volumes_server::VolumesServer::new(Service(
             engine.volumes.clone(),

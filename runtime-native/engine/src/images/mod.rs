@@ -5,10 +5,10 @@ mod content;
 mod describe;
 
 mod operations;
-mod progress_queue;
+pub mod progress_queue;
 mod pull;
 mod push;
-mod registry;
+pub mod registry;
 
 use std::collections::HashMap;
 use std::path::Path;

@@ -4,14 +4,43 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use creel_distribution::{Line, Progress};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
-use crate::progress::{ProgressSender, message};
+use crate::error::Result;
+use crate::progress::{ProgressSender, ProgressStream, message};
 use crate::proto::{ProgressLine, PushedImage, progress::Kind};
+
+/// The maximum number of messages that wait to be sent.
+const QUEUE: usize = 32;
+
+/// Runs a pull or push and sends its progress, until it ends or the client disconnects.
+pub fn transfer<F>(work: impl FnOnce(Arc<ProgressQueue>) -> F + Send + 'static) -> ProgressStream
+where
+    F: Future<Output = Result<Kind>> + Send + 'static,
+{
+    let (sender, receiver) = mpsc::channel(QUEUE);
+    tokio::spawn(async move {
+        let lines = Arc::new(ProgressQueue::default());
+        let working = async {
+            let result = work(Arc::clone(&lines)).await;
+            lines.close();
+            result
+        };
+        let result = tokio::select! {
+            (result, ()) = async { tokio::join!(working, lines.send(&sender)) } => result,
+            () = sender.closed() => return,
+        };
+        match result {
+            Ok(done) => drop(sender.send(message(done)).await),
+            Err(error) => drop(sender.send(Err(error.into())).await),
+        }
+    });
+    receiver
+}
 
 /// The queue of one client. A new byte count replaces the layer's last one; state changes are never dropped.
 #[derive(Default)]
-pub(super) struct ProgressQueue {
+pub struct ProgressQueue {
     queue: Mutex<Queue>,
     changed: Notify,
 }
@@ -28,12 +57,13 @@ impl ProgressQueue {
     }
 
     /// The sending side of the queue.
-    pub(super) fn progress(self: &Arc<Self>) -> Progress {
+    pub fn progress(self: &Arc<Self>) -> Progress {
         let lines = Arc::clone(self);
         Progress::new(move |line| lines.push(line))
     }
 
-    fn push(&self, line: Line) {
+    /// Adds a line.
+    pub fn push(&self, line: Line) {
         let line = to_message(line);
         let mut queue = self.lock();
         let of_layer = queue.messages.iter_mut().rev().find_map(|message| match message {
@@ -49,19 +79,19 @@ impl ProgressQueue {
     }
 
     /// Reports that a tag was pushed.
-    pub(super) fn pushed(&self, image: PushedImage) {
+    pub fn pushed(&self, image: PushedImage) {
         self.lock().messages.push_back(Kind::Pushed(image));
         self.changed.notify_one();
     }
 
     /// Closes the queue.
-    pub(super) fn close(&self) {
+    pub fn close(&self) {
         self.lock().closed = true;
         self.changed.notify_one();
     }
 
     /// Sends the messages until the queue is closed, or the client disconnects.
-    pub(super) async fn send(&self, client: &ProgressSender) {
+    pub async fn send(&self, client: &ProgressSender) {
         loop {
             let (next, closed) = {
                 let mut queue = self.lock();

@@ -5,18 +5,14 @@ use std::sync::Arc;
 
 use creel_distribution::{PullRequest, Pulled};
 use creel_image::Reference;
-use tokio::sync::mpsc;
 
 use super::image_error;
-use super::progress_queue::ProgressQueue;
+use super::progress_queue::transfer;
 use super::registry::{client, credentials, peers, transfer_error};
 use crate::error::{EngineError, Result};
 use crate::images::Images;
-use crate::progress::{ProgressStream, message};
+use crate::progress::ProgressStream;
 use crate::proto::{self, ProgressDone, progress::Kind};
-
-/// The maximum number of messages that wait to be sent.
-const QUEUE: usize = 32;
 
 impl Images {
     /// Pulls an image, or all tags of a repository. Ends if the client disconnects.
@@ -41,7 +37,7 @@ impl Images {
             parallel,
         };
         let images = Arc::clone(self);
-        Ok(self.transfer(move |lines| async move {
+        Ok(transfer(move |lines| async move {
             let for_build = cache_key.is_some();
             let pulled = images.puller.pull_to(request, cache_key, lines.progress());
             let pulled = pulled.await.map_err(transfer_error)?;
@@ -57,34 +53,6 @@ impl Images {
             }
             Ok(done(&pulled))
         }))
-    }
-
-    /// Runs a pull or push and sends its progress, until it ends or the client disconnects.
-    pub(super) fn transfer<F>(
-        self: &Arc<Self>,
-        work: impl FnOnce(Arc<ProgressQueue>) -> F + Send + 'static,
-    ) -> ProgressStream
-    where
-        F: Future<Output = Result<Kind>> + Send + 'static,
-    {
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        tokio::spawn(async move {
-            let lines = Arc::new(ProgressQueue::default());
-            let working = async {
-                let result = work(Arc::clone(&lines)).await;
-                lines.close();
-                result
-            };
-            let result = tokio::select! {
-                (result, ()) = async { tokio::join!(working, lines.send(&sender)) } => result,
-                () = sender.closed() => return,
-            };
-            match result {
-                Ok(done) => drop(sender.send(message(done)).await),
-                Err(error) => drop(sender.send(Err(error.into())).await),
-            }
-        });
-        receiver
     }
 
     /// Emits the event of a pull or push: like in dockerd, the id is the name with its tag.

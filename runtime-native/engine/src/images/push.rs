@@ -6,7 +6,7 @@ use creel_distribution::PushRequest;
 use creel_image::Reference;
 
 use super::image_error;
-use super::progress_queue::ProgressQueue;
+use super::progress_queue::{ProgressQueue, transfer};
 use super::registry::{client, credentials, transfer_error};
 use crate::error::Result;
 use crate::images::Images;
@@ -26,7 +26,7 @@ impl Images {
             parallel,
         };
         let images = Arc::clone(self);
-        Ok(self.transfer(move |lines: Arc<ProgressQueue>| async move {
+        Ok(transfer(move |lines: Arc<ProgressQueue>| async move {
             let mut done = ProgressDone::default();
             let tagged = lines.clone();
             let pushed = images.pusher.push(request, lines.progress(), |pushed| {

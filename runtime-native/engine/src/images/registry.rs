@@ -18,7 +18,7 @@ use crate::progress::ProgressStream;
 use crate::proto;
 
 /// Converts an error of a registry.
-pub(super) fn registry_error(error: RegistryError) -> EngineError {
+pub fn registry_error(error: RegistryError) -> EngineError {
     let code = match error.kind() {
         ErrorKind::NotFound => ErrorCode::RegistryNotFound,
         ErrorKind::InvalidArgument => ErrorCode::InvalidParameter,
@@ -34,7 +34,7 @@ pub(super) fn registry_error(error: RegistryError) -> EngineError {
 }
 
 /// Converts an error of a pull or push.
-pub(super) fn transfer_error(error: Error) -> EngineError {
+pub fn transfer_error(error: Error) -> EngineError {
     match error {
         // Docker's client responds to a 401 by asking for a password, so dockerd only returns it for a login.
         Error::Registry(error) if error.kind() == ErrorKind::Unauthorized => {
@@ -53,7 +53,7 @@ pub(super) fn transfer_error(error: Error) -> EngineError {
     }
 }
 
-pub(super) fn client(options: Option<proto::RegistryOptions>) -> Registry {
+pub fn client(options: Option<proto::RegistryOptions>) -> Registry {
     Registry::new(registry_options(options.unwrap_or_default()))
 }
 
@@ -71,7 +71,7 @@ pub fn registry_options(options: proto::RegistryOptions) -> registry::RegistryOp
 }
 
 /// The repository on the cluster's other nodes. There are no retries, since the registry is used as a fallback.
-pub(super) fn peers(reference: &Reference, socket: &Path) -> Result<Repository> {
+pub fn peers(reference: &Reference, socket: &Path) -> Result<Repository> {
     let options = registry::RegistryOptions {
         max_attempts: 1,
         ..registry::RegistryOptions::default()
@@ -81,7 +81,7 @@ pub(super) fn peers(reference: &Reference, socket: &Path) -> Result<Repository> 
         .map_err(registry_error)
 }
 
-pub(super) fn credentials(auth: Option<proto::RegistryAuth>) -> registry::RegistryAuth {
+pub fn credentials(auth: Option<proto::RegistryAuth>) -> registry::RegistryAuth {
     let auth = auth.unwrap_or_default();
     registry::RegistryAuth {
         username: auth.username,

@@ -9,6 +9,7 @@ use super::entry::Entry;
 use super::forward::{fluentd, gelf, syslog};
 use super::json;
 use crate::error::{EngineError, Result};
+use crate::plugin::{Directory, kind};
 
 /// A longer line in a json-file log is damaged: the shim splits output at 16 KiB.
 const MAX_LINE: usize = 1 << 20;
@@ -23,6 +24,7 @@ pub enum Driver {
     Gelf,
     Journald,
     Syslog,
+    Plugin,
 }
 
 /// The names of the drivers.
@@ -52,13 +54,28 @@ impl Driver {
     }
 }
 
-/// Finds a driver by name; an empty name means json-file.
-pub fn by_name(name: &str) -> Result<Driver> {
+/// Finds a driver by name; an empty name means json-file, an unknown one a plugin.
+pub fn by_name(name: &str) -> Driver {
     let name = if name.is_empty() { "json-file" } else { name };
-    let known = NAMES.iter().find(|(known, _)| *known == name);
-    known
-        .map(|(_, driver)| *driver)
-        .ok_or_else(|| EngineError::invalid(format!("logger: no log driver named '{name}' is registered")))
+    NAMES
+        .iter()
+        .find(|(known, _)| *known == name)
+        .map_or(Driver::Plugin, |(_, driver)| *driver)
+}
+
+/// Rejects a name that no driver and no log plugin has. Does not wait for a plugin.
+pub fn check_exists(name: &str, plugins: &Directory) -> Result<()> {
+    if by_name(name) != Driver::Plugin {
+        return Ok(());
+    }
+    let why = match plugins.find(name) {
+        Ok(plugin) if plugin.implements(kind::LOG) != Some(false) => return Ok(()),
+        Ok(plugin) => format!("plugin {} is no {}", plugin.name, kind::LOG),
+        Err(error) => error.text,
+    };
+    Err(EngineError::invalid(format!(
+        "logger: no log driver named '{name}' is registered: {why}"
+    )))
 }
 
 /// The options that a driver accepts, beside those of all drivers.
@@ -66,7 +83,7 @@ pub fn options(driver: Driver) -> &'static [&'static str] {
     match driver {
         Driver::JsonFile => &["max-size", "max-file", "compress"],
         Driver::Local => &["max-size", "max-file", "compress"],
-        Driver::None | Driver::Journald => &[],
+        Driver::None | Driver::Journald | Driver::Plugin => &[],
         Driver::Fluentd => &fluentd::OPTIONS,
         Driver::Gelf => &gelf::OPTIONS,
         Driver::Syslog => &syslog::OPTIONS,
@@ -83,8 +100,7 @@ pub fn file_name(driver: Driver, id: &str) -> String {
 
 /// The driver of a container. The engine's default has been filled in already.
 pub fn of(log: Option<&crate::proto::LogConfig>) -> Driver {
-    log.and_then(|log| by_name(&log.driver).ok())
-        .unwrap_or(Driver::JsonFile)
+    log.map_or(Driver::JsonFile, |log| by_name(&log.driver))
 }
 
 /// The engine's default log driver and options.

@@ -28,7 +28,10 @@ pub fn read(definition: &Definition) -> Result<LogConfig> {
     let log = definition.spec.log.clone().unwrap_or_default();
     let mut config = check(&log.driver, &log.options)?;
     config.path = (&definition.log_path).into();
-    config.attributes = all_attributes(definition, &log.options)?;
+    // A plugin reads its options itself.
+    if driver::of(Some(&log)) != Driver::Plugin {
+        config.attributes = all_attributes(definition, &log.options)?;
+    }
     Ok(config)
 }
 
@@ -66,6 +69,9 @@ pub fn destination(definition: &Definition) -> Result<Option<Destination>> {
     if !driver.forwards() {
         return Ok(None);
     }
+    if driver == Driver::Plugin {
+        return Ok(Some(forward::plugin::destination(definition, log)));
+    }
     let tag = log.options.get("tag").filter(|tag| !tag.is_empty());
     let origin = Origin {
         id: definition.id.clone(),
@@ -83,11 +89,12 @@ pub fn destination(definition: &Definition) -> Result<Option<Destination>> {
 
 /// Parses a driver's options, except for those that refer to one container.
 pub fn check(name: &str, options: &HashMap<String, String>) -> Result<LogConfig> {
-    let driver = driver::by_name(name)?;
+    let driver = driver::by_name(name);
     let attributes = ["labels", "labels-regex", "env", "env-regex", "tag"];
     let has_attributes = driver.forwards() || driver == Driver::JsonFile;
     for key in options.keys().map(String::as_str) {
-        let known = COMMON.contains(&key)
+        let known = driver == Driver::Plugin
+            || COMMON.contains(&key)
             || driver::options(driver).contains(&key)
             || has_attributes && attributes.contains(&key);
         if !known {
@@ -264,7 +271,11 @@ mod tests {
         let json = check("json-file", &HashMap::new()).unwrap();
         assert_eq!((json.max_size, json.max_file, json.compress), (0, 1, false));
         for (driver, options, words) in [
-            ("splunk", &[][..], "no log driver named 'splunk' is registered"),
+            (
+                "a-plugin",
+                &[("any", "1"), ("mode", "x")][..],
+                "logging mode not supported",
+            ),
             (
                 "local",
                 &[("labels", "a")],

@@ -3,6 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Mutex, MutexGuard};
 
+use ipnet::Ipv4Net;
+
+use super::addresses::{self, Addresses, IpamDriver, prefix_of};
 use super::drivers::{self, Connection};
 use super::endpoint::addresses_of;
 use super::ipam::{AddressPool, parse_subnet6, to_ip_net};
@@ -10,6 +13,7 @@ use super::{
     Entry, IDENTITIES, IDENTITY_OF_GATEWAY, Networks, ipv6_of, parse_address, parse_address6, parse_subnet,
 };
 use crate::error::{EngineError, ErrorCode, Result};
+use crate::plugin::{Held, PluginAccess};
 use crate::proto::{Endpoint, Network, NetworkAttachment};
 
 /// The option with which addresses are given in turn, so that a released one is not used again at once.
@@ -17,9 +21,10 @@ const SERIAL: &str = "com.docker.network.ipam.serial";
 
 impl Entry {
     /// A network on which only the gateways' and the auxiliary addresses are used.
-    pub(super) fn new(record: Network) -> Result<Self> {
-        let driver = drivers::by_name(&record.driver)?;
-        let is_local = driver.connection() == Connection::LocalAddress;
+    pub(super) fn new(record: Network, plugins: &PluginAccess) -> Self {
+        let driver = drivers::by_name(&record.driver, plugins);
+        let ipam = addresses::by_name(record.ipam_driver.as_deref(), &plugins.directory);
+        let is_local = driver.connection() == Connection::LocalAddress && record.ipam_driver.is_none();
         let serial = record.ipam_options.get(SERIAL).is_some_and(|on| on == "true");
         let pool = |subnet, range| is_local.then(|| Mutex::new(AddressPool::new(subnet, range, serial)));
         let subnet = match record.no_ipv4 {
@@ -34,10 +39,11 @@ impl Entry {
             pool6: subnet6.and_then(|subnet| pool(subnet.into(), range6)),
             record,
             driver,
+            ipam,
         };
         entry.mark_used(IDENTITY_OF_GATEWAY.into());
         reservations(&entry.record).for_each(|(address, _)| entry.mark_used(address));
-        Ok(entry)
+        entry
     }
 
     fn mark_used(&self, address: IpAddr) {
@@ -82,26 +88,39 @@ impl Entry {
     }
 }
 
-impl Networks {
-    /// Allocates the requested addresses, or free ones. If this fails, none stays allocated.
-    pub(super) async fn allocate_addresses(
+/// The engine's own address management.
+pub(super) struct OwnPools;
+
+#[tonic::async_trait]
+impl IpamDriver for OwnPools {
+    async fn allocate(
         &self,
+        networks: &Networks,
         entry: &Entry,
         wanted: &NetworkAttachment,
-    ) -> Result<(Ipv4Addr, Option<Ipv6Addr>)> {
+        addresses: &mut Addresses,
+        _: &mut Held,
+    ) -> Result<()> {
         let wanted4 = (!wanted.address.is_empty()).then(|| parse_address(&wanted.address));
         let wanted6 = (!wanted.address6.is_empty()).then(|| parse_address6(&wanted.address6));
         let (wanted4, wanted6) = (wanted4.transpose()?, wanted6.transpose()?);
-        match allocate(entry, wanted4, wanted6) {
+        let (v4, v6) = match allocate(entry, wanted4, wanted6) {
             // The addresses of containers that have just ended are released in the background.
             Err(error) if matches!(error.code, ErrorCode::Conflict | ErrorCode::AddressPoolExhausted) => {
-                self.reaper.flush().await;
+                networks.reaper.flush().await;
                 allocate(entry, wanted4, wanted6)
             }
             other => other,
-        }
+        }?;
+        (addresses.v4, addresses.v6) = (
+            Some(Ipv4Net::new_assert(v4, prefix_of(&entry.record.subnet).min(32))),
+            v6,
+        );
+        Ok(())
     }
+}
 
+impl Networks {
     /// Marks the addresses of a container that was running before the engine started as used.
     pub fn restore_addresses<'a>(&self, endpoints: impl Iterator<Item = &'a Endpoint>) {
         for (network, address) in endpoints.flat_map(addresses_of) {

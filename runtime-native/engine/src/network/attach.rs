@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use creel_net::netns::Netns;
-use creel_net::{DnsConfig, Mac, gateway_order};
+use creel_net::{DnsConfig, gateway_order};
 
-use super::endpoint::{addresses_of, bound_ports, describe, links, published};
-use super::interface::{Interface, Sysctl, set_sysctls};
+use super::connect::names;
+use super::endpoint::{addresses_of, bound_ports, links};
+use super::interface::Interface;
 use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, parse_address};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
@@ -37,15 +38,15 @@ pub struct Attachment {
     pub ports: Vec<BoundPort>,
 }
 
-struct PlannedEndpoint {
-    entry: Arc<Entry>,
-    wanted: NetworkAttachment,
-    published: bool,
-    hidden: bool,
+pub(super) struct PlannedEndpoint {
+    pub(super) entry: Arc<Entry>,
+    pub(super) wanted: NetworkAttachment,
+    pub(super) published: bool,
+    pub(super) hidden: bool,
 }
 
 impl PlannedEndpoint {
-    fn gateway_priority(&self) -> i32 {
+    pub(super) fn gateway_priority(&self) -> i32 {
         match self.wanted.gateway_priority {
             _ if self.hidden => i32::MIN,
             0 => self.wanted.default_route.into(),
@@ -91,13 +92,33 @@ impl Networks {
             path,
             ..Attachment::default()
         };
-        for plan in &plans {
-            if let Err(error) = self.attach_endpoint(&request, &mut attachment, plan).await {
+        match self.attach_all(&request, &mut attachment, plans).await {
+            Ok(()) => Ok(attachment),
+            Err(error) => {
                 self.detach(&attachment.sandbox, addresses(&attachment), true);
-                return Err(error);
+                Err(error)
             }
         }
-        Ok(attachment)
+    }
+
+    async fn attach_all(
+        &self,
+        request: &AttachRequest,
+        attachment: &mut Attachment,
+        plans: Vec<PlannedEndpoint>,
+    ) -> Result<()> {
+        for plan in &plans {
+            self.attach_endpoint(request, attachment, plan).await?;
+        }
+        // Whether the network of a plugin has a gateway is known only now.
+        if plans.iter().any(|plan| plan.entry.driver.is_plugin())
+            && attachment.gateway_endpoint.is_none()
+            && let Some(mut plan) = self.plan_gateway_bridge(&request.networks).await?
+        {
+            plan.published = attachment.ports.is_empty();
+            self.attach_endpoint(request, attachment, &plan).await?;
+        }
+        Ok(())
     }
 
     async fn plan(&self, request: &AttachRequest) -> Result<Vec<PlannedEndpoint>> {
@@ -174,120 +195,6 @@ impl Networks {
         }
     }
 
-    async fn attach_endpoint(
-        &self,
-        request: &AttachRequest,
-        attachment: &mut Attachment,
-        plan: &PlannedEndpoint,
-    ) -> Result<()> {
-        let link_local = plan.wanted.link_local.iter().map(|text| {
-            text.parse()
-                .map_err(|_| EngineError::invalid(format!("invalid link-local IP address: {text}")))
-        });
-        let link_local = link_local.collect::<Result<_>>()?;
-        let published = if plan.published {
-            published(&request.ports, &plan.entry.record)?
-        } else {
-            Vec::new()
-        };
-        let mac: Option<Mac> = match plan.wanted.mac.as_str() {
-            "" => None,
-            text => Some(text.parse().map_err(net_error)?),
-        };
-        let dns_links = links(&plan.wanted.links)?;
-        let interface = Interface::of(&plan.wanted)?;
-        // After all validation: from here on, a failure must release the addresses.
-        let (address, address6) = self.allocate_addresses(&plan.entry, &plan.wanted).await?;
-        let endpoint = creel_net::Endpoint {
-            sandbox: attachment.sandbox.clone(),
-            network_id: plan.entry.record.id.clone(),
-            ifname: interface.name,
-            address,
-            address6,
-            link_local,
-            no_ipv4: false,
-            mac: mac.or_else(|| {
-                // The IPv4 address that only identifies an endpoint is not unique among the machines of a LAN.
-                address6
-                    .filter(|_| {
-                        !plan.entry.is_bridge() && plan.entry.pool6.is_some() && plan.entry.record.no_ipv4
-                    })
-                    .map(Mac::derived6)
-            }),
-            gateway_priority: plan.gateway_priority(),
-            default_route: false,
-            published,
-            dns_names: names(request, plan),
-            dns_links,
-            external: None,
-        };
-        let id = ids::new_id();
-        let connected = async {
-            self.configure(self.connect_endpoint(endpoint).await?, interface.sysctls)
-                .await
-        };
-        let connected = match connected.await {
-            Ok(connected) => connected,
-            Err(error) => {
-                plan.entry.release(address.into());
-                address6
-                    .into_iter()
-                    .for_each(|address| plan.entry.release(address.into()));
-                return Err(match error.code {
-                    ErrorCode::PortTaken => error.context(format_args!(
-                        "driver failed programming external connectivity on endpoint {} ({id})",
-                        request.container_name
-                    )),
-                    _ => error,
-                });
-            }
-        };
-        let record = describe(id, &plan.entry.record, &connected, &plan.wanted.aliases);
-        attachment.ports.extend(bound_ports(&connected));
-        if plan.hidden {
-            attachment.gateway_endpoint = Some(record);
-        } else {
-            attachment.endpoints.push(record);
-        }
-        Ok(())
-    }
-
-    /// Connects an endpoint. If a port or an address is in use, waits for pending deletions and tries once more.
-    async fn connect_endpoint(&self, endpoint: creel_net::Endpoint) -> Result<creel_net::Endpoint> {
-        let attempt = async |endpoint: creel_net::Endpoint| {
-            let host = self.host.clone();
-            blocking(move || host.connect(endpoint).map_err(net_error)).await
-        };
-        match attempt(endpoint.clone()).await {
-            Err(error) if matches!(error.code, ErrorCode::PortTaken | ErrorCode::Conflict) => {
-                self.reaper.flush().await;
-                attempt(endpoint).await
-            }
-            other => other,
-        }
-    }
-
-    /// Sets the sysctls of a connected endpoint. If that fails, it is disconnected again.
-    async fn configure(
-        &self,
-        endpoint: creel_net::Endpoint,
-        sysctls: Vec<Sysctl>,
-    ) -> Result<creel_net::Endpoint> {
-        if sysctls.is_empty() {
-            return Ok(endpoint);
-        }
-        let host = self.host.clone();
-        blocking(move || {
-            let set = set_sysctls(&host.sandbox_path(&endpoint.sandbox), &endpoint.ifname, &sysctls);
-            if set.is_err() {
-                host.disconnect(&endpoint.sandbox, &endpoint.network_id)
-                    .map_err(net_error)?;
-            }
-            set.map(|()| endpoint)
-        })
-        .await
-    }
-
     /// Deletes a sandbox with its endpoints in the background and then releases their addresses. `urgent` is set for
     /// sandboxes with published ports, which other programs may need.
     pub fn detach(&self, sandbox: &str, addresses: Vec<(String, IpAddr)>, urgent: bool) {
@@ -298,7 +205,9 @@ impl Networks {
             .iter()
             .filter_map(|(id, a)| Some((self.find(id).ok()?, *a)))
             .collect();
+        let (leases, owner) = (self.plugins.leases.clone(), sandbox.to_owned());
         self.reaper.delete(sandbox.into(), urgent, move || {
+            leases.release(|lease| lease.owner == owner);
             for (entry, address) in entries {
                 entry.release(address);
             }
@@ -365,8 +274,11 @@ impl Networks {
 
     /// Removes an endpoint from the sandbox of a running container.
     pub async fn disconnect(&self, sandbox: &str, endpoint: &Endpoint) -> Result<()> {
-        let (host, sandbox, network) = (self.host.clone(), sandbox.to_owned(), endpoint.network_id.clone());
-        blocking(move || host.disconnect(&sandbox, &network).map_err(net_error)).await?;
+        let (host, id, network) = (self.host.clone(), sandbox.to_owned(), endpoint.network_id.clone());
+        blocking(move || host.disconnect(&id, &network).map_err(net_error)).await?;
+        self.plugins
+            .leases
+            .release(|lease| lease.owner == sandbox && lease.subject == endpoint.network_id);
         if let Ok(entry) = self.find(&endpoint.network_id) {
             addresses_of(endpoint).for_each(|(_, address)| entry.release(address));
         }
@@ -376,6 +288,9 @@ impl Networks {
     /// Disconnects a sandbox from networks that are not `known`: the engine was killed while it connected the
     /// container.
     pub async fn disconnect_unknown(&self, sandbox: &str, known: Vec<String>) -> Result<()> {
+        self.plugins
+            .leases
+            .release(|lease| lease.owner == sandbox && !known.contains(&lease.subject));
         let (host, sandbox) = (self.host.clone(), sandbox.to_owned());
         blocking(move || {
             let endpoints = host.endpoints(&sandbox).map_err(net_error)?;
@@ -417,19 +332,4 @@ impl Networks {
 pub fn addresses(attachment: &Attachment) -> Vec<(String, IpAddr)> {
     let all = attachment.endpoints.iter().chain(&attachment.gateway_endpoint);
     all.flat_map(addresses_of).collect()
-}
-
-fn names(request: &AttachRequest, plan: &PlannedEndpoint) -> Vec<String> {
-    if plan.hidden || !plan.entry.has_names() {
-        return Vec::new();
-    }
-    let mut names = vec![
-        request.container_name.clone(),
-        ids::short(&request.container_id).to_owned(),
-    ];
-    names.extend(plan.wanted.aliases.iter().cloned());
-    names.push(request.hostname.clone());
-    let mut seen = std::collections::HashSet::new();
-    names.retain(|name| seen.insert(name.clone()));
-    names
 }

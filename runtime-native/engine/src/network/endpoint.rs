@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use creel_net::PublishedPort;
 
+use super::addresses::prefix_of;
 use super::apply::{port, protocol};
 use super::{HOST_BINDING, parse_link, protocol_name};
 use crate::error::{EngineError, Result};
@@ -93,12 +94,18 @@ pub(super) fn describe(
         network_id: network.id.clone(),
         network_name: network.name.clone(),
         address: endpoint.address.to_string(),
-        prefix_length: if network.no_ipv4 {
-            0
-        } else {
-            prefix_of(&network.subnet)
+        prefix_length: match &endpoint.external {
+            Some(link) => link.prefix.into(),
+            None if network.no_ipv4 => 0,
+            None => prefix_of(&network.subnet).into(),
         },
-        gateway: network.gateway.clone(),
+        gateway: match &endpoint.external {
+            Some(link) => link
+                .gateway
+                .map(|gateway| gateway.to_string())
+                .unwrap_or_default(),
+            None => network.gateway.clone(),
+        },
         mac: endpoint.mac().to_string(),
         aliases: aliases.to_vec(),
         interface: endpoint.ifname.clone(),
@@ -106,12 +113,7 @@ pub(super) fn describe(
             .address6
             .map(|address| address.to_string())
             .unwrap_or_default(),
-        prefix_length6: prefix_of(&network.subnet6),
+        prefix_length6: prefix_of(&network.subnet6).into(),
         gateway6: network.gateway6.clone(),
     }
-}
-
-fn prefix_of(subnet: &str) -> u32 {
-    let prefix = subnet.split_once('/').and_then(|(_, prefix)| prefix.parse().ok());
-    prefix.unwrap_or(0)
 }

@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use super::drivers::{Connection, NetworkDriver};
+use super::addresses::IpamDriver;
+use super::drivers::{Connection, NetworkDriver, WayOut};
 use super::ipam::AddressPool;
 use crate::proto::Network;
 
@@ -10,6 +11,7 @@ use crate::proto::Network;
 pub struct Entry {
     pub record: Network,
     pub(super) driver: Arc<dyn NetworkDriver>,
+    pub(super) ipam: Box<dyn IpamDriver>,
     /// The addresses that this node gives to containers; the managers allocate those of overlay networks.
     pub(super) pool: Option<Mutex<AddressPool>>,
     pub(super) pool6: Option<Mutex<AddressPool>>,
@@ -31,6 +33,11 @@ impl Entry {
         self.driver.connection() == Connection::Host
     }
 
+    /// Whether a plugin takes part in connecting containers.
+    pub(super) fn has_plugin(&self) -> bool {
+        self.driver.is_plugin() || self.record.ipam_driver.is_some()
+    }
+
     /// Whether the host is the gateway.
     pub fn is_bridge(&self) -> bool {
         self.driver.is_bridge()
@@ -38,12 +45,12 @@ impl Entry {
 
     /// Whether the network has an IPv4 gateway to the outside.
     pub(super) fn is_outward(&self) -> bool {
-        self.driver.has_gateway() && !self.record.internal && !self.record.no_ipv4
+        self.driver.way_out() == WayOut::Gateway && !self.record.internal && !self.record.no_ipv4
     }
 
     /// Whether containers are to reach the outside, although the network has no gateway. The ingress network only brings in
     /// requests to published ports.
     pub(super) fn needs_gateway_bridge(&self) -> bool {
-        self.has_interface() && !self.driver.has_gateway() && !self.record.internal && !self.record.ingress
+        self.driver.way_out() == WayOut::GatewayBridge && !self.record.internal && !self.record.ingress
     }
 }

@@ -1,13 +1,15 @@
 //! Creates and removes networks.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::drivers::{self, Connection};
-use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, store};
+use super::{Entry, GATEWAY_BRIDGE, Networks, addresses, net_error, store};
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
+use crate::plugin::Held;
 use crate::proto::Network;
 
 impl Networks {
@@ -24,7 +26,6 @@ impl Networks {
 
     /// The same without an event.
     pub(super) async fn add(&self, mut wanted: Network) -> Result<Network> {
-        let _changing = self.changing.lock().await;
         if wanted.name.is_empty() || wanted.name.contains(['/', ' ']) {
             let text = format!(
                 "invalid name {:?}: network names cannot contain slashes or blanks",
@@ -37,22 +38,25 @@ impl Networks {
             "none" => wanted.driver = "null".into(),
             _ => {}
         }
-        if !wanted.id.is_empty()
-            && let Ok(known) = self.find(&wanted.id)
-            && known.record.id == wanted.id
+        let is_named_by_caller = !wanted.id.is_empty();
+        if !is_named_by_caller {
+            wanted.id = ids::new_id();
+        }
+        // Plugins are called without the lock, so that other networks do not wait for them.
+        let mut held = self.plugins.leases.hold(&wanted.id, &wanted.id);
+        self.prepare_plugins(&mut wanted, &mut held).await?;
+        let changing = self.changing.lock().await;
+        if let Some(known) = self
+            .find(&wanted.id)
+            .ok()
+            .filter(|known| is_named_by_caller && known.record.id == wanted.id)
         {
             return self.ensure_identical(&known, wanted).await;
         }
-        if self.by_name(&wanted.name).is_some() {
-            let text = format!("network with name {} already exists", wanted.name);
-            return Err(EngineError::new(ErrorCode::NetworkNameTaken, text));
-        }
-        let connection = drivers::by_name(&wanted.driver)?.connection();
-        if wanted.id.is_empty() {
-            wanted.id = ids::new_id();
-        }
+        self.check_name_is_free(&wanted.name)?;
+        let driver = drivers::by_name(&wanted.driver, &self.plugins);
         if wanted.scope.is_empty() {
-            wanted.scope = match connection {
+            wanted.scope = match driver.connection() {
                 Connection::ClusterAddress => "swarm".into(),
                 _ => "local".into(),
             };
@@ -61,14 +65,75 @@ impl Networks {
         wanted.endpoints.clear();
         wanted.endpoint_container_ids.clear();
         wanted.endpoint_names.clear();
-        self.set_defaults(&mut wanted, connection)?;
-        let entry = Arc::new(Entry::new(wanted)?);
+        // Between two plugins, any subnet will do.
+        if !driver.is_plugin() || wanted.ipam_driver.is_none() {
+            self.set_defaults(&mut wanted, driver.connection())?;
+        }
+        let entry = Arc::new(Entry::new(wanted, &self.plugins));
         self.ensure_on_host(&entry).await?;
-        if let Err(error) = self.insert(entry.clone()) {
-            let _ = self.remove_from_host(&entry).await;
+        let _changing = match driver.is_plugin() {
+            true => {
+                // Its name and subnets are taken meanwhile.
+                self.known
+                    .write()
+                    .expect("no panic while locked")
+                    .insert(entry.record.id.clone(), entry.clone());
+                drop(changing);
+                None
+            }
+            false => Some(changing),
+        };
+        let announced = driver.announce(&entry.record, &mut held).await;
+        if let Err(error) = announced
+            .and_then(|()| held.keep(PathBuf::new()))
+            .and_then(|()| self.insert(entry.clone()))
+        {
+            let _ = self.forget(&entry).await;
             return Err(error);
         }
         Ok(entry.record.clone())
+    }
+
+    fn check_name_is_free(&self, name: &str) -> Result<()> {
+        let taken = |_| {
+            Err(EngineError::new(
+                ErrorCode::NetworkNameTaken,
+                format!("network with name {name} already exists"),
+            ))
+        };
+        self.by_name(name).map_or(Ok(()), taken)
+    }
+
+    /// Checks that the plugins of a new network exist, and asks its IPAM plugin for subnets.
+    async fn prepare_plugins(&self, wanted: &mut Network, held: &mut Held) -> Result<()> {
+        let driver = drivers::by_name(&wanted.driver, &self.plugins);
+        if !driver.is_plugin() && wanted.ipam_driver.is_none() {
+            return Ok(());
+        }
+        self.check_name_is_free(&wanted.name)?;
+        if driver.is_plugin() {
+            wanted
+                .driver
+                .clone_from(&self.plugins.directory.find(&wanted.driver)?.name);
+        } else if driver.connection() != Connection::LocalAddress
+            || wanted.ipam_driver.as_deref() == Some(addresses::NULL)
+        {
+            let text = format!(
+                "a {} network cannot have the IPAM driver {}",
+                wanted.driver,
+                wanted.ipam_driver()
+            );
+            return Err(EngineError::invalid(text));
+        }
+        if wanted.no_ipv4 {
+            return Err(EngineError::new(
+                ErrorCode::Unsupported,
+                "a network of a plugin needs IPv4",
+            ));
+        }
+        addresses::by_name(wanted.ipam_driver.as_deref(), &self.plugins.directory)
+            .request_subnets(wanted, held)
+            .await
     }
 
     /// Creates a network's devices, or takes over those that exist.
@@ -82,9 +147,19 @@ impl Networks {
         .await
     }
 
-    async fn remove_from_host(&self, entry: &Entry) -> Result<()> {
+    /// Removes a network from the host, the disk and memory, and releases what plugins keep for it.
+    async fn forget(&self, entry: &Entry) -> Result<()> {
         let (host, id) = (self.host.clone(), entry.record.id.clone());
-        blocking(move || host.remove_network(&id).map_err(net_error)).await
+        blocking(move || host.remove_network(&id).map_err(net_error)).await?;
+        store::delete(&self.dir, &entry.record.id)?;
+        self.known
+            .write()
+            .expect("no panic while locked")
+            .remove(&entry.record.id);
+        self.plugins
+            .leases
+            .release(|lease| lease.owner == entry.record.id);
+        Ok(())
     }
 
     /// Saves a new or changed network.
@@ -107,10 +182,13 @@ impl Networks {
             let text = format!("network {} already exists with different properties", old.name);
             return Err(EngineError::conflict(text));
         }
-        let entry = Arc::new(Entry::new(Network {
-            encrypted: old.encrypted || wanted.encrypted,
-            ..old.clone()
-        })?);
+        let entry = Arc::new(Entry::new(
+            Network {
+                encrypted: old.encrypted || wanted.encrypted,
+                ..old.clone()
+            },
+            &self.plugins,
+        ));
         self.ensure_on_host(&entry).await?;
         if entry.record.encrypted != old.encrypted {
             self.insert(entry.clone())?;
@@ -120,8 +198,10 @@ impl Networks {
 
     /// Removes a network that no container uses.
     pub async fn remove(&self, reference: &str) -> Result<()> {
-        let _changing = self.changing.lock().await;
-        let entry = self.find(reference)?;
+        let id = self.find(reference)?.record.id.clone();
+        self.wait_for_plugins(&*self.find(&id)?).await;
+        let changing = self.changing.lock().await;
+        let entry = self.find(&id)?;
         let record = &entry.record;
         if record.predefined && record.name != GATEWAY_BRIDGE {
             let text = format!("{} is a pre-defined network and cannot be removed", record.name);
@@ -141,12 +221,9 @@ impl Networks {
             return Err(EngineError::new(ErrorCode::NetworkInUse, text));
         }
         self.reaper.flush().await;
-        self.remove_from_host(&entry).await?;
-        store::delete(&self.dir, &record.id)?;
-        self.known
-            .write()
-            .expect("no panic while locked")
-            .remove(&record.id);
+        self.forget(&entry).await?;
+        drop(changing);
+        self.wait_for_plugins(&entry).await;
         self.emit(record, "destroy", []);
         Ok(())
     }

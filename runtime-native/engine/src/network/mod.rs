@@ -1,8 +1,10 @@
 //! The node's networks: their records, their addresses and their endpoints.
 
+mod addresses;
 mod allocation;
 mod apply;
 mod attach;
+mod connect;
 mod data_path;
 mod defaults;
 mod describe;
@@ -32,6 +34,7 @@ use crate::container::mounts::etc_files::HOST_RESOLV_CONF;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::events::Events;
 
+use crate::plugin::PluginAccess;
 use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
 pub use attach::{AttachRequest, Attachment, addresses};
@@ -65,6 +68,7 @@ pub struct Networks {
     data_root: PathBuf,
     dir: PathBuf,
     host: Arc<Host>,
+    plugins: PluginAccess,
     users: Arc<dyn NetworkUsers>,
     events: Arc<Events>,
     settings: BridgeSettings,
@@ -101,6 +105,7 @@ impl Networks {
     /// Reads the records, creates the predefined networks, and has `host` create or restore each network.
     pub async fn open(
         config: &Config,
+        plugins: PluginAccess,
         users: Arc<dyn NetworkUsers>,
         events: Arc<Events>,
         starts: Arc<StartLimiter>,
@@ -129,15 +134,13 @@ impl Networks {
         let tunnel_key = host.public_key().map(|key| key.0.to_vec()).unwrap_or_default();
         let mut known = BTreeMap::new();
         for record in store::load(&dir)? {
-            match Entry::new(record) {
-                Ok(entry) => drop(known.insert(entry.record.id.clone(), Arc::new(entry))),
-                Err(error) => tracing::error!(%error, "cannot restore a network; it is ignored"),
-            }
+            known.insert(record.id.clone(), Arc::new(Entry::new(record, &plugins)));
         }
         let networks = Self {
             data_root: config.data_root.clone(),
             dir,
             host,
+            plugins,
             users,
             events,
             settings,
@@ -182,6 +185,17 @@ impl Networks {
     /// Notes whether the running creeld is of a release for whose engine the node has to be prepared.
     pub fn set_downgrading(&self, is_downgrading: bool) {
         self.is_downgrading.store(is_downgrading, Ordering::Relaxed);
+    }
+
+    /// Whether a network or a sandbox has this id.
+    pub fn has(&self, id: &str) -> bool {
+        self.known.read().expect("no panic while locked").contains_key(id)
+            || self.sandboxes().iter().any(|sandbox| sandbox == id)
+    }
+
+    /// Waits until the sandboxes of ended containers are deleted.
+    pub async fn settle(&self) {
+        self.reaper.flush().await;
     }
 
     /// The ids of all sandboxes.

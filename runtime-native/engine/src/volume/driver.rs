@@ -11,8 +11,9 @@ pub(super) trait VolumeDriver: Send + Sync {
     /// The name that users give as `--driver`.
     fn name(&self) -> &str;
 
-    /// Creates a volume with the name, labels and options of `wanted`. One that exists stays as it is.
-    async fn create(&self, wanted: Volume) -> Result<Volume>;
+    /// Creates a volume with the name, labels and options of `wanted`. One that exists stays as it is. Also returns whether it
+    /// is new.
+    async fn create(&self, wanted: Volume) -> Result<(Volume, bool)>;
 
     /// The volume of this name, or the error `no_such_volume`.
     async fn inspect(&self, name: &str) -> Result<Volume>;

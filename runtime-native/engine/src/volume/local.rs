@@ -23,6 +23,10 @@ impl Local {
         )))
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.inspect(name).is_ok()
+    }
+
     /// Unmounts volumes without users.
     pub(super) fn sweep(&self) -> Result<()> {
         self.0.sweep().map_err(volume_error)
@@ -44,14 +48,15 @@ impl VolumeDriver for Local {
         NAME
     }
 
-    async fn create(&self, wanted: Volume) -> Result<Volume> {
+    async fn create(&self, wanted: Volume) -> Result<(Volume, bool)> {
+        let is_new = !self.has(&wanted.name);
         let (labels, options) = (
             wanted.labels.into_iter().collect(),
             wanted.options.into_iter().collect(),
         );
         self.with_store(&wanted.name, |store, name| store.create(name, labels, options))
             .await
-            .map(describe)
+            .map(|volume| (describe(volume), is_new))
     }
 
     async fn inspect(&self, name: &str) -> Result<Volume> {
@@ -108,5 +113,7 @@ fn describe(volume: volumes::Volume) -> Volume {
         mountpoint: volume.mountpoint.to_string_lossy().into_owned(),
         created_nanos: volume.created as i64 * 1_000_000_000,
         size: -1,
+        scope: None,
+        status: None,
     }
 }

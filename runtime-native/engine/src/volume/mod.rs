@@ -2,7 +2,10 @@
 
 mod driver;
 mod local;
+mod lookup;
 mod mounts;
+mod plugin;
+mod records;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,10 +14,11 @@ use crate::error::{EngineError, ErrorCode, Result};
 use crate::events::Events;
 use crate::ids;
 use crate::name_locks::NameLocks;
-use crate::proto::{ListVolumesReply, ListVolumesRequest, Volume};
+use crate::plugin::PluginAccess;
+use crate::proto::Volume;
 
-use driver::VolumeDriver;
 use local::Local;
+use records::Records;
 
 /// Docker's label for anonymous volumes. `docker volume prune` removes them.
 pub const ANONYMOUS: &str = "com.docker.volume.anonymous";
@@ -28,6 +32,8 @@ pub trait VolumeUsers: Send + Sync {
 /// The volumes of the node.
 pub struct Volumes {
     local: Arc<Local>,
+    plugins: PluginAccess,
+    records: Arc<Records>,
     users: Arc<dyn VolumeUsers>,
     events: Arc<Events>,
     /// Volumes of containers that are being created, and are not among `users` yet.
@@ -38,19 +44,21 @@ pub struct Volumes {
 
 impl Volumes {
     /// Opens the volumes below the data root.
-    pub fn open(data_root: &Path, users: Arc<dyn VolumeUsers>, events: Arc<Events>) -> Result<Self> {
+    pub fn open(
+        data_root: &Path,
+        plugins: PluginAccess,
+        users: Arc<dyn VolumeUsers>,
+        events: Arc<Events>,
+    ) -> Result<Self> {
         Ok(Self {
             local: Arc::new(Local::open(data_root)?),
+            plugins,
+            records: Arc::new(Records::open(data_root.join("plugin-volumes"))),
             users,
             events,
             claimed: Mutex::default(),
             changing: NameLocks::default(),
         })
-    }
-
-    /// The driver of an existing volume.
-    fn driver_of(&self, _volume: &str) -> Arc<dyn VolumeDriver> {
-        self.local.clone()
     }
 
     /// Creates a volume, or returns the existing one of that name.
@@ -68,31 +76,29 @@ impl Volumes {
 
     /// The same without an event. Also returns whether the volume is new.
     async fn ensure(&self, wanted: Volume) -> Result<(Volume, bool)> {
-        if !matches!(wanted.driver.as_str(), "" | local::NAME) {
-            let text = format!(
-                "error looking up volume plugin {}: plugin \"{0}\" not found",
-                wanted.driver
-            );
-            return Err(EngineError::new(ErrorCode::NoSuchVolume, text));
-        }
         let _changing = self.changing.lock(&wanted.name).await;
-        let is_new = self.local.inspect(&wanted.name).await.is_err();
-        Ok((self.local.create(wanted).await?, is_new))
+        self.driver_for(&wanted.name, &wanted.driver)
+            .await?
+            .create(wanted)
+            .await
     }
 
     /// The volume of this name.
     pub async fn inspect(&self, name: &str) -> Result<Volume> {
-        self.driver_of(name).inspect(name).await
+        self.locate(name).await.inspect(name).await
     }
 
-    /// All volumes, sorted by name.
-    pub async fn list(&self, request: ListVolumesRequest) -> Result<ListVolumesReply> {
-        Ok(ListVolumesReply {
-            volumes: self.local.list(request.sizes).await?,
-        })
+    /// The name of a volume that this node has of a plugin, if there is one.
+    pub fn of_plugin(&self, plugin: &str) -> Option<String> {
+        self.records
+            .all()
+            .into_iter()
+            .find(|volume| volume.driver == plugin)
+            .map(|volume| volume.name)
     }
 
-    /// Deletes a volume that no container uses. With `force` it is no error if there is none.
+    /// Deletes a volume that no container uses. With `force` it is no error if there is none, and a volume whose plugin is
+    /// gone is forgotten.
     pub async fn remove(&self, name: &str, force: bool) -> Result<()> {
         // A container that is created meanwhile waits, and creates the volume again.
         let _changing = self.changing.lock(name).await;
@@ -102,9 +108,10 @@ impl Volumes {
             let text = format!("remove {name}: volume is in use - [{}]", users.join(", "));
             return Err(EngineError::new(ErrorCode::VolumeInUse, text));
         }
-        let driver = self.driver_of(name);
+        let driver = self.locate(name).await;
         match driver.remove(name).await {
             Err(error) if error.code == ErrorCode::NoSuchVolume && force => return Ok(()),
+            Err(error) if error.code == ErrorCode::NoSuchPlugin && force => self.records.delete(name)?,
             other => other?,
         }
         self.events.emit(
@@ -119,6 +126,15 @@ impl Volumes {
     /// Deletes a volume that was made for a container which is being removed.
     pub async fn discard(&self, name: &str) -> Result<()> {
         self.driver_of(name).remove(name).await
+    }
+
+    /// The same while the engine starts, which does not wait for plugins.
+    pub async fn discard_at_start(&self, name: String) {
+        let (driver, is_local) = (self.driver_of(&name), self.records.get(&name).is_none());
+        let removal = tokio::spawn(async move { driver.remove(&name).await });
+        if is_local {
+            let _ = removal.await;
+        }
     }
 
     /// Emits an event about a volume that exists.

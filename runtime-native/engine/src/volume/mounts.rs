@@ -42,7 +42,11 @@ impl Volumes {
     pub async fn create_missing(&self, mounts: &[Mount], made: &mut Vec<String>) -> Result<()> {
         for mount in of_volumes(mounts) {
             drop(self.changing.lock(&mount.source).await);
-            if self.inspect(&mount.source).await.is_ok() {
+            if self.is_known(&mount.source) {
+                // The driver of a mount is that of a new volume, but an empty local one must not stand in for a plugin's.
+                if self.local.has(&mount.source) {
+                    self.driver_for(&mount.source, &mount.volume_driver).await?;
+                }
                 continue;
             }
             let wanted = Volume {
@@ -71,8 +75,13 @@ impl Volumes {
 
     /// Releases the volumes that a container used.
     pub async fn release(&self, mounts: &[Mount], container: &str) {
-        for mount in of_volumes(mounts) {
-            if let Err(error) = self.driver_of(&mount.source).unmount(container).await {
+        let mut drivers: Vec<_> = of_volumes(mounts)
+            .iter()
+            .map(|mount| self.driver_of(&mount.source))
+            .collect();
+        drivers.dedup_by(|a, b| a.name() == b.name());
+        for driver in drivers {
+            if let Err(error) = driver.unmount(container).await {
                 tracing::warn!(container, %error, "a volume could not be unmounted");
             }
         }
@@ -80,7 +89,13 @@ impl Volumes {
 
     /// Takes over the mounts of a container that an earlier engine has started.
     pub async fn keep_mounted(&self, mounts: &[Mount], container: &str) {
-        if let Err(error) = self.acquire(mounts, container).await {
+        // What plugins have mounted is recorded.
+        let local: Vec<_> = mounts
+            .iter()
+            .filter(|mount| self.records.get(&mount.source).is_none())
+            .cloned()
+            .collect();
+        if let Err(error) = self.acquire(&local, container).await {
             tracing::warn!(container, %error, "a volume of the container could not be mounted again");
         }
     }

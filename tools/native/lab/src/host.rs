@@ -133,6 +133,16 @@ fn become_host(options: &Options, mut go_read: File) -> Result<std::convert::Inf
         "proc",
         libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
     )?;
+    // A new host has none of the machine's plugins.
+    for plugins in [
+        "/run/docker/plugins",
+        "/etc/docker/plugins",
+        "/usr/lib/docker/plugins",
+    ] {
+        if std::path::Path::new(plugins).is_dir() {
+            mount("tmpfs", plugins, "tmpfs", libc::MS_NOSUID | libc::MS_NODEV)?;
+        }
+    }
     // A new network namespace copies the machine's setting, but a new host has forwarding disabled.
     std::fs::write("/proc/sys/net/ipv4/ip_forward", "0")
         .map_err(|error| format!("turn forwarding off: {error}"))?;

@@ -30,6 +30,10 @@ impl Containers {
             .spec
             .ok_or_else(|| EngineError::invalid("a container needs a spec"))?;
         spec.log = Some(self.config.log.fill(spec.log));
+        driver::check_exists(
+            spec.log.as_ref().map_or("", |log| &log.driver),
+            &self.plugins.directory,
+        )?;
         validate::check(&spec)?;
         let mut warnings = kernel_support::drop_unsupported_of_spec(&mut spec, &KernelFeatures::detect())?;
         if spec.network_mode == "host" && !spec.ports.is_empty() {
@@ -162,6 +166,7 @@ impl Containers {
             mounts: resolved.mounts,
             anonymous_volumes: resolved.anonymous,
             build: false,
+            plugin: None,
             merged,
             spec,
             id,

@@ -149,6 +149,9 @@ impl Containers {
             secrets::unmount_and_remove(&paths.rootfs);
             secrets::unmount_and_remove(&paths.shm_dir);
 
+            if definition.plugin.is_some() {
+                return Ok(());
+            }
             let images = crate::container::mounts::images::release(&*storage, &definition);
             storage.release(&id).map_err(storage_error).and(images)
         })

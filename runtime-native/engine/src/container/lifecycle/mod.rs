@@ -4,6 +4,7 @@ mod build_step;
 pub mod create;
 pub mod exit;
 pub mod orphans;
+mod plugin;
 pub mod remove;
 pub mod restart;
 pub mod restore;

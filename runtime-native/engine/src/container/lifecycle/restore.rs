@@ -25,15 +25,19 @@ use crate::error::{EngineError, Result};
 use crate::proto::RestartPolicy;
 
 impl Containers {
-    /// Reads all records, and brings every container to its current state.
-    pub async fn restore(self: &Arc<Self>) -> Result<()> {
+    /// Reads all records, and brings every container to its current state. Returns those of plugins.
+    pub async fn restore(self: &Arc<Self>) -> Result<Vec<Arc<Container>>> {
         let all = self.load_records().await?;
+        let mut of_plugins = Vec::new();
         for container in &all {
             // Before anything new can take these addresses.
             let state = container.state();
             self.networks
                 .restore_addresses(state.endpoints.iter().chain(&state.gateway_endpoint));
-            self.index.insert(container.clone());
+            match container.definition().plugin {
+                Some(_) => of_plugins.push(container.clone()),
+                None => self.index.insert(container.clone()),
+            }
             if !state.run.is_empty() {
                 self.volumes
                     .keep_mounted(&container.definition().mounts, &container.id)
@@ -61,7 +65,7 @@ impl Containers {
         for container in again {
             self.restart_after(container, Duration::ZERO);
         }
-        Ok(())
+        Ok(of_plugins)
     }
 
     /// Creates root file systems again that were lost in a power cut, since a creation waits only for the record to be
@@ -110,6 +114,9 @@ impl Containers {
                 Ok(Some((definition, state))) if definition.build => {
                     self.remove_build_step(&Container::new(dir, definition, state));
                 }
+                Ok(Some((definition, state))) if definition.plugin.is_some() => {
+                    containers.push(Arc::new(Container::new(dir, definition, state)));
+                }
                 Ok(Some((definition, state))) => {
                     match self.index.reserve(&definition.name, &id) {
                         Ok(_) => {}
@@ -125,7 +132,7 @@ impl Containers {
                         "removing what an unfinished creation or removal has left"
                     );
                     for volume in dir.pending_volumes() {
-                        let _ = self.volumes.discard(&volume).await;
+                        self.volumes.discard_at_start(volume).await;
                     }
                     let _ = dir.remove();
                 }

@@ -105,9 +105,13 @@ impl Containers {
         let was_restarting = container.status() == Status::Restarting;
         let definition = container.definition();
         let policy = definition.spec.restart.clone().unwrap_or_default();
-        // A restart that fails because of the shim or the runtime is tried again, since the cause may be temporary.
+        // A restart that fails because of the shim, the runtime or a plugin is tried again, since the cause may be temporary.
+        let may_pass = matches!(
+            error.code,
+            ErrorCode::ContainerFailed | ErrorCode::PluginFailed | ErrorCode::NoSuchPlugin
+        );
         let passing =
-            was_restarting && error.code == ErrorCode::ContainerFailed && !self.shutdown.has_begun();
+            was_restarting && (may_pass || definition.plugin.is_some()) && !self.shutdown.has_begun();
         let mut retry = false;
         let _ = self.record_stopped(container, |state| {
             retry = passing && wants_restart(&policy, state, exit_code);

@@ -63,8 +63,14 @@ impl Containers {
     /// sees containers that nobody stopped.
     pub(crate) async fn stop_all(self: &Arc<Self>) {
         self.shutdown.include_containers();
+        self.end_all(self.index.all()).await;
+        self.networks.settle().await;
+    }
+
+    /// The same for these containers.
+    pub(crate) async fn end_all(self: &Arc<Self>, all: Vec<Arc<Container>>) {
         let mut ends = JoinSet::new();
-        for container in self.index.all() {
+        for container in all {
             let containers = self.clone();
             ends.spawn(async move {
                 let _operation = container.operation.lock().await;

@@ -1,6 +1,6 @@
 //! Mount propagation between the host and a container.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::error::{EngineError, Result};
 use crate::proto::Mount;
@@ -30,6 +30,21 @@ pub fn check(propagation: &str, source: &Path) -> Result<()> {
         source.display()
     );
     Err(EngineError::invalid(text))
+}
+
+/// The mount points at and below a directory, in the order in which they were mounted.
+pub fn mount_points_below(dir: &Path) -> Result<Vec<PathBuf>> {
+    let Ok(dir) = std::fs::canonicalize(dir) else {
+        return Ok(Vec::new());
+    };
+    let table =
+        std::fs::read("/proc/self/mountinfo").map_err(|e| EngineError::io("read /proc/self/mountinfo", e))?;
+    let table = String::from_utf8_lossy(&table);
+    let points = table.lines().filter_map(|line| line.split(' ').nth(4));
+    Ok(points
+        .map(|point| PathBuf::from(unescape(point)))
+        .filter(|point| point.starts_with(&dir))
+        .collect())
 }
 
 /// The propagation that the root mount needs for these mounts; empty for the default.

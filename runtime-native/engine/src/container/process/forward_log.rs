@@ -5,8 +5,9 @@ use std::sync::Arc;
 use crate::container::Container;
 use crate::container::Containers;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::logs::forward::{Connection, Forwarder, Job};
+use crate::logs::forward::{Address, Connection, Destination, Forwarder, Job};
 use crate::logs::options;
+use crate::plugin::Patience;
 
 /// The file in a container's directory with the position up to which its log has been sent.
 const RECORD: &str = "log-sent";
@@ -19,9 +20,9 @@ impl Containers {
             return Ok(None);
         };
         if destination.connects_later {
-            return Ok(None);
+            return self.try_plugin(&destination).await;
         }
-        match Connection::open(&destination.address).await {
+        match destination.connect(&self.plugins).await {
             Ok(connection) => Ok(Some(connection)),
             Err(error) => {
                 let text = format!(
@@ -30,6 +31,20 @@ impl Containers {
                 );
                 Err(EngineError::new(ErrorCode::ContainerFailed, text))
             }
+        }
+    }
+
+    /// Connects to a log plugin if it answers soon. Only its refusal is an error, for example of the container's options.
+    async fn try_plugin(&self, destination: &Destination) -> Result<Option<Connection>> {
+        if !matches!(destination.address, Address::Plugin { .. }) {
+            return Ok(None);
+        }
+        match tokio::time::timeout(Patience::QUICK.total, destination.connect(&self.plugins)).await {
+            Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidInput => Err(EngineError::new(
+                ErrorCode::ContainerFailed,
+                format!("failed to initialize logging driver: {error}"),
+            )),
+            connected => Ok(connected.ok().and_then(std::io::Result::ok)),
         }
     }
 
@@ -51,6 +66,7 @@ impl Containers {
             source: options::files(&definition),
             record: container.dir.file(RECORD),
             destination,
+            plugins: self.plugins.clone(),
             connection,
             watched: container.watch(),
         };

@@ -1,6 +1,8 @@
 //! Sends the log of a container to a client.
 
-use crate::container::Containers;
+use std::sync::Arc;
+
+use crate::container::{Container, Containers};
 use crate::error::{EngineError, Result};
 use crate::logs::{CopyUntil, Selection, copy_log, options};
 use crate::proto;
@@ -8,7 +10,15 @@ use crate::proto;
 impl Containers {
     /// Returns the socket from which the selected part of a container's log can be read.
     pub fn logs(&self, request: proto::LogsRequest) -> Result<proto::StreamReply> {
-        let container = self.index.find(&request.id)?;
+        self.logs_of(self.index.find(&request.id)?, request)
+    }
+
+    /// The same for this container.
+    pub fn logs_of(
+        &self,
+        container: Arc<Container>,
+        request: proto::LogsRequest,
+    ) -> Result<proto::StreamReply> {
         let definition = container.definition();
         let source = options::source(&definition)?;
         if !request.stdout && !request.stderr {

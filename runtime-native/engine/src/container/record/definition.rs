@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::logs::driver::{self, Driver};
+use crate::plugin::PluginDirs;
 use crate::proto::{ContainerSpec, Healthcheck, Mount};
 
 /// The definition of a container. After its creation only its name, limits and restart policy change.
@@ -24,9 +25,17 @@ pub struct Definition {
     /// Whether it executes a step of a build. Such a container is in no list, and ends with the engine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub build: bool,
+    /// The directories of the plugin that it runs. Such a container is in no list, and has no image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plugin: Option<PluginDirs>,
 }
 
 impl Definition {
+    /// Whether users do not see the container.
+    pub fn is_hidden(&self) -> bool {
+        self.build || self.plugin.is_some()
+    }
+
     /// The log path that `inspect` shows: only json-file logs can be read by other programs.
     pub fn visible_log_path(&self) -> String {
         match driver::of(self.spec.log.as_ref()) {

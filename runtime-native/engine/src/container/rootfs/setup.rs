@@ -63,9 +63,10 @@ impl Containers {
         self.volumes.acquire(&definition.mounts, &id).await?;
         blocking(move || {
             let remap = containers.remap.as_ref().filter(|_| remapped);
-            let rootfs = match remap {
-                Some(remap) => remap.mount(&*containers.storage, &id, &place)?,
-                None => containers.storage.mount(&id).map_err(storage_error)?,
+            let rootfs = match (&definition.plugin, remap) {
+                (Some(dirs), _) => dirs.prepare().map(|()| dirs.rootfs.clone())?,
+                (None, Some(remap)) => remap.mount(&*containers.storage, &id, &place)?,
+                (None, None) => containers.storage.mount(&id).map_err(storage_error)?,
             };
             if first {
                 base_layer::create_missing(&rootfs, remap.map(|remap| &remap.ids))

@@ -14,6 +14,11 @@ pub enum Address {
     Tls(String, TlsFiles),
     /// A socket of this machine, for datagrams or a stream.
     Unix(PathBuf),
+    /// A log plugin, and what it is told of the container.
+    Plugin {
+        name: String,
+        info: serde_json::Value,
+    },
 }
 
 /// Certificates for a connection over TLS.
@@ -30,6 +35,7 @@ pub struct TlsFiles {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Plugin { name, .. } => write!(f, "the plugin {name}"),
             Self::Udp(host) => write!(f, "udp://{host}"),
             Self::Tcp(host) => write!(f, "tcp://{host}"),
             Self::Tls(host, _) => write!(f, "tcp+tls://{host}"),

@@ -27,6 +27,7 @@ pub enum Connection {
     Udp(UdpSocket),
     Datagram(UnixDatagram),
     Stream(Box<dyn Duplex>),
+    Plugin(super::plugin::Pipe),
 }
 
 impl Connection {
@@ -42,6 +43,7 @@ impl Connection {
 
     async fn connect(address: &Address) -> io::Result<Self> {
         match address {
+            Address::Plugin { .. } => Err(io::ErrorKind::Unsupported.into()),
             Address::Udp(host) => {
                 let unknown = || io::Error::new(io::ErrorKind::NotFound, "the host has no address");
                 let to = lookup_host(host).await?.next().ok_or_else(unknown)?;
@@ -83,6 +85,7 @@ impl Connection {
             io::Error::new(io::ErrorKind::TimedOut, text)
         };
         match self {
+            Self::Plugin(pipe) => pipe.send(&batch.packets.concat()).await?,
             Self::Udp(socket) => {
                 for packet in &batch.packets {
                     // An error may be about an earlier packet.

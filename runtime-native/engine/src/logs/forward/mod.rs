@@ -7,19 +7,21 @@ pub mod fluentd;
 pub mod gelf;
 mod journald;
 mod message;
+pub mod plugin;
 pub mod syslog;
 mod task;
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-pub use address::Address;
-pub use connection::Connection;
+pub use address::{Address, TlsFiles, host_and_port};
+pub use connection::{Connection, Duplex};
 pub use message::{Batch, Encoder, Message, Origin, Partial};
 pub use task::{Forwarder, Job};
 
 use super::driver::Driver;
 use crate::error::Result;
+use crate::plugin::PluginAccess;
 
 /// Where a driver sends, and how.
 pub struct Destination {
@@ -38,6 +40,16 @@ pub struct Destination {
 }
 
 impl Destination {
+    /// Connects to the receiver.
+    pub async fn connect(&self, plugins: &PluginAccess) -> std::io::Result<Connection> {
+        match &self.address {
+            Address::Plugin { name, info } => {
+                Ok(Connection::Plugin(plugin::Pipe::open(plugins, name, info).await?))
+            }
+            address => Connection::open(address).await,
+        }
+    }
+
     /// A destination with the usual behaviour.
     fn new(address: Address, encoder: impl Encoder + 'static) -> Self {
         Self {
@@ -52,14 +64,14 @@ impl Destination {
     }
 }
 
-/// The destination that a driver's options describe; none if the driver does not forward.
+/// The destination that a driver's options describe; none if the driver does not forward, or is a plugin.
 pub fn destination(
     driver: Driver,
     options: &HashMap<String, String>,
     origin: Origin,
 ) -> Result<Option<Destination>> {
     Ok(Some(match driver {
-        Driver::JsonFile | Driver::Local | Driver::None => return Ok(None),
+        Driver::JsonFile | Driver::Local | Driver::None | Driver::Plugin => return Ok(None),
         Driver::Fluentd => fluentd::destination(options, origin)?,
         Driver::Gelf => gelf::destination(options, origin)?,
         Driver::Journald => journald::destination(origin),

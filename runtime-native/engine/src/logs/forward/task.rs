@@ -18,6 +18,7 @@ use crate::logs::driver::{Decoded, decode};
 use crate::logs::entry::Entry;
 use crate::logs::files::{Cursor, Position};
 use crate::logs::watch::LogWatch;
+use crate::plugin::PluginAccess;
 
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// How long the rest of a removed container's output may take.
@@ -47,6 +48,7 @@ pub struct Job {
     /// The file with the position up to which the log has been sent.
     pub record: PathBuf,
     pub destination: Destination,
+    pub plugins: PluginAccess,
     /// An open connection, if there is one.
     pub connection: Option<Connection>,
     pub watched: watch::Receiver<WatchedState>,
@@ -221,7 +223,7 @@ impl Forwarding {
         let destination = &self.job.destination;
         let connection = match &mut self.job.connection {
             Some(connection) => connection,
-            none => none.insert(Connection::open(&destination.address).await?),
+            none => none.insert(destination.connect(&self.job.plugins).await?),
         };
         connection.send(batch, destination.send_timeout).await
     }

@@ -2,7 +2,7 @@
 
 use creel_net::{Host, MacvlanMode, MacvlanSpec};
 
-use super::{Connection, NetworkDriver};
+use super::{Connection, NetworkDriver, WayOut};
 use crate::error::{EngineError, Result};
 use crate::network::{ipv6_of, local_subnet, net_error};
 use crate::proto::Network;
@@ -14,8 +14,8 @@ impl NetworkDriver for Macvlan {
         Connection::LocalAddress
     }
 
-    fn has_gateway(&self) -> bool {
-        true
+    fn way_out(&self) -> WayOut {
+        WayOut::Gateway
     }
 
     fn create_devices(&self, host: &Host, network: &Network) -> Result<()> {

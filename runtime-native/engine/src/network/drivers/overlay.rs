@@ -2,7 +2,7 @@
 
 use creel_net::{Host, OverlaySpec};
 
-use super::{Connection, NetworkDriver};
+use super::{Connection, NetworkDriver, WayOut};
 use crate::error::Result;
 use crate::network::{ipv6_of, net_error, parse_address, parse_subnet};
 use crate::proto::Network;
@@ -12,6 +12,10 @@ pub(super) struct Overlay;
 impl NetworkDriver for Overlay {
     fn connection(&self) -> Connection {
         Connection::ClusterAddress
+    }
+
+    fn way_out(&self) -> WayOut {
+        WayOut::GatewayBridge
     }
 
     fn create_devices(&self, host: &Host, network: &Network) -> Result<()> {

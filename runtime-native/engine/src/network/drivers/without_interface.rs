@@ -2,7 +2,7 @@
 
 use creel_net::Host;
 
-use super::{Connection, NetworkDriver};
+use super::{Connection, NetworkDriver, WayOut};
 use crate::error::Result;
 use crate::proto::Network;
 
@@ -11,6 +11,10 @@ pub(super) struct WithoutInterface(pub(super) Connection);
 impl NetworkDriver for WithoutInterface {
     fn connection(&self) -> Connection {
         self.0
+    }
+
+    fn way_out(&self) -> WayOut {
+        WayOut::None
     }
 
     fn has_names(&self, _: &Network) -> bool {

@@ -29,6 +29,7 @@ import {
   Task,
   TaskSpec,
 } from "./objects.ts";
+import { ClusterPlugins } from "./plugins.ts";
 import { RoutingUpdate } from "./routes.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -131,6 +132,9 @@ export interface DispatcherMessage {
     /** the node's role has changed; the agent requests a new certificate */
     { $case: "role"; value: NodeRole }
     | { $case: "refusal"; value: AttachmentRefusal }
+    | //
+    /** all of them; not sent while there are none and the node reports none */
+    { $case: "plugins"; value: ClusterPlugins }
     | //
     /** PEM; if the agent trusts other roots, it requests a new certificate */
     { $case: "trustedRoots"; value: Buffer }
@@ -1151,6 +1155,9 @@ export const DispatcherMessage: MessageFns<DispatcherMessage> = {
       case "refusal":
         AttachmentRefusal.encode(message.kind.value, writer.uint32(66).fork()).join();
         break;
+      case "plugins":
+        ClusterPlugins.encode(message.kind.value, writer.uint32(282).fork()).join();
+        break;
       case "trustedRoots":
         writer.uint32(58).bytes(message.kind.value);
         break;
@@ -1227,6 +1234,14 @@ export const DispatcherMessage: MessageFns<DispatcherMessage> = {
             message.kind = { $case: "refusal", value: AttachmentRefusal.decode(reader, reader.uint32()) };
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.kind = { $case: "plugins", value: ClusterPlugins.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 7: {
             if (tag !== 58) {
               break;
@@ -1265,6 +1280,8 @@ export const DispatcherMessage: MessageFns<DispatcherMessage> = {
         ? { $case: "role", value: nodeRoleFromJSON(object.role) }
         : isSet(object.refusal)
         ? { $case: "refusal", value: AttachmentRefusal.fromJSON(object.refusal) }
+        : isSet(object.plugins)
+        ? { $case: "plugins", value: ClusterPlugins.fromJSON(object.plugins) }
         : isSet(object.trustedRoots)
         ? { $case: "trustedRoots", value: Buffer.from(bytesFromBase64(object.trustedRoots)) }
         : isSet(object.trusted_roots)
@@ -1289,6 +1306,8 @@ export const DispatcherMessage: MessageFns<DispatcherMessage> = {
       obj.role = nodeRoleToJSON(message.kind.value);
     } else if (message.kind?.$case === "refusal") {
       obj.refusal = AttachmentRefusal.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "plugins") {
+      obj.plugins = ClusterPlugins.toJSON(message.kind.value);
     } else if (message.kind?.$case === "trustedRoots") {
       obj.trustedRoots = base64FromBytes(message.kind.value);
     }
@@ -1340,6 +1359,12 @@ export const DispatcherMessage: MessageFns<DispatcherMessage> = {
       case "refusal": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "refusal", value: AttachmentRefusal.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "plugins": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "plugins", value: ClusterPlugins.fromPartial(object.kind.value) };
         }
         break;
       }

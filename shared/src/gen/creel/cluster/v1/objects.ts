@@ -665,6 +665,9 @@ export interface NodeDescription {
   ipv6: boolean;
   /** IPv4 CIDRs of the host's own routes, which allocated subnets avoid */
   routedSubnets: string[];
+  clusterPlugins?:
+    | NodePlugins
+    | undefined;
   /** shared/src/features.ts */
   featureLevel: number;
   /** belongs to its data root: stays when the machine joins again, changes with a new disk */
@@ -684,6 +687,19 @@ export interface FullDisk {
   percent: number;
   inodes: boolean;
   since: number;
+}
+
+/** What a node has made of the cluster's plugins. */
+export interface NodePlugins {
+  plugins: NodePlugin[];
+}
+
+export interface NodePlugin {
+  name: string;
+  /** of the ClusterPlugin that it has installed and enabled, or has tried to */
+  version: number;
+  /** empty: it has */
+  error: string;
 }
 
 export interface NodeTls {
@@ -3931,6 +3947,7 @@ function createBaseNodeDescription(): NodeDescription {
     proxyKey: undefined,
     ipv6: false,
     routedSubnets: [],
+    clusterPlugins: undefined,
     featureLevel: 0,
     engineId: "",
     volumesCreatedAt: [],
@@ -3986,6 +4003,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     for (const v of message.routedSubnets) {
       writer.uint32(114).string(v!);
+    }
+    if (message.clusterPlugins !== undefined) {
+      NodePlugins.encode(message.clusterPlugins, writer.uint32(282).fork()).join();
     }
     if (message.featureLevel !== 0) {
       writer.uint32(160).uint32(message.featureLevel);
@@ -4147,6 +4167,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.routedSubnets.push(reader.string());
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.clusterPlugins = NodePlugins.decode(reader, reader.uint32());
+            continue;
+          }
           case 20: {
             if (tag !== 160) {
               break;
@@ -4261,6 +4289,11 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : globalThis.Array.isArray(object?.routed_subnets)
         ? object.routed_subnets.map((e: any) => globalThis.String(e))
         : [],
+      clusterPlugins: isSet(object.clusterPlugins)
+        ? NodePlugins.fromJSON(object.clusterPlugins)
+        : isSet(object.cluster_plugins)
+        ? NodePlugins.fromJSON(object.cluster_plugins)
+        : undefined,
       featureLevel: isSet(object.featureLevel)
         ? globalThis.Number(object.featureLevel)
         : isSet(object.feature_level)
@@ -4335,6 +4368,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.routedSubnets?.length) {
       obj.routedSubnets = message.routedSubnets;
     }
+    if (message.clusterPlugins !== undefined) {
+      obj.clusterPlugins = NodePlugins.toJSON(message.clusterPlugins);
+    }
     if (message.featureLevel !== 0) {
       obj.featureLevel = Math.round(message.featureLevel);
     }
@@ -4382,6 +4418,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.proxyKey = object.proxyKey ?? undefined;
     message.ipv6 = object.ipv6 ?? false;
     message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
+    message.clusterPlugins = (object.clusterPlugins !== undefined && object.clusterPlugins !== null)
+      ? NodePlugins.fromPartial(object.clusterPlugins)
+      : undefined;
     message.featureLevel = object.featureLevel ?? 0;
     message.engineId = object.engineId ?? "";
     message.volumesCreatedAt = object.volumesCreatedAt?.map((e) => e) || [];
@@ -4587,6 +4626,176 @@ export const FullDisk: MessageFns<FullDisk> = {
     message.percent = object.percent ?? 0;
     message.inodes = object.inodes ?? false;
     message.since = object.since ?? 0;
+    return message;
+  },
+};
+
+function createBaseNodePlugins(): NodePlugins {
+  return { plugins: [] };
+}
+
+export const NodePlugins: MessageFns<NodePlugins> = {
+  encode(message: NodePlugins, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.plugins) {
+      NodePlugin.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodePlugins {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodePlugins();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.plugins.push(NodePlugin.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NodePlugins {
+    return {
+      plugins: globalThis.Array.isArray(object?.plugins) ? object.plugins.map((e: any) => NodePlugin.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: NodePlugins): unknown {
+    const obj: any = {};
+    if (message.plugins?.length) {
+      obj.plugins = message.plugins.map((e) => NodePlugin.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NodePlugins>): NodePlugins {
+    return NodePlugins.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodePlugins>): NodePlugins {
+    const message = createBaseNodePlugins();
+    message.plugins = object.plugins?.map((e) => NodePlugin.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseNodePlugin(): NodePlugin {
+  return { name: "", version: 0, error: "" };
+}
+
+export const NodePlugin: MessageFns<NodePlugin> = {
+  encode(message: NodePlugin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.version !== 0) {
+      writer.uint32(16).uint64(message.version);
+    }
+    if (message.error !== "") {
+      writer.uint32(26).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodePlugin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodePlugin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.version = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NodePlugin {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      version: isSet(object.version) ? globalThis.Number(object.version) : 0,
+      error: isSet(object.error) ? globalThis.String(object.error) : "",
+    };
+  },
+
+  toJSON(message: NodePlugin): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.version !== 0) {
+      obj.version = Math.round(message.version);
+    }
+    if (message.error !== "") {
+      obj.error = message.error;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NodePlugin>): NodePlugin {
+    return NodePlugin.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodePlugin>): NodePlugin {
+    const message = createBaseNodePlugin();
+    message.name = object.name ?? "";
+    message.version = object.version ?? 0;
+    message.error = object.error ?? "";
     return message;
   },
 };

@@ -346,7 +346,7 @@ export interface Dns {
 }
 
 export interface LogConfig {
-  /** json-file, local or none; "" in a request: the engine's default */
+  /** json-file, local, none, another built-in one or a plugin; "" in a request: the engine's default */
   driver: string;
   options: { [key: string]: string };
 }

@@ -119,11 +119,19 @@ export interface InfoReply {
   ipv6: boolean;
   /** IPv4 CIDRs: the host's routes, without default routes and those of Creel's networks */
   routedSubnets: string[];
+  /** the enabled ones, and those that run by themselves and have answered */
+  plugins: AvailablePlugin[];
 }
 
 export interface InfoReply_StorageStatusEntry {
   key: string;
   value: string;
+}
+
+export interface AvailablePlugin {
+  name: string;
+  /** as in PluginProcess */
+  kinds: string[];
 }
 
 export interface EventsRequest {
@@ -582,6 +590,12 @@ export interface Volume {
   createdNanos: string;
   /** bytes on disk; -1: not measured */
   size: number;
+  /** of a plugin's volume: local or global */
+  scope?:
+    | string
+    | undefined;
+  /** what a plugin says of it, in JSON */
+  status?: string | undefined;
 }
 
 export interface Volume_LabelsEntry {
@@ -606,10 +620,18 @@ export interface RemoveVolumeRequest {
 export interface ListVolumesRequest {
   /** measure each, which reads its whole tree */
   sizes: boolean;
+  /** also the volumes of plugins, which are asked */
+  plugins?:
+    | boolean
+    | undefined;
+  /** also those of plugins that this node has created or used; no plugin is asked */
+  knownOfPlugins?: boolean | undefined;
 }
 
 export interface ListVolumesReply {
   volumes: Volume[];
+  /** of plugins that did not answer */
+  warnings: string[];
 }
 
 function createBaseInfoRequest(): InfoRequest {
@@ -688,6 +710,7 @@ function createBaseInfoReply(): InfoReply {
     tunnelKey: Buffer.alloc(0),
     ipv6: false,
     routedSubnets: [],
+    plugins: [],
   };
 }
 
@@ -758,6 +781,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     }
     for (const v of message.routedSubnets) {
       writer.uint32(178).string(v!);
+    }
+    for (const v of message.plugins) {
+      AvailablePlugin.encode(v!, writer.uint32(282).fork()).join();
     }
     return writer;
   },
@@ -954,6 +980,14 @@ export const InfoReply: MessageFns<InfoReply> = {
             message.routedSubnets.push(reader.string());
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.plugins.push(AvailablePlugin.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1080,6 +1114,9 @@ export const InfoReply: MessageFns<InfoReply> = {
         : globalThis.Array.isArray(object?.routed_subnets)
         ? object.routed_subnets.map((e: any) => globalThis.String(e))
         : [],
+      plugins: globalThis.Array.isArray(object?.plugins)
+        ? object.plugins.map((e: any) => AvailablePlugin.fromJSON(e))
+        : [],
     };
   },
 
@@ -1157,6 +1194,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     if (message.routedSubnets?.length) {
       obj.routedSubnets = message.routedSubnets;
     }
+    if (message.plugins?.length) {
+      obj.plugins = message.plugins.map((e) => AvailablePlugin.toJSON(e));
+    }
     return obj;
   },
 
@@ -1195,6 +1235,7 @@ export const InfoReply: MessageFns<InfoReply> = {
     message.tunnelKey = object.tunnelKey ?? Buffer.alloc(0);
     message.ipv6 = object.ipv6 ?? false;
     message.routedSubnets = object.routedSubnets?.map((e) => e) || [];
+    message.plugins = object.plugins?.map((e) => AvailablePlugin.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1280,6 +1321,91 @@ export const InfoReply_StorageStatusEntry: MessageFns<InfoReply_StorageStatusEnt
     const message = createBaseInfoReply_StorageStatusEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseAvailablePlugin(): AvailablePlugin {
+  return { name: "", kinds: [] };
+}
+
+export const AvailablePlugin: MessageFns<AvailablePlugin> = {
+  encode(message: AvailablePlugin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.kinds) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AvailablePlugin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAvailablePlugin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kinds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): AvailablePlugin {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      kinds: globalThis.Array.isArray(object?.kinds) ? object.kinds.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: AvailablePlugin): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.kinds?.length) {
+      obj.kinds = message.kinds;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<AvailablePlugin>): AvailablePlugin {
+    return AvailablePlugin.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AvailablePlugin>): AvailablePlugin {
+    const message = createBaseAvailablePlugin();
+    message.name = object.name ?? "";
+    message.kinds = object.kinds?.map((e) => e) || [];
     return message;
   },
 };
@@ -7554,7 +7680,17 @@ export const ReadBlobRequest: MessageFns<ReadBlobRequest> = {
 };
 
 function createBaseVolume(): Volume {
-  return { name: "", driver: "", labels: {}, options: {}, mountpoint: "", createdNanos: "0", size: 0 };
+  return {
+    name: "",
+    driver: "",
+    labels: {},
+    options: {},
+    mountpoint: "",
+    createdNanos: "0",
+    size: 0,
+    scope: undefined,
+    status: undefined,
+  };
 }
 
 export const Volume: MessageFns<Volume> = {
@@ -7579,6 +7715,12 @@ export const Volume: MessageFns<Volume> = {
     }
     if (message.size !== 0) {
       writer.uint32(56).int64(message.size);
+    }
+    if (message.scope !== undefined) {
+      writer.uint32(282).string(message.scope);
+    }
+    if (message.status !== undefined) {
+      writer.uint32(290).string(message.status);
     }
     return writer;
   },
@@ -7658,6 +7800,22 @@ export const Volume: MessageFns<Volume> = {
             message.size = longToNumber(reader.int64());
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.scope = reader.string();
+            continue;
+          }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.status = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7709,6 +7867,8 @@ export const Volume: MessageFns<Volume> = {
         ? globalThis.String(object.created_nanos)
         : "0",
       size: isSet(object.size) ? globalThis.Number(object.size) : 0,
+      scope: isSet(object.scope) ? globalThis.String(object.scope) : undefined,
+      status: isSet(object.status) ? globalThis.String(object.status) : undefined,
     };
   },
 
@@ -7747,6 +7907,12 @@ export const Volume: MessageFns<Volume> = {
     if (message.size !== 0) {
       obj.size = Math.round(message.size);
     }
+    if (message.scope !== undefined) {
+      obj.scope = message.scope;
+    }
+    if (message.status !== undefined) {
+      obj.status = message.status;
+    }
     return obj;
   },
 
@@ -7778,6 +7944,8 @@ export const Volume: MessageFns<Volume> = {
     message.mountpoint = object.mountpoint ?? "";
     message.createdNanos = object.createdNanos ?? "0";
     message.size = object.size ?? 0;
+    message.scope = object.scope ?? undefined;
+    message.status = object.status ?? undefined;
     return message;
   },
 };
@@ -8105,13 +8273,19 @@ export const RemoveVolumeRequest: MessageFns<RemoveVolumeRequest> = {
 };
 
 function createBaseListVolumesRequest(): ListVolumesRequest {
-  return { sizes: false };
+  return { sizes: false, plugins: undefined, knownOfPlugins: undefined };
 }
 
 export const ListVolumesRequest: MessageFns<ListVolumesRequest> = {
   encode(message: ListVolumesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.sizes !== false) {
       writer.uint32(8).bool(message.sizes);
+    }
+    if (message.plugins !== undefined) {
+      writer.uint32(280).bool(message.plugins);
+    }
+    if (message.knownOfPlugins !== undefined) {
+      writer.uint32(288).bool(message.knownOfPlugins);
     }
     return writer;
   },
@@ -8137,6 +8311,22 @@ export const ListVolumesRequest: MessageFns<ListVolumesRequest> = {
             message.sizes = reader.bool();
             continue;
           }
+          case 35: {
+            if (tag !== 280) {
+              break;
+            }
+
+            message.plugins = reader.bool();
+            continue;
+          }
+          case 36: {
+            if (tag !== 288) {
+              break;
+            }
+
+            message.knownOfPlugins = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8150,13 +8340,27 @@ export const ListVolumesRequest: MessageFns<ListVolumesRequest> = {
   },
 
   fromJSON(object: any): ListVolumesRequest {
-    return { sizes: isSet(object.sizes) ? globalThis.Boolean(object.sizes) : false };
+    return {
+      sizes: isSet(object.sizes) ? globalThis.Boolean(object.sizes) : false,
+      plugins: isSet(object.plugins) ? globalThis.Boolean(object.plugins) : undefined,
+      knownOfPlugins: isSet(object.knownOfPlugins)
+        ? globalThis.Boolean(object.knownOfPlugins)
+        : isSet(object.known_of_plugins)
+        ? globalThis.Boolean(object.known_of_plugins)
+        : undefined,
+    };
   },
 
   toJSON(message: ListVolumesRequest): unknown {
     const obj: any = {};
     if (message.sizes !== false) {
       obj.sizes = message.sizes;
+    }
+    if (message.plugins !== undefined) {
+      obj.plugins = message.plugins;
+    }
+    if (message.knownOfPlugins !== undefined) {
+      obj.knownOfPlugins = message.knownOfPlugins;
     }
     return obj;
   },
@@ -8167,18 +8371,23 @@ export const ListVolumesRequest: MessageFns<ListVolumesRequest> = {
   fromPartial(object: DeepPartial<ListVolumesRequest>): ListVolumesRequest {
     const message = createBaseListVolumesRequest();
     message.sizes = object.sizes ?? false;
+    message.plugins = object.plugins ?? undefined;
+    message.knownOfPlugins = object.knownOfPlugins ?? undefined;
     return message;
   },
 };
 
 function createBaseListVolumesReply(): ListVolumesReply {
-  return { volumes: [] };
+  return { volumes: [], warnings: [] };
 }
 
 export const ListVolumesReply: MessageFns<ListVolumesReply> = {
   encode(message: ListVolumesReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.volumes) {
       Volume.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.warnings) {
+      writer.uint32(282).string(v!);
     }
     return writer;
   },
@@ -8204,6 +8413,14 @@ export const ListVolumesReply: MessageFns<ListVolumesReply> = {
             message.volumes.push(Volume.decode(reader, reader.uint32()));
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8219,6 +8436,7 @@ export const ListVolumesReply: MessageFns<ListVolumesReply> = {
   fromJSON(object: any): ListVolumesReply {
     return {
       volumes: globalThis.Array.isArray(object?.volumes) ? object.volumes.map((e: any) => Volume.fromJSON(e)) : [],
+      warnings: globalThis.Array.isArray(object?.warnings) ? object.warnings.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -8226,6 +8444,9 @@ export const ListVolumesReply: MessageFns<ListVolumesReply> = {
     const obj: any = {};
     if (message.volumes?.length) {
       obj.volumes = message.volumes.map((e) => Volume.toJSON(e));
+    }
+    if (message.warnings?.length) {
+      obj.warnings = message.warnings;
     }
     return obj;
   },
@@ -8236,6 +8457,7 @@ export const ListVolumesReply: MessageFns<ListVolumesReply> = {
   fromPartial(object: DeepPartial<ListVolumesReply>): ListVolumesReply {
     const message = createBaseListVolumesReply();
     message.volumes = object.volumes?.map((e) => Volume.fromPartial(e)) || [];
+    message.warnings = object.warnings?.map((e) => e) || [];
     return message;
   },
 };

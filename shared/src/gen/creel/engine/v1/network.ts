@@ -21,7 +21,7 @@ export interface Network {
   /** given by the caller for overlays; by the engine when empty */
   id: string;
   name: string;
-  /** bridge, overlay, macvlan, host, none */
+  /** bridge, overlay, macvlan, host, none, or a plugin */
   driver: string;
   /** IPv4 CIDR; empty on a bridge: the engine takes a free one */
   subnet: string;
@@ -63,6 +63,13 @@ export interface Network {
   noIpv4: boolean;
   ipRange6: string;
   auxAddresses6: { [key: string]: string };
+  /** a plugin, or null; absent: the engine */
+  ipamDriver?:
+    | string
+    | undefined;
+  /** the plugin's id of the subnet; written by the engine */
+  ipamPool?: string | undefined;
+  ipamPool6?: string | undefined;
 }
 
 export interface Network_LabelsEntry {
@@ -255,6 +262,9 @@ function createBaseNetwork(): Network {
     noIpv4: false,
     ipRange6: "",
     auxAddresses6: {},
+    ipamDriver: undefined,
+    ipamPool: undefined,
+    ipamPool6: undefined,
   };
 }
 
@@ -347,6 +357,15 @@ export const Network: MessageFns<Network> = {
     globalThis.Object.entries(message.auxAddresses6).forEach(([key, value]: [string, string]) => {
       Network_AuxAddresses6Entry.encode({ key: key as any, value }, writer.uint32(234).fork()).join();
     });
+    if (message.ipamDriver !== undefined) {
+      writer.uint32(282).string(message.ipamDriver);
+    }
+    if (message.ipamPool !== undefined) {
+      writer.uint32(290).string(message.ipamPool);
+    }
+    if (message.ipamPool6 !== undefined) {
+      writer.uint32(298).string(message.ipamPool6);
+    }
     return writer;
   },
 
@@ -610,6 +629,30 @@ export const Network: MessageFns<Network> = {
             }
             continue;
           }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.ipamDriver = reader.string();
+            continue;
+          }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.ipamPool = reader.string();
+            continue;
+          }
+          case 37: {
+            if (tag !== 298) {
+              break;
+            }
+
+            message.ipamPool6 = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -787,6 +830,21 @@ export const Network: MessageFns<Network> = {
           {},
         )
         : {},
+      ipamDriver: isSet(object.ipamDriver)
+        ? globalThis.String(object.ipamDriver)
+        : isSet(object.ipam_driver)
+        ? globalThis.String(object.ipam_driver)
+        : undefined,
+      ipamPool: isSet(object.ipamPool)
+        ? globalThis.String(object.ipamPool)
+        : isSet(object.ipam_pool)
+        ? globalThis.String(object.ipam_pool)
+        : undefined,
+      ipamPool6: isSet(object.ipamPool6)
+        ? globalThis.String(object.ipamPool6)
+        : isSet(object.ipam_pool6)
+        ? globalThis.String(object.ipam_pool6)
+        : undefined,
     };
   },
 
@@ -909,6 +967,15 @@ export const Network: MessageFns<Network> = {
         });
       }
     }
+    if (message.ipamDriver !== undefined) {
+      obj.ipamDriver = message.ipamDriver;
+    }
+    if (message.ipamPool !== undefined) {
+      obj.ipamPool = message.ipamPool;
+    }
+    if (message.ipamPool6 !== undefined) {
+      obj.ipamPool6 = message.ipamPool6;
+    }
     return obj;
   },
 
@@ -986,6 +1053,9 @@ export const Network: MessageFns<Network> = {
       },
       {},
     );
+    message.ipamDriver = object.ipamDriver ?? undefined;
+    message.ipamPool = object.ipamPool ?? undefined;
+    message.ipamPool6 = object.ipamPool6 ?? undefined;
     return message;
   },
 };

@@ -1,0 +1,142 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ClusterPlugin, Privilege } from "@creel/shared/api/plugins";
+import { fullName } from "@creel/shared/image-reference";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { showTransfer } from "../../output/transfer.ts";
+import { clientWithAuth } from "../image/pull.ts";
+import { confirm } from "../prune.ts";
+
+const POLL_MS = 300;
+const WAIT_MS = 30 * 60_000;
+
+interface InstallOptions {
+  alias?: string;
+  disable?: boolean;
+  cluster?: boolean;
+  grantAllPermissions?: boolean;
+}
+
+function pullOptions(command: Command): Command {
+  return command
+    .option("--grant-all-permissions", "grant the privileges that the plugin asks for, without a question")
+    .option("--disable-content-trust", "ignored; accepted for compatibility with docker");
+}
+
+export function install(command: Command, bind: Bind): void {
+  pullOptions(command.argument("<remote>").argument("[key=value...]", "settings"))
+    .option("--alias <alias>", "its name on the node")
+    .option("--disable", "do not enable it")
+    .option(
+      "--cluster",
+      "on every node, also on those that join later; replaces the cluster's plugin of this name",
+    )
+    .action(
+      bind(async (context: Context, remote: string, settings: string[], o: InstallOptions) => {
+        if (o.cluster && o.disable) throw invalid("--disable cannot be used with --cluster");
+        const client = clientWithAuth(context, remote);
+        const granted = await grant(context, remote, o);
+        if (o.cluster) {
+          const body = { Remote: remote, Name: o.alias ?? null, Privileges: granted, Settings: settings };
+          return waitForNodes(context, await client.call("POST /creel/plugins/install", { body }));
+        }
+        const stream = await client.open("POST /plugins/pull", {
+          query: { remote, name: o.alias },
+          body: granted,
+        });
+        await showTransfer(stream, process.stdout);
+        const params = { name: String(stream.headers["docker-plugin-name"]) };
+        try {
+          if (settings.length > 0) await client.call("POST /plugins/*name/set", { params, body: settings });
+          if (!o.disable) await client.call("POST /plugins/*name/enable", { params });
+        } catch (error) {
+          await client.call("DELETE /plugins/*name", { params }).catch(() => {});
+          throw error;
+        }
+        context.print(`Installed plugin ${remote}`);
+      }),
+    );
+  examples(
+    command,
+    "creel plugin install --alias rclone rclone/docker-volume-rclone:amd64",
+    "creel plugin install --cluster --alias loki grafana/loki-docker-driver:3.5.0-amd64",
+  );
+}
+
+export function upgrade(command: Command, bind: Bind): void {
+  pullOptions(command.argument("<plugin>").argument("[remote]"))
+    .option("--skip-remote-check", "do not ask if the plugin comes from another place than before")
+    .action(
+      bind(
+        async (
+          context: Context,
+          name: string,
+          given: string | undefined,
+          o: InstallOptions & { skipRemoteCheck?: boolean },
+        ) => {
+          const params = { name };
+          const { Enabled, PluginReference: before = "" } = await context.client.call(
+            "GET /plugins/*name/json",
+            { params },
+          );
+          if (Enabled)
+            throw invalid(
+              `plugin ${name} must be disabled before upgrading: creel plugin disable -f ${name}`,
+            );
+          const remote = given ?? before;
+          if (remote === "")
+            throw invalid(`plugin ${name} was not pulled from a registry: name the remote plugin`);
+          if (!o.skipRemoteCheck && fullName(remote) !== before)
+            await ask(`Plugin ${name} was not installed from ${remote}.`, "--skip-remote-check");
+          const request = { params, query: { remote }, body: await grant(context, remote, o) };
+          await showTransfer(
+            await clientWithAuth(context, remote).open("POST /plugins/*name/upgrade", request),
+            process.stdout,
+          );
+          context.print(`Upgraded plugin ${name} to ${remote}`);
+        },
+      ),
+    );
+  examples(command, "creel plugin upgrade rclone");
+}
+
+/** The privileges that a plugin asks for, once the user has granted them. */
+async function grant(context: Context, remote: string, o: InstallOptions): Promise<Privilege[]> {
+  const privileges = await clientWithAuth(context, remote).call("GET /plugins/privileges", {
+    query: { remote },
+  });
+  if (privileges.length === 0 || o.grantAllPermissions) return privileges;
+  const lines = privileges.map(({ Name, Value }) => ` - ${Name}: ${JSON.stringify(Value)}\n`);
+  await ask(
+    `Plugin ${remote} asks for these privileges:\n${lines.join("")}It runs as root.`,
+    "--grant-all-permissions",
+  );
+  return privileges;
+}
+
+async function ask(warning: string, option: string): Promise<void> {
+  if (!process.stdin.isTTY)
+    throw invalid(`${warning} Standard input is no terminal to confirm this on: use ${option}`);
+  if (!(await confirm(warning))) throw invalid("the plugin was not installed");
+}
+
+async function waitForNodes({ client, print }: Context, installed: ClusterPlugin): Promise<void> {
+  const { Name } = installed;
+  let nodes = installed.Nodes;
+  for (
+    const end = Date.now() + WAIT_MS;
+    nodes.some(({ State }) => State === "pending") && Date.now() < end;
+  ) {
+    await sleep(POLL_MS);
+    const found = (await client.call("GET /creel/plugins")).find((plugin) => plugin.Name === Name);
+    if (!found) throw invalid(`plugin ${Name} has been removed from the cluster meanwhile`);
+    nodes = found.Nodes;
+  }
+  for (const { Hostname, State, Error: why } of nodes)
+    print(`${Hostname}: ${State === "down" ? "down; it gets the plugin when it is back" : (why ?? State)}`);
+  if (nodes.some(({ State }) => State === "failed" || State === "pending"))
+    throw invalid(`not every node has plugin ${Name}. They keep trying: see creel plugin ls --cluster`);
+  print(`Installed plugin ${Name} on the cluster`);
+}

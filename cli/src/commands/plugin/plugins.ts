@@ -1,0 +1,152 @@
+import { existsSync, lstatSync, realpathSync } from "node:fs";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { createGzip } from "node:zlib";
+import type { Command } from "commander";
+import { pack } from "tar-stream";
+import { type Bind, examples } from "../../command.ts";
+import { type Context, forEachName } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { showTransfer } from "../../output/transfer.ts";
+import { demultiplex } from "../../rest/frames.ts";
+import { ArchiveWriter } from "../container/cp/pack.ts";
+import { clientWithAuth } from "../image/pull.ts";
+
+export function create(command: Command, bind: Bind): void {
+  command
+    .argument("<new-plugin>")
+    .argument("<directory>", "has config.json and rootfs/")
+    .option("--compress", "compress the files with gzip while they are sent")
+    .action(
+      bind(async ({ client, print }: Context, name: string, directory: string, o: { compress?: boolean }) => {
+        const names = ["config.json", "rootfs"];
+        const missing = names.find((each) => !existsSync(join(directory, each)));
+        if (missing) throw invalid(`${directory} has no ${missing}`);
+        const archive = pack();
+        const writer = new ArchiveWriter(archive, { owners: true });
+        const write = async () => {
+          for (const each of names) {
+            const path = realpathSync(join(directory, each));
+            await writer.add(path, each, lstatSync(path));
+          }
+        };
+        write().then(
+          () => archive.finalize(),
+          (error: Error) => archive.destroy(error),
+        );
+        const plain = Readable.from(archive);
+        await client.call("POST /plugins/create", {
+          query: { name },
+          body: o.compress ? plain.compose(createGzip()) : plain,
+        });
+        print(name);
+      }),
+    );
+  examples(command, "creel plugin create registry.example.com/team/rclone ./plugin");
+}
+
+export function enable(command: Command, bind: Bind): void {
+  command
+    .argument("<plugin>")
+    .option(
+      "--timeout <seconds>",
+      "how long each call of the plugin may take (default: 30, and 120 for mounts)",
+      Number,
+    )
+    .action(
+      bind(async ({ client, print }: Context, name: string, { timeout }: { timeout?: number }) => {
+        await client.call("POST /plugins/*name/enable", { params: { name }, query: { timeout } });
+        print(name);
+      }),
+    );
+  examples(command, "creel plugin enable rclone");
+}
+
+export function disable(command: Command, bind: Bind): void {
+  command
+    .argument("<plugin>")
+    .option("-f, --force", "also if it is in use")
+    .action(
+      bind(async ({ client, print }: Context, name: string, { force }: { force?: boolean }) => {
+        await client.call("POST /plugins/*name/disable", { params: { name }, query: { force } });
+        print(name);
+      }),
+    );
+  examples(command, "creel plugin disable rclone");
+}
+
+export function set(command: Command, bind: Bind): void {
+  command
+    .argument("<plugin>")
+    .argument("<key=value...>")
+    .action(
+      bind(async ({ client }: Context, name: string, settings: string[]) => {
+        await client.call("POST /plugins/*name/set", { params: { name }, body: settings });
+      }),
+    );
+  examples(command, "creel plugin set rclone RCLONE_VERBOSE=2 cache.source=/srv/cache");
+}
+
+export function inspect(command: Command, bind: Bind): void {
+  inspectOptions(command.argument("<plugin...>")).action(
+    bind((context: Context, names: string[], o: InspectOptions) =>
+      inspectEach(context, names, o, (name) =>
+        context.client.call("GET /plugins/*name/json", { params: { name } }),
+      ),
+    ),
+  );
+  examples(command, "creel plugin inspect -f '{{.Settings.Env}}' rclone");
+}
+
+export function logs(command: Command, bind: Bind): void {
+  logOptions(command.argument("<plugin>")).action(
+    bind(async ({ client }: Context, name: string, o: LogOptions) => {
+      const stream = await client.open("GET /creel/plugins/*name/logs", {
+        params: { name },
+        query: logQuery(o),
+      });
+      await demultiplex(stream, process.stdout, process.stderr);
+    }),
+  );
+  examples(command, "creel plugin logs --tail 20 rclone");
+}
+
+export function push(command: Command, bind: Bind): void {
+  command
+    .argument("<plugin>")
+    .option("--disable-content-trust", "ignored; accepted for compatibility with docker")
+    .action(
+      bind(async (context: Context, name: string) => {
+        const stream = await clientWithAuth(context, name).open("POST /plugins/*name/push", {
+          params: { name },
+        });
+        await showTransfer(stream, process.stdout);
+      }),
+    );
+  examples(command, "creel plugin push registry.example.com/team/rclone");
+}
+
+export function rm(command: Command, bind: Bind): void {
+  command
+    .argument("<plugin...>")
+    .option("-f, --force", "also if it is enabled or in use; the data that it keeps itself is deleted")
+    .option("--cluster", "from every node, once it is not in use there")
+    .action(
+      bind(
+        (context: Context, names: string[], { force, cluster }: { force?: boolean; cluster?: boolean }) => {
+          if (force && cluster)
+            throw invalid(
+              "--force cannot be used with --cluster: afterwards, use it on the nodes that keep the plugin",
+            );
+          return forEachName(context, names, async (name) => {
+            if (cluster) await context.client.call("DELETE /creel/plugins/*name", { params: { name } });
+            else await context.client.call("DELETE /plugins/*name", { params: { name }, query: { force } });
+            return name;
+          });
+        },
+      ),
+    );
+  examples(command, "creel plugin rm rclone", "creel plugin rm --cluster rclone");
+}
