@@ -13,6 +13,7 @@ const wanted = [
   { program: "nft", packages: ["nftables"] },
   { program: "conntrack", packages: ["conntrack"] },
   { program: "/usr/sbin/sshd", packages: ["openssh-server", "openssh-client"] },
+  { program: "redis-cli", packages: ["redis-tools"] },
   { program: "sudo", packages: ["sudo"] },
   { program: "zsh", packages: ["zsh"] },
   { program: "fish", packages: ["fish"] },

@@ -1,5 +1,6 @@
 import type { Builder } from "@creel/builder";
 import type { Clock, Logger } from "@creel/shared";
+import type { Finding } from "@creel/shared/api/doctor";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
@@ -35,6 +36,8 @@ export interface ApiContext {
   logger: Logger;
   /** What checks each call besides the caller's role, in this order. */
   guards?: readonly Guard[];
+  /** Checks the machine, as `creel doctor` does there. */
+  examineMachine?(): Promise<Finding[]>;
   /** The current host name. */
   hostname(): string;
   /** Problems of the daemon that GET /info reports with the engine's. */

@@ -237,7 +237,7 @@ export const topLevelCommands: CommandEntry[] = [
   ),
   command(
     "doctor",
-    "check whether this machine meets all requirements",
+    "check whether a node meets all requirements",
     async () => (await import("./commands/doctor/doctor.ts")).doctor,
   ),
   command(
@@ -424,6 +424,11 @@ export const groups: CommandGroup[] = [
       command("drain", "move all tasks to other nodes", async () => (await nodes()).drain),
       command("promote", "change workers to managers", async () => (await nodes()).promote),
       command("ps", "list the tasks on nodes (default: this one)", async () => (await nodes()).ps),
+      command(
+        "retire",
+        "move a node's tasks and volumes, and take it out of the cluster",
+        async () => (await import("./commands/node/retire.ts")).retire,
+      ),
       command("rm", "remove nodes that are down from the cluster", async () => (await nodes()).rm, "remove"),
       command("update", "change a node's role, availability or labels", async () => (await nodes()).update),
     ],

@@ -74,6 +74,8 @@ describe("cp", () => {
     const folder = { name: "x/", type: "directory" } as const;
     await attack(folder, { name: "x/../../outside/file" });
     await attack(folder, { name: "x/way", type: "symlink", linkname: "../outside" }, { name: "x/way/file" });
+    const link = { name: "x/sub", type: "symlink", linkname: "../outside" } as const;
+    await attack(folder, { name: "x/sub/", type: "directory" }, link, { name: "x/sub/file" });
     await attack({ name: "x/file" });
     await attack(folder, { name: "x/hard", type: "link", linkname: "/etc/passwd" });
     assert.equal(lstatSync(join(dir, "to/way")).isSymbolicLink(), true);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { checkCgroups, readCgroups } from "../src/commands/doctor/cgroups.ts";
-import { checkClock } from "../src/commands/doctor/clock.ts";
+import { checkDaemonClock } from "../src/commands/doctor/clock.ts";
 import { checkDaemon } from "../src/commands/doctor/daemon.ts";
 import { checkDisk } from "../src/commands/doctor/disk.ts";
 import { report } from "../src/commands/doctor/doctor.ts";
@@ -56,8 +56,8 @@ describe("doctor", () => {
   it("checks disk, clock and daemon", () => {
     assert.match(of(checkDisk("/tmp/does/not/exist"), "free").found, /% used/);
     const now = Date.now();
-    assert.equal(of(checkClock(now - 3 * 3600_000, now), "daemon's clock").status, "missing");
-    assert.equal(of(checkClock(now, now), "daemon's clock").status, "ok");
+    assert.equal(of(checkDaemonClock(now - 3 * 3600_000, now), "daemon's clock").status, "missing");
+    assert.equal(of(checkDaemonClock(now, now), "daemon's clock").status, "ok");
     assert.equal(of(checkDaemon(new Error("is creeld running?"), "1"), "creeld").status, "poor");
   });
   it("summarizes its findings", () => {

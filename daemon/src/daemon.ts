@@ -30,6 +30,7 @@ import type { DaemonConfig } from "./config.ts";
 import { useDefaults } from "./container-defaults.ts";
 import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
+import { machineExaminer } from "./doctor.ts";
 import { EngineSupervisor } from "./engine-supervisor.ts";
 import { startImageGc } from "./image-gc.ts";
 import { creelCommit, creelVersion, engineId } from "./installation.ts";
@@ -149,6 +150,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       audit,
       guards: [auditGuard({ audit, cluster, clock, hostname })],
       events,
+      examineMachine: machineExaminer(config.dataRoot, () => cluster.localState() === "active"),
       facts,
       metrics,
       registry,

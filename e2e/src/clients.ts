@@ -67,6 +67,24 @@ export function sdks(): string {
   });
 }
 
+/** The oldest Node that the package of the client supports. Returns the folder of the program. */
+export function oldestNode(): string {
+  const name = `node-linux-${process.arch}`;
+  const folder = installed(`${name}-20.19.0`, (folder) =>
+    must(
+      "npm",
+      "install",
+      "--prefix",
+      folder,
+      "--ignore-scripts",
+      "--no-audit",
+      "--no-fund",
+      `${name}@20.19.0`,
+    ),
+  );
+  return join(folder, "node_modules", name, "bin");
+}
+
 function ansible(): string {
   return installed(ANSIBLE, (folder) => {
     pip(folder, ANSIBLE);

@@ -1,39 +1,22 @@
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
-import { type Cli, cliWith, program } from "./cli.ts";
+import { SshClient } from "./ssh-client.ts";
 
 /**
  * Gives each host of a lab a system of its own, in memory over this machine's, and a real sshd. The users root, `admin` (sudo
  * without a password), `careful` (sudo with one) and `guest` log in with one key.
  */
-export class SshHosts {
+export class SshHosts extends SshClient {
   readonly #lab: Lab;
-  /** The client's files: key, known hosts, and the configurations of ssh and docker. */
-  readonly dir: string;
-  /** The environment in which `ssh` uses them. */
-  readonly env: NodeJS.ProcessEnv;
-  readonly creel: Cli;
-  readonly docker: Cli;
 
   constructor(lab: Lab) {
+    super(join(lab.dir, "client"));
     this.#lab = lab;
-    const dir = join(lab.dir, "client");
-    this.dir = dir;
-    mkdirSync(join(dir, "bin"), { recursive: true });
-    for (const name of ["key", "host-key", "other-key"])
-      program("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", join(dir, name)]);
-    const names = lab.nodes.map(({ name, address }) => `Host ${name}\n  HostName ${address}\n`);
-    this.configure("", names.join(""));
-    this.trust("host-key");
-    // ssh takes its configuration from the home in /etc/passwd, whatever HOME is.
-    const ssh = `#!/bin/sh\necho "$*" >> ${dir}/calls\nexec /usr/bin/ssh -F ${dir}/config "$@"\n`;
-    writeFileSync(join(dir, "bin/ssh"), ssh, { mode: 0o755 });
-    this.env = { PATH: `${dir}/bin:${process.env.PATH}`, DOCKER_CONFIG: join(dir, "docker") };
-    this.creel = cliWith("creel", this.env);
-    this.docker = cliWith("docker", this.env);
-    for (const { name } of lab.nodes) this.#prepare(name);
+    for (const { name, address } of lab.nodes) {
+      this.configure(`Host ${name}\n  HostName ${address}`);
+      this.#prepare(name);
+    }
   }
 
   /** Runs a script on a host as root, and returns its output. */
@@ -41,25 +24,6 @@ export class SshHosts {
     const { code, stdout, stderr } = this.#lab.exec(node, ["sh", "-ec", script]);
     assert.equal(code, 0, `${node}: ${script}: ${stdout}${stderr}`);
     return stdout.trim();
-  }
-
-  /** Adds entries to the configuration of ssh. */
-  configure(first: string, hosts = readFileSync(join(this.dir, "config"), "utf8")): void {
-    const all = `Host *\n  IdentityFile ${this.dir}/key\n  IdentityAgent none\n  UserKnownHostsFile ${this.dir}/known\n  BatchMode yes\n`;
-    writeFileSync(join(this.dir, "config"), `${first}\n${hosts}${all}`);
-  }
-
-  /** Sets the key that the client expects of all hosts. They have `host-key`. */
-  trust(key: "host-key" | "other-key" | undefined): void {
-    const known = key && `10.213.* ${readFileSync(join(this.dir, `${key}.pub`), "utf8")}`;
-    writeFileSync(join(this.dir, "known"), known ?? "");
-  }
-
-  /** The command lines of `ssh` since the last call. */
-  calls(): string[] {
-    const text = readFileSync(join(this.dir, "calls"), { encoding: "utf8", flag: "a+" });
-    rmSync(join(this.dir, "calls"));
-    return text.split(/^(?=-)/m).filter(Boolean);
   }
 
   /** Ends the host's SSH sessions, as a lost connection does. */

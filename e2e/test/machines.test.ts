@@ -10,9 +10,12 @@ import { packNpm } from "../../tools/src/package/npm.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
 import { root } from "../../tools/src/root.ts";
 import { makeBare } from "../src/bare-hosts.ts";
+import { program } from "../src/cli.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
+import { copyStorefront, STOREFRONT_ANSWER, storefrontBase } from "../src/storefront.ts";
+import { Terminal } from "../src/terminal.ts";
 import { until } from "../src/wait.ts";
 
 /** Declares a test of the long run. */
@@ -101,6 +104,10 @@ describe("machines that become a cluster over SSH", function () {
   it("goes on where it was, and makes three managers at addresses that they reach", async () => {
     assert.match(cut, /^creel: the SSH connection to root@node3 was lost .*: run the command again/);
     assert.doesNotMatch(created, /sending the package/);
+    const logs = ["node1", "node2"].map((node) =>
+      readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8"),
+    );
+    assert.doesNotMatch([created, ...hosts.calls(), ...logs].join(), /SWMTKN/);
     for (const [i, machine] of MACHINES.entries())
       assert.ok(created.includes(`${machine}: manager at ${fixture.lab.nodes[i]!.address}\n`), created);
     assert.equal(await nodes(), THREE);
@@ -110,18 +117,14 @@ describe("machines that become a cluster over SSH", function () {
     );
   });
 
-  it("changes nothing when it is run again, in one connection to each machine, without a token", async () => {
+  long("changes nothing when it is run again, in one connection to each machine", async () => {
     const versions = () =>
       creel("node", "inspect", "-f", "{{.ID}} {{json .Spec}}", "node1", "node2", "node3");
     const before = await versions();
-    const everything = hosts.calls().join() + created;
+    hosts.calls();
     await creel("cluster", "create", "prod", ...MACHINES);
     assert.equal(hosts.calls().filter((call) => !call.startsWith("-G")).length, 3);
     assert.equal(await versions(), before);
-    const logs = ["node1", "node2"].map((node) =>
-      readFileSync(join(fixture.lab.dir, node, "creeld.log"), "utf8"),
-    );
-    assert.doesNotMatch(everything + logs.join(), /SWMTKN/);
   });
 
   it("saves a context with all managers, which creel uses at once and docker on request", async () => {
@@ -160,12 +163,6 @@ describe("machines that become a cluster over SSH", function () {
     await withUname("node5", "-m", "s390x", async () =>
       assert.match(await create("root@node5"), /root@node5 is an s390x machine, .*: add a package for s390x/),
     );
-    await withClosedPort("node5", 'iif != "lo" tcp dport 2377', async () =>
-      assert.match(
-        await create("root@node5", "root@node4"),
-        /root@node5 cannot be reached from root@node4 at 10\.213.*: open 2377\/tcp/,
-      ),
-    );
     hosts.trust("other-key");
     const changed = await create("root@node5").finally(() => hosts.trust("host-key"));
     assert.match(changed, /the host key of root@node5 has changed/);
@@ -182,9 +179,14 @@ describe("machines that become a cluster over SSH", function () {
     const tasks = () => creel("service", "ps", "web", "--format", "{{.ID}} {{.DesiredState}}");
     const before = await tasks();
     const second = build("second");
-    const output = await creel("cluster", "upgrade", "--package", second);
-    assert.match(output, /(?:(\S+): sending the package\n(?:\1: .*\n)+?\1: runs \S+\n){3}\nUpgraded 3 nodes/);
-    for (const node of ["node1", "node2", "node3"]) {
+    // Each takes seconds, so only the long run takes all.
+    const [named, upgraded] = process.env.CREEL_TEST_LONG
+      ? [[], ["node1", "node2", "node3"]]
+      : [["root@node3"], ["node3"]];
+    const output = await creel("cluster", "upgrade", "--package", second, ...named);
+    const inTurn = output.match(/^(\S+): sending the package\n(?:\1: .*\n)+?\1: runs \S+$/gm);
+    assert.equal(inTurn?.length, upgraded.length, output);
+    for (const node of upgraded) {
       assert.equal(hosts.sh(node, "cat /usr/lib/creel/build/name"), "second");
       assert.equal(
         hosts.sh(node, "readlink /proc/$(cat /run/creeld.pid)/exe"),
@@ -192,11 +194,116 @@ describe("machines that become a cluster over SSH", function () {
       );
     }
     assert.equal(await tasks(), before);
-    assert.match(await creel("cluster", "upgrade", "--package", second), /Upgraded 0 nodes/);
+    assert.match(await creel("cluster", "upgrade", "--package", second, ...named), /Upgraded 0 nodes/);
     await creel("service", "rm", "web");
   });
 
-  //RETIRE
+  it("adds a node, and retires one with its tasks and its data", async () => {
+    assert.match(await creel("node", "add", "root@node4", "--package", deb), /root@node4: worker at 10\.213/);
+    const on = (service: string) =>
+      creel("service", "ps", service, "-f", "desired-state=running", "--format", "{{.Node}}");
+    const keeper = ["--mount", "src=notes,dst=/data", "--stop-signal", "KILL", "busybox", "sleep", "10000"];
+    await creel("service", "create", "-q", "--name", "db", "--constraint", "node.hostname==node4", ...keeper);
+    await creel("service", "create", "-q", "--name", "spread", "--replicas", "4", "whoami");
+    await creel("exec", "db", "sh", "-c", "echo kept > /data/note");
+    await creel(
+      "service",
+      "create",
+      "-q",
+      "--name",
+      "tied",
+      "--constraint",
+      "node.hostname==node4",
+      "whoami",
+    );
+    assert.match(
+      await refusal("node", "retire", "-y", "node4"),
+      /tied could not run elsewhere \(.*constraint/,
+    );
+    await creel("service", "rm", "tied");
+    await creel("service", "update", "-q", "--constraint-rm", "node.hostname==node4", "db");
+    assert.match(await refusal("node", "retire", "node4"), /no terminal to confirm this on: use --yes/);
+    assert.equal(await on("db"), "node4");
+
+    const output = await creel("node", "retire", "-y", "node4");
+    assert.match(
+      output,
+      /- move the volume notes, which stops db briefly\n {2}- move 1 task of spread to node\d/,
+    );
+    assert.equal(await nodes(), THREE);
+    assert.equal(await creel("exec", "db", "cat", "/data/note"), "kept");
+    assert.equal(await creel("service", "ls", "-f", "name=spread", "--format", "{{.Replicas}}"), "4/4");
+    assert.equal(
+      await creel("-H", "ssh://root@node4", "info", "-f", "{{.Swarm.LocalNodeState}}"),
+      "inactive",
+    );
+    await creel("service", "rm", "db", "spread");
+  });
+
+  long("runs a compose project with creel up, without further settings", async () => {
+    const cwd = join(hosts.dir, "shop");
+    copyStorefront(cwd);
+    assert.equal((await hosts.creel.run(["load"], { input: await storefrontBase() })).code, 0);
+    const inProject = (...args: string[]) => program(join(root, "bin/creel"), args, { cwd, env: hosts.env });
+    const { code, stdout, stderr } = inProject("up");
+    assert.equal(code, 0, stdout + stderr);
+    for (const { address } of fixture.lab.nodes.slice(0, 3))
+      assert.match(await (await fetch(`http://${address}:8080/cgi-bin/hit`)).text(), STOREFRONT_ANSWER);
+    assert.equal(inProject("down").code, 0);
+  });
+
+  long("shows one live line for a machine on a terminal, and goes on after Ctrl-C", async () => {
+    const terminal = new Terminal(80, { ...hosts.env, PATH: `${join(root, "bin")}:${hosts.env.PATH}` });
+    try {
+      const command = `clear; creel node add root@node4 --package ${deb}`;
+      terminal.type(command);
+      await until(
+        "the join",
+        async () => /^root@node4 {2}(joining|trying)/.test(terminal.screen()),
+        600_000,
+        20,
+      );
+      terminal.press("C-c");
+      await terminal.shows(/ready>$/);
+      terminal.type(command);
+      await until("the second run", async () => /worker at .*\nready>$/.test(terminal.screen()), 600_000);
+      assert.match(terminal.screen(), /^root@node4 {2}worker at [\d.]+\nready>$/);
+      assert.equal(await nodes(), `${THREE}\nnode4 Ready Active`);
+      terminal.type("clear; creel node retire node4");
+      await terminal.shows(/Go on\? \[y\/N\]/);
+      terminal.type("y");
+      await terminal.shows(/node4 is retired/);
+    } finally {
+      terminal.close();
+    }
+  });
+
+  long("retires the manager that it talks to, and makes a worker a manager in its place", async () => {
+    const hostsOfContext = async () =>
+      (await creel("context", "inspect", "-f", '{{index .Metadata "creel.hosts"}}', "prod"))
+        .split(",")
+        .sort();
+    await creel("node", "add", "root@node4", "--package", deb);
+    const own = await creel("info", "-f", "{{.Name}}");
+    const machine = MACHINES.find((each) => each.endsWith(own))!;
+    assert.match(await creel("node", "retire", "-y", own), /- make node4 a manager/);
+    const now = [...MACHINES.filter((each) => each !== machine), "root@node4"];
+    assert.deepEqual(await hostsOfContext(), now.map((each) => `ssh://${each}`).sort());
+    assert.match(await creel("node", "ls", "--format", "{{.ManagerStatus}}"), /^((Leader|Reachable)\n?){3}$/);
+    await creel("node", "add", "--role", "manager", machine);
+    await creel("node", "retire", "-y", "node4");
+    assert.equal(await nodes(), THREE);
+    assert.deepEqual(await hostsOfContext(), MACHINES.map((each) => `ssh://${each}`).sort());
+  });
+
+  long("names a closed port before it changes a machine", async () => {
+    await withClosedPort("node5", 'iif != "lo" tcp dport 2377', async () =>
+      assert.match(
+        await create("root@node5", "root@node4"),
+        /root@node5 cannot be reached from root@node4 at 10\.213.*: open 2377\/tcp/,
+      ),
+    );
+  });
 
   long("takes a machine out again that the overlay networks do not reach", async () => {
     await withClosedPort("node4", "udp dport 4789", async () =>

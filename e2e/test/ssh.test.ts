@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { packClient } from "../../tools/src/package/client.ts";
 import { root } from "../../tools/src/root.ts";
 import { program } from "../src/cli.ts";
+import { oldestNode } from "../src/clients.ts";
 import { useLab } from "../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
@@ -112,6 +114,16 @@ describe("ssh:// as the daemon's address", function () {
     assert.equal(stdout, "4\n", stderr);
   });
 
+  it("serves a key that may only run dial-stdio, and names the user in the audit log", async () => {
+    const key = readFileSync(join(hosts.dir, "other-key.pub"), "utf8").trim();
+    hosts.sh("node1", `echo 'restrict,command="creel system dial-stdio" ${key}' >> /etc/ssh/lab-keys`);
+    const { address } = fixture.lab.node("node1");
+    hosts.configure(`Host forced\n  HostName ${address}\n  User root\n  IdentityFile ${hosts.dir}/other-key`);
+    await hosts.creel.ok("-H", "ssh://forced/not/this.sock", "volume", "create", "by-key");
+    assert.match(await hosts.docker.ok("-H", "ssh://forced", "volume", "ls"), /by-key/);
+    assert.match(await hosts.creel.ok(...NODE1, "audit"), /root.*ssh.*by-key/i);
+  });
+
   it("tells SSH, permissions and a stopped creeld apart", async () => {
     assert.match(await refusal("ssh://root@node1:2222"), /root@node1:2222 does not answer on its SSH port/);
     assert.match(await refusal("ssh://nobody-here@node1"), /nobody-here@node1 refuses the SSH login/);
@@ -153,6 +165,73 @@ describe("ssh:// as the daemon's address", function () {
       (await hosts.creel.fails(...name)).stderr,
       /no manager of the context "several" answers:(\n {2}.*){3}\n$/,
     );
+  });
+
+  it("examines the node with doctor, also if its creeld is stopped", async () => {
+    const dataRoot = async (address: string) => {
+      const { findings } = JSON.parse((await hosts.creel.run(["-H", address, "doctor", "--json"])).stdout);
+      const found = (name: string) =>
+        findings.findLast((each: { name: string }) => each.name === name)?.found;
+      return { disk: found("file system"), port: found("2377/tcp"), creeld: found("creeld") };
+    };
+    const running = await dataRoot("ssh://root@node2");
+    assert.ok(running.disk.endsWith(join(fixture.lab.dir, "node2/data")), running.disk);
+    assert.equal(running.port, "in use by Creel");
+    const stopped = await dataRoot("ssh://root@node2/run/none.sock");
+    assert.match(stopped.port, /^in use by /);
+    assert.match(stopped.creeld, /creeld does not run there/);
+    const { code, stdout } = await hosts.creel.run(["-H", "ssh://root@node2:2222", "doctor"]);
+    assert.deepEqual([code, /not examined/.test(stdout), /kernel/.test(stdout)], [1, true, false], stdout);
+  });
+
+  it("works from the client's own package, on the oldest Node", async () => {
+    const archive = packClient(hosts.dir);
+    assert.ok(statSync(archive).size < 2 << 20);
+    const prefix = join(hosts.dir, "prefix");
+    const install = [
+      "install",
+      "--global",
+      "--offline",
+      "--prefix",
+      prefix,
+      "--cache",
+      join(hosts.dir, "cache"),
+    ];
+    assert.equal(program("npm", [...install, archive]).code, 0);
+    const files = readdirSync(join(prefix, "lib/node_modules/creel-client"), { recursive: true });
+    assert.deepEqual(files.sort(), [
+      "LICENSE",
+      "build",
+      "build/creel",
+      "build/creel/main.cjs",
+      "package.json",
+    ]);
+    const cwd = join(hosts.dir, "project");
+    mkdirSync(cwd);
+    writeFileSync(
+      join(cwd, "Dockerfile"),
+      "FROM busybox\nCOPY data /\nCMD sha256sum /data; exec sleep 1000\n",
+    );
+    const data = randomBytes(8 << 20);
+    writeFileSync(join(cwd, "data"), data);
+    writeFileSync(
+      join(cwd, "compose.yaml"),
+      "services:\n  hello:\n    image: hello\n    stop_signal: KILL\n",
+    );
+    const env = { ...hosts.env, PATH: `${oldestNode()}:${hosts.env.PATH}`, CREEL_HOST: "ssh://root@node1" };
+    const client = (...args: string[]) => {
+      const { stdout, stderr } = program(join(prefix, "bin/creel"), args, { env, cwd });
+      return stdout + stderr;
+    };
+    assert.match(client("version"), /Node version: +20\.19\.0[\s\S]*Server:/);
+    client("build", "-t", "hello", ".");
+    const deployed = client("up");
+    await until(`the log line after ${deployed}`, async () =>
+      client("service", "logs", "project_hello").includes(createHash("sha256").update(data).digest("hex")),
+    );
+    assert.match(client("doctor", "--cluster"), /2 paths/);
+    assert.match(client("cluster", "up"), /this is the client alone/);
+    client("down");
   });
 
   it("exchanges contexts with docker as files", async () => {

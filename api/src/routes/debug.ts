@@ -9,8 +9,8 @@ import { disconnectSignal, openStream, sendStream } from "../http/stream.ts";
 const DEFAULT_SECONDS = 30;
 const MAX_SECONDS = 300;
 
-/** Metrics, CPU profiles and heap snapshots. */
-export function debugRoutes(routes: RouteTable, { clock, metrics }: ApiContext): void {
+/** Checks of the machine, metrics, CPU profiles and heap snapshots. */
+export function debugRoutes(routes: RouteTable, { clock, metrics, examineMachine }: ApiContext): void {
   let busy = false;
   const exclusive = async (work: () => Promise<void>) => {
     if (busy)
@@ -24,6 +24,10 @@ export function debugRoutes(routes: RouteTable, { clock, metrics }: ApiContext):
       busy = false;
     }
   };
+
+  routes.add("GET /creel/doctor", "admin:system", async () => ({
+    Findings: (await examineMachine?.()) ?? [],
+  }));
 
   routes.add("GET /metrics", "read:system", async (_request, reply) => {
     const { contentType, text } = await metrics.render();

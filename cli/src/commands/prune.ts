@@ -38,9 +38,9 @@ export function definePrune<K extends PruneRoute>(command: Command, bind: Bind, 
 }
 
 /** Asks for confirmation; throws if standard input is not a terminal. */
-export async function confirm(warning: string): Promise<boolean> {
+export async function confirm(warning: string, option = "--force"): Promise<boolean> {
   if (!process.stdin.isTTY)
-    throw invalid(`${warning} Standard input is no terminal to confirm this on: use --force`);
+    throw invalid(`${warning} Standard input is no terminal to confirm this on: use ${option}`);
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
   try {
     return /^y(es)?$/i.test((await terminal.question(`${warning} Go on? [y/N] `)).trim());

@@ -17,7 +17,7 @@ import { loadPackages } from "./package-sources.ts";
 import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
 
 /** Overlay networks reach a new node within seconds. */
-const PATHS_MS = 20_000;
+const PATHS_MS = 30_000;
 const JOIN_MS = 60_000;
 
 /** A machine that is to be a node. */

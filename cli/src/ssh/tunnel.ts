@@ -25,6 +25,24 @@ function joined(input: Readable, output: Writable): Duplex {
   return both;
 }
 
+/** Passes on only buffers, one at a time: in Node 20, a stream of HTTP/2 damages strings that are written together. */
+function asSocket(stream: ClientHttp2Stream): Socket {
+  const socket = new Duplex({
+    read: () => void stream.resume(),
+    write: (chunk, _, done) => void stream.write(chunk, () => done()),
+    final: (done) => void stream.end(() => done()),
+    destroy(error, done) {
+      stream.destroy();
+      done(error);
+    },
+  });
+  stream.on("data", (chunk: Buffer) => socket.push(chunk) || stream.pause());
+  stream.on("end", () => socket.push(null));
+  stream.on("error", (error) => socket.destroy(error));
+  // As with a socket, an error reaches whoever reads at that time.
+  return socket.on("error", () => {}) as Socket;
+}
+
 function explainSocket(target: SshTarget, code: string): DaemonError {
   const name = targetName(target);
   return new DaemonError(
@@ -63,9 +81,9 @@ export async function openTunnel(target: SshTarget): Promise<() => Promise<Socke
       streams.delete(stream);
       ssh.hold(streams.size > 0);
     };
-    stream.on("close", release).on("error", () => {});
+    stream.on("close", release);
     stream.on("response", ({ refused }) => refused && stream.destroy(explainSocket(target, String(refused))));
-    return stream as Duplex as Socket;
+    return asSocket(stream);
   };
 }
 

@@ -1,6 +1,7 @@
 import type { AlertRoutes } from "./alerts.ts";
 import type { ClusterVolumeRoutes } from "./cluster-volumes.ts";
 import type { ContainerRoutes } from "./containers.ts";
+import type { DoctorRoutes } from "./doctor.ts";
 import type { HttpRouteRoutes } from "./http-routes.ts";
 import type { ImageRoutes } from "./images.ts";
 import type { JobRoutes } from "./jobs.ts";
@@ -32,6 +33,7 @@ import type { WhyRoutes } from "./why.ts";
 export interface Routes
   extends AlertRoutes,
     ContainerRoutes,
+    DoctorRoutes,
     HttpRouteRoutes,
     ImageRoutes,
     JobRoutes,

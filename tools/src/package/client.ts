@@ -1,13 +1,24 @@
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { buildSync } from "esbuild";
 import { root } from "../root.ts";
 import { packNpm } from "./npm.ts";
 import { version } from "./tree.ts";
 
-/** npm reads the first line to make the command, also on Windows. */
-const START = `#!/usr/bin/env node
-require("./main.cjs");
-`;
+/** What the language has gained since Node 20. */
+const POLYFILLS = [
+  "iterator",
+  "set",
+  "map/group-by",
+  "object/group-by",
+  "array/from-async",
+  "promise/with-resolvers",
+  "promise/try",
+  "regexp/escape",
+];
+const START = `
+  if (!RegExp.escape) { ${POLYFILLS.map((name) => `require("core-js/es/${name}");`).join(" ")} }
+  require("./build/creel/main.cjs");`;
 
 /** Makes the npm package of `creel` alone, which runs on the user's own Node on any system. Returns its path. */
 export function packClient(directory: string): string {
@@ -19,13 +30,22 @@ export function packClient(directory: string): string {
     description,
     license,
     engines,
-    bin: { creel: "build/creel/creel.cjs" },
+    bin: { creel: "build/creel/main.cjs" },
   };
   const tree = join(directory, "client.tree");
   try {
-    mkdirSync(join(tree, "build/creel"), { recursive: true });
-    for (const path of ["build/creel/main.cjs", "LICENSE"]) cpSync(join(root, path), join(tree, path));
-    writeFileSync(join(tree, manifest.bin.creel), START, { mode: 0o755 });
+    buildSync({
+      stdin: { contents: START, resolveDir: root },
+      outfile: join(tree, manifest.bin.creel),
+      // npm reads this line to make the command, also on Windows.
+      banner: { js: "#!/usr/bin/env node" },
+      bundle: true,
+      platform: "node",
+      target: "node20.19",
+      minifyWhitespace: true,
+      logLevel: "error",
+    });
+    cpSync(join(root, "LICENSE"), join(tree, "LICENSE"));
     writeFileSync(join(tree, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
     return packNpm(tree, directory, 9, manifest.name);
   } finally {

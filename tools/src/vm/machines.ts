@@ -16,7 +16,7 @@ import {
   shutDown,
   switchOn,
 } from "./qemu.ts";
-import { MACHINE } from "./recipe.ts";
+import { MACHINE, SERVER } from "./recipe.ts";
 
 const API_PORT = 2376;
 const READY_MS: Record<Accelerator, number> = { kvm: 120_000, tcg: 1_500_000 };
@@ -70,30 +70,66 @@ export class VmCluster {
   }
 
   /** Creates machines, and a cluster of them. If a step fails, everything is removed again. */
-  static async up(options: VmOptions): Promise<VmCluster> {
+  static up(options: VmOptions): Promise<VmCluster> {
+    const debian = () => withPackage("machine-creel", debianDisk("machine", MACHINE), options.package);
+    return VmCluster.#create(options, debian, async (cluster, accelerator) => {
+      const certificates = join(cluster.dir, "certificates");
+      writeCertificates(
+        certificates,
+        cluster.machines.map(({ address }) => address),
+      );
+      for (const { disk } of cluster.machines) changeDisk(disk, (root) => serveTls(root, certificates));
+      await Promise.all(cluster.machines.map(({ name }) => cluster.start(name)));
+      options.progress?.(
+        `${options.nodes} machines run: ${cluster.machines.map((vm) => `${vm.name} ${vm.address}`).join(", ")}`,
+      );
+      const managers = options.managers ?? (accelerator === "kvm" ? 3 : 1);
+      await cluster.#join(managers);
+      options.progress?.(`they are a cluster; managers: ${Math.min(managers, options.nodes)}`);
+    });
+  }
+
+  /** Creates machines without Creel, and switches them on. `keys`: the public one that root logs in with, and sshd's private one. */
+  static bare(options: Omit<VmOptions, "package">, keys: { user: string; host: string }): Promise<VmCluster> {
+    return VmCluster.#create(
+      options,
+      () => debianDisk("server", SERVER),
+      async (cluster) => {
+        for (const machine of cluster.machines) {
+          changeDisk(machine.disk, (root) =>
+            writeFiles(root, 0o600, {
+              "root/.ssh/authorized_keys": keys.user,
+              "etc/ssh/test_host_key": keys.host,
+              "etc/ssh/sshd_config.d/test.conf": "HostKey /etc/ssh/test_host_key\n",
+            }),
+          );
+          switchOn(machine, cluster.#state.debian, SERVER.disk.label);
+        }
+      },
+    );
+  }
+
+  static async #create(
+    options: Omit<VmOptions, "package">,
+    makeDebian: () => DebianDisk,
+    finish: (cluster: VmCluster, accelerator: Accelerator) => Promise<void>,
+  ): Promise<VmCluster> {
     const dir = resolve(options.dir);
     if (process.getuid?.() !== 0) throw new Error("virtual machines need root, for their disks and network");
     if (existsSync(join(dir, "machines.json")))
       throw new Error(
         `there are virtual machines in ${dir} already: end them with \`deploy/vm down --dir ${dir}\``,
       );
-    const report = options.progress ?? (() => {});
-    report("making the machines' Debian, which takes minutes the first time");
-    const debian = withPackage("machine-creel", debianDisk("machine", MACHINE), options.package);
+    options.progress?.("making the machines' Debian, which takes minutes the first time");
+    const debian = makeDebian();
     const accelerator = await findAccelerator(debian);
     if (accelerator === "tcg")
-      report("KVM does not work here: the machines are emulated, and take minutes to start");
+      options.progress?.("KVM does not work here: the machines are emulated, and take minutes to start");
     const id = randomBytes(3).toString("hex");
     const cluster = new VmCluster(dir, { id, bridge: `vms-${id}`, debian, machines: [] });
     try {
       cluster.#make(options, accelerator);
-      await Promise.all(cluster.machines.map(({ name }) => cluster.start(name)));
-      report(
-        `${options.nodes} machines run: ${cluster.machines.map((vm) => `${vm.name} ${vm.address}`).join(", ")}`,
-      );
-      const managers = options.managers ?? (accelerator === "kvm" ? 3 : 1);
-      await cluster.#join(managers);
-      report(`they are a cluster; managers: ${Math.min(managers, options.nodes)}`);
+      await finish(cluster, accelerator);
       return cluster;
     } catch (error) {
       await cluster.down();
@@ -169,7 +205,7 @@ export class VmCluster {
     rmSync(join(this.dir, "machines.json"), { force: true });
   }
 
-  #make({ nodes, memory }: VmOptions, accelerator: Accelerator): void {
+  #make({ nodes, memory }: Omit<VmOptions, "package">, accelerator: Accelerator): void {
     const { id, bridge, debian, machines } = this.#state;
     const prefix = freePrefix();
     for (let i = 1; i <= nodes; i++) {
@@ -191,25 +227,12 @@ export class VmCluster {
     ip(["link", "add", bridge, "type", "bridge"]);
     ip(["address", "add", `${prefix}.1/24`, "dev", bridge]);
     ip(["link", "set", bridge, "up"]);
-    const certificates = join(this.dir, "certificates");
-    writeCertificates(
-      certificates,
-      machines.map(({ address }) => address),
-    );
     for (const machine of machines) {
       ip(["tuntap", "add", machine.tap, "mode", "tap"]);
       ip(["link", "set", machine.tap, "master", bridge, "up"]);
       mkdirSync(join(this.dir, machine.name), { recursive: true });
       copyDisk(debian.disk, machine.disk);
-      changeDisk(machine.disk, (root) => {
-        for (const [path, content] of Object.entries(configuration(machine, `${prefix}.1`))) {
-          mkdirSync(join(root, path, ".."), { recursive: true });
-          writeFileSync(join(root, path), content);
-        }
-        const to = join(root, CERTIFICATES_AT);
-        mkdirSync(to, { recursive: true, mode: 0o700 });
-        for (const file of SERVER_FILES) cpSync(join(certificates, file), join(to, file));
-      });
+      changeDisk(machine.disk, (root) => writeFiles(root, 0o644, configuration(machine, `${prefix}.1`)));
     }
   }
 
@@ -243,12 +266,29 @@ export class VmCluster {
   }
 }
 
-/** The files that make the installed Debian this machine. */
-function configuration({ name, address, mac }: Vm, gateway: string): Record<string, string> {
+function writeFiles(root: string, mode: number, files: Record<string, string>): void {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(join(root, path, ".."), { recursive: true });
+    writeFileSync(join(root, path), content, { mode });
+  }
+}
+
+/** Has the creeld of a disk accept docker over TLS. */
+function serveTls(root: string, certificates: string): void {
   const tls = ["--tlsverify", "--tlscacert", `${CERTIFICATES_AT}/ca.pem`]
     .concat("--tlscert", `${CERTIFICATES_AT}/server-cert.pem`)
     .concat("--tlskey", `${CERTIFICATES_AT}/server-key.pem`);
   const command = ["/usr/bin/creeld", "-H", "fd://", "-H", `tcp://0.0.0.0:${API_PORT}`, ...tls].join(" ");
+  writeFiles(root, 0o644, {
+    "etc/systemd/system/creeld.service.d/tcp.conf": `[Service]\nExecStart=\nExecStart=${command}\n`,
+  });
+  const to = join(root, CERTIFICATES_AT);
+  mkdirSync(to, { recursive: true, mode: 0o700 });
+  for (const file of SERVER_FILES) cpSync(join(certificates, file), join(to, file));
+}
+
+/** The files that make the installed Debian this machine. */
+function configuration({ name, address, mac }: Vm, gateway: string): Record<string, string> {
   return {
     "etc/hostname": `${name}\n`,
     "etc/hosts": `127.0.0.1 localhost\n${address} ${name}\n`,
@@ -261,7 +301,6 @@ LinkLocalAddressing=no
 `,
     "etc/systemd/system/network-online.target.d/networkd.conf":
       "[Unit]\nWants=systemd-networkd-wait-online.service\nAfter=systemd-networkd-wait-online.service\n",
-    "etc/systemd/system/creeld.service.d/tcp.conf": `[Service]\nExecStart=\nExecStart=${command}\n`,
   };
 }
 

@@ -23,3 +23,10 @@ export const MACHINE: DebianRecipe = {
   enabled: { "multi-user.target": ["/lib/systemd/system/systemd-networkd.service"] },
   disk: { label: "creel-machine", size: "4G" },
 };
+
+/** The same as a server that has just been rented: it has sshd. Like the others, it reaches no mirror. */
+export const SERVER: DebianRecipe = {
+  ...MACHINE,
+  packages: [...MACHINE.packages, "openssh-server"],
+  files: { ...MACHINE.files, "etc/apt/sources.list": "" },
+};

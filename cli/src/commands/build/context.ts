@@ -8,7 +8,7 @@ import {
   type Stats,
   statSync,
 } from "node:fs";
-import { basename, dirname, join, relative } from "node:path";
+import { basename, isAbsolute, join, posix, relative, sep } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { decodeText, IgnorePatterns, type IgnoreResult, parseIgnoreFile } from "@creel/shared/text";
@@ -70,8 +70,8 @@ async function openDirectory(where: string, file: string | undefined): Promise<B
   const own = path === undefined ? "" : `${path}.dockerignore`;
   const ignoreFile = [own, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));
   const ignored = ignoreFile === undefined ? "" : readFileSync(ignoreFile);
-  const inside = path === undefined ? "../" : relative(root, path);
-  const isInside = !inside.startsWith("../");
+  const inside = path === undefined ? "../" : relative(root, path).replaceAll(sep, "/");
+  const isInside = !inside.startsWith("../") && !isAbsolute(inside);
   // the name depends on the text alone, so that the same build finds its steps in the cache
   const hidden = `.dockerfile.${createHash("sha256").update(text).digest("hex").slice(0, 16)}`;
   const dockerfile = isInside ? inside : hidden;
@@ -112,7 +112,7 @@ async function writeContext(writer: ArchiveWriter, context: DirectoryContext): P
   const written = new Set<string>();
   /** Writes the directories above a file that have been skipped, because all else in them is excluded. */
   const writeParents = async (name: string) => {
-    const parent = dirname(name);
+    const parent = posix.dirname(name);
     if (parent === "." || written.has(parent)) return;
     await writeParents(parent);
     await write(parent, lstatSync(join(root, parent)));
@@ -123,7 +123,7 @@ async function writeContext(writer: ArchiveWriter, context: DirectoryContext): P
   };
   const visit = async (directory: string, above?: IgnoreResult): Promise<void> => {
     for (const child of readdirSync(join(root, directory)).sort()) {
-      const name = join(directory, child);
+      const name = posix.join(directory, child);
       const stat = lstatSync(join(root, name));
       const result = ignore.match(name, above);
       const { excluded } = result;

@@ -21,10 +21,13 @@ import { packageOption } from "../../machines/package-sources.ts";
 import { MachineLines } from "../../machines/progress.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
+import { compareNatural } from "../../output/natural-order.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
 
 /** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
 const CLUSTER_KEY = "creel.cluster";
+/** The first release that has `system dial-stdio`. */
+const FIRST_WITH_SSH = "0.3.0";
 
 interface CreateOptions extends NewcomerOptions {
   managers?: number;
@@ -112,6 +115,10 @@ async function createCluster(
   if (all.length > 1 && !all.every(({ candidates }) => isPrivate(candidates[0]!)))
     warnings.push(
       "the nodes talk on public addresses: open UDP port 4789 only to them, and use encrypted networks",
+    );
+  if (all.some(({ info }) => compareNatural(info!.ServerVersion, FIRST_WITH_SSH) < 0))
+    warnings.push(
+      `the context works once all nodes are upgraded: run creel cluster upgrade ${machines.map((each) => each.name).join(" ")}`,
     );
   for (const key of ["CREEL_HOST", "DOCKER_HOST", "DOCKER_CONTEXT"])
     if (process.env[key])

@@ -157,6 +157,8 @@ async function runLab(...words: (string | { capture: true })[]): Promise<string>
   const program = join(dirname(process.argv[1]!), "../../tools/lab");
   const args = words.filter((word) => typeof word === "string");
   const capture = args.length < words.length;
+  if (!existsSync(program))
+    throw invalid("a lab needs a checkout or a full package of Creel on Linux, and this is the client alone");
   if (process.getuid?.() !== 0 && args[0] !== "ls")
     throw invalid("a lab needs root, as its nodes are namespaces: run the command with sudo");
   return await new Promise((resolve, reject) => {

@@ -1,6 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
-import type { Service } from "@creel/shared/api/services";
 import type { Info } from "@creel/shared/api/system";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -13,6 +12,7 @@ import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { type Package, packageFor } from "../../machines/package.ts";
 import { loadPackages, packageOption } from "../../machines/package-sources.ts";
 import { MachineLines, type Report, waitUntilWell } from "../../machines/progress.ts";
+import { lostTasks, servicesOf } from "../../machines/services.ts";
 import { parseDuration } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
 import { compareNatural } from "../../output/natural-order.ts";
@@ -164,20 +164,4 @@ async function upgradeNode(cluster: Client, step: Step, timeoutMs: number, repor
     (problem) =>
       `the upgrade stops at ${machine.name}, and leaves the remaining nodes as they are: ${problem}`,
   );
-}
-
-/** The services that should run all the time. */
-async function servicesOf(cluster: Client): Promise<Service[]> {
-  const all = await cluster.call("GET /services", { query: { status: true } });
-  return all.filter(({ Spec }) => Spec.Mode.Replicated || Spec.Mode.Global);
-}
-
-/** A service that has fewer running tasks than it had, and should have. */
-function lostTasks(before: Service[], now: Service[]): string | undefined {
-  for (const { ID, Spec, ServiceStatus } of now) {
-    const had = before.find((each) => each.ID === ID)?.ServiceStatus?.RunningTasks ?? 0;
-    if (ServiceStatus && ServiceStatus.RunningTasks < Math.min(had, ServiceStatus.DesiredTasks))
-      return `${Spec.Name} has ${ServiceStatus.RunningTasks} of its ${had} tasks: see creel why service ${Spec.Name}`;
-  }
-  return undefined;
 }

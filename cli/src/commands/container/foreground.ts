@@ -72,7 +72,8 @@ export async function copyOutput(socket: Socket, head: Buffer, raw: boolean): Pr
 
 /** Forwards signals to the container. */
 export function forwardSignals(client: Context["client"], id: string): () => void {
-  const signals = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
+  const unix = process.platform === "win32" ? [] : ["SIGTERM", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
+  const signals = ["SIGINT", "SIGHUP", ...unix];
   const listener = (signal: string) =>
     void client.call("POST /containers/:id/kill", { params: { id }, query: { signal } }).catch(() => {});
   for (const signal of signals) process.on(signal, listener);

@@ -5,10 +5,10 @@ const TIME_DAEMONS = new Set(["chronyd", "ntpd", "systemd-timesyn", "openntpd", 
 /** Certificates are valid from an hour before they are made, so nodes' clocks may differ by that much. */
 export const TOLERANCE_MS = 60 * 60_000;
 
-/** Checks that the clock is synchronized, and agrees with the daemon's. `daemonDate`: from a response of the daemon. */
-export function checkClock(daemonDate: number | undefined, now = Date.now()): Finding[] {
+/** Checks that the clock is synchronized. */
+export function checkClock(now = Date.now()): Finding[] {
   const source = findTimeSource();
-  const found: Finding[] = [
+  return [
     finding(
       "clock",
       "kept in time",
@@ -26,20 +26,22 @@ export function checkClock(daemonDate: number | undefined, now = Date.now()): Fi
       "set the clock: certificates would not be valid",
     ),
   ];
-  if (daemonDate !== undefined) {
-    const difference = Math.abs(now - daemonDate);
-    found.push(
-      finding(
-        "clock",
-        "daemon's clock",
-        difference < TOLERANCE_MS,
-        difference < 2000 ? "agrees" : `${Math.round(difference / 1000)} s off`,
-        "missing",
-        "nodes whose clocks differ do not accept each other's certificates",
-      ),
-    );
-  }
-  return found;
+}
+
+/** Checks that this computer's clock agrees with the daemon's. `daemonDate`: from a response of the daemon. */
+export function checkDaemonClock(daemonDate: number | undefined, now = Date.now()): Finding[] {
+  if (daemonDate === undefined) return [];
+  const difference = Math.abs(now - daemonDate);
+  return [
+    finding(
+      "clock",
+      "daemon's clock",
+      difference < TOLERANCE_MS,
+      difference < 2000 ? "agrees" : `${Math.round(difference / 1000)} s off`,
+      "missing",
+      "nodes whose clocks differ do not accept each other's certificates",
+    ),
+  ];
 }
 
 function findTimeSource(): string | undefined {

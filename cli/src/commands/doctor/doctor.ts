@@ -1,13 +1,14 @@
 import { VERSION } from "@creel/shared/version";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { plural } from "../../output/format.ts";
 import { paint } from "../../output/style.ts";
-import { resolveHost } from "../../rest/host.ts";
+import { addressOf } from "../../rest/address.ts";
+import { SshError } from "../../ssh/process.ts";
 import { checkCgroups } from "./cgroups.ts";
-import { checkClock } from "./clock.ts";
+import { checkClock, checkDaemonClock } from "./clock.ts";
 import { checkCluster } from "./cluster.ts";
 import { checkDaemon, fetchDaemonFacts } from "./daemon.ts";
 import { checkDisk } from "./disk.ts";
@@ -15,15 +16,18 @@ import type { Finding } from "./finding.ts";
 import { checkKernel } from "./kernel.ts";
 import { checkPorts } from "./ports.ts";
 import { checkPrograms } from "./programs.ts";
+import { examineBySsh, unexamined } from "./remote.ts";
 
 const DATA_ROOT = "/var/lib/creel";
 
 /** `creel doctor` */
 export function doctor(command: Command, bind: Bind): void {
   command
-    .option("--cluster", "check the nodes of the cluster and the paths between them, instead of this machine")
+    .option("--cluster", "check the nodes of the cluster and the paths between them, instead of one machine")
     .option("--json", "print JSON")
     .option("--data-root <dir>", "data root of the daemon")
+    // Whether the creeld that asks is in a cluster.
+    .addOption(new Option("--for-creeld <state>").hideHelp())
     .action(bind(run));
   examples(
     command,
@@ -37,25 +41,45 @@ export function doctor(command: Command, bind: Bind): void {
   );
 }
 
-async function checkMachine(context: Context, o: { dataRoot?: string }): Promise<Finding[]> {
-  const daemon = await fetchDaemonFacts(context);
-  const isHere = !(daemon instanceof Error) && resolveHost(context.globalOptions).socketPath !== undefined;
-  const dataRoot = o.dataRoot ?? (isHere ? daemon.dataRoot : DATA_ROOT);
+interface DoctorOptions {
+  cluster?: boolean;
+  json?: boolean;
+  dataRoot?: string;
+  forCreeld?: string;
+}
+
+async function checkThisMachine(dataRoot: string, isActive: boolean): Promise<Finding[]> {
   return [
     ...checkKernel(),
     ...checkCgroups(),
-    ...(await checkPorts(isHere && daemon.isActive)),
+    ...(await checkPorts(isActive)),
     ...checkDisk(dataRoot),
     ...checkPrograms(),
-    ...checkClock(daemon instanceof Error ? undefined : daemon.date),
-    ...checkDaemon(daemon, VERSION),
+    ...checkClock(),
   ];
 }
 
-async function run(
-  context: Context,
-  o: { cluster?: boolean; json?: boolean; dataRoot?: string },
-): Promise<void> {
+/** Checks the machine that the options or the context name. */
+async function checkMachine(context: Context, o: DoctorOptions): Promise<Finding[]> {
+  if (o.forCreeld) return await checkThisMachine(o.dataRoot ?? DATA_ROOT, o.forCreeld === "active");
+  const { client } = context;
+  const daemon = await fetchDaemonFacts(context);
+  const facts = daemon instanceof Error ? undefined : daemon;
+  const machine = async (): Promise<Finding[]> => {
+    if (client.host.socketPath !== undefined && process.platform === "linux")
+      return await checkThisMachine(o.dataRoot ?? facts?.dataRoot ?? DATA_ROOT, facts?.isActive ?? false);
+    if (facts)
+      return await client.call("GET /creel/doctor").then(
+        ({ Findings }) => Findings,
+        (error: Error) => [unexamined("unknown", error.message, "run creel doctor on the node itself")],
+      );
+    const found = client.host.ssh && !(daemon instanceof SshError) && (await examineBySsh(client.host.ssh));
+    return found || [unexamined("missing", `${addressOf(client.host)} does not answer`, "see below")];
+  };
+  return [...(await machine()), ...checkDaemonClock(facts?.date), ...checkDaemon(daemon, VERSION)];
+}
+
+async function run(context: Context, o: DoctorOptions): Promise<void> {
   const findings = o.cluster
     ? checkCluster((await context.client.call("POST /creel/paths")).Nodes)
     : await checkMachine(context, o);

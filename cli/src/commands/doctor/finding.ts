@@ -1,22 +1,6 @@
-/** The result of one check. `missing`: required but absent; `poor`: works with limitations. */
-export interface Finding {
-  area:
-    | "kernel"
-    | "cgroups"
-    | "ports"
-    | "disk"
-    | "programs"
-    | "clock"
-    | "versions"
-    | "daemon"
-    | "nodes"
-    | "paths";
-  name: string;
-  status: "ok" | "poor" | "missing" | "unknown";
-  found: string;
-  /** The consequence and what to do about it; empty if the status is ok. */
-  means: string;
-}
+import type { Finding } from "@creel/shared/api/doctor";
+
+export type { Finding };
 
 /** Makes a finding: ok, or else `status` with what it means. */
 export function finding(

@@ -1,5 +1,5 @@
 import { existsSync, statSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join, posix } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { Command } from "commander";
@@ -74,7 +74,8 @@ async function copyOut(
   } else if (!existing.isDirectory()) {
     if (isFolder || to.path.endsWith("/")) throw invalid(`cannot copy to ${to.path}: it is not a directory`);
   }
-  const root = existing?.isDirectory() && !isContent(from.path) ? join(to.path, basename(path)) : to.path;
+  const root =
+    existing?.isDirectory() && !isContent(from.path) ? join(to.path, posix.basename(path)) : to.path;
   return await unpack(await archive(), root, { owners: o.archive ?? false, warn });
 }
 
@@ -111,7 +112,7 @@ async function copyIn(
       throw invalid(`cannot copy to ${container}:${to.path}: it is not a directory`);
     if (existing === undefined && !source.folder && to.path.endsWith("/"))
       throw invalid(`no such directory: ${container}:${to.path}`);
-    await upload(dirname(path), Readable.from(source.archive(basename(path))));
+    await upload(posix.dirname(path), Readable.from(source.archive(posix.basename(path))));
   }
   return source.bytes();
 }

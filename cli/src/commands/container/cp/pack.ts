@@ -7,7 +7,7 @@ import {
   type Stats,
   statSync,
 } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { basename, join, resolve, sep } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { type Header, type Pack, pack } from "tar-stream";
 import { invalid } from "../../../invalid.ts";
@@ -19,6 +19,13 @@ type Entry = Partial<Header> & { name: string };
 const MAX_ID = 0o777777;
 /** Larger files are streamed. */
 const MAX_SMALL_FILE = 1 << 20;
+
+const ON_WINDOWS = process.platform === "win32";
+
+/** A file's mode for Linux. Windows does not know which files are programs, so all are, as with docker. */
+export function modeOf({ mode }: Stats): number {
+  return ON_WINDOWS ? (mode & 0o755) | 0o111 : mode & 0o7777;
+}
 
 interface PackOptions {
   /** Preserve owners; otherwise all files belong to root. */
@@ -96,13 +103,13 @@ export class ArchiveWriter {
   /** Adds a file, or a folder without its content. */
   async addAlone(path: string, name: string, stat: Stats): Promise<void> {
     const [uid, gid] = this.#o.owners ? [stat.uid, stat.gid] : [0, 0];
-    const header: Entry = { name, mode: stat.mode & 0o7777, mtime: stat.mtime, uid, gid };
+    const header: Entry = { name, mode: modeOf(stat), mtime: stat.mtime, uid, gid };
     // larger ids need an extended header
     if (Math.max(uid, gid) > MAX_ID) header.pax = { uid: String(uid), gid: String(gid) };
     if (stat.isDirectory()) {
       await this.#entry({ ...header, name: `${name}/`, type: "directory" });
     } else if (stat.isSymbolicLink()) {
-      await this.#entry({ ...header, type: "symlink", linkname: readlinkSync(path) });
+      await this.#entry({ ...header, type: "symlink", linkname: readlinkSync(path).replaceAll(sep, "/") });
     } else if (stat.isFile()) {
       await this.#file(path, header, stat);
     } else {
@@ -114,7 +121,8 @@ export class ArchiveWriter {
 
   async #file(path: string, header: Entry, stat: Stats): Promise<void> {
     const key = `${stat.dev}:${stat.ino}`;
-    const first = stat.nlink > 1 ? this.#links.get(key) : undefined;
+    // The numbers of Windows' files are too large to be exact.
+    const first = stat.nlink > 1 && !ON_WINDOWS ? this.#links.get(key) : undefined;
     if (first !== undefined) return await this.#entry({ ...header, type: "link", linkname: first });
     if (stat.nlink > 1) this.#links.set(key, header.name);
     if (stat.size <= MAX_SMALL_FILE) {

@@ -1,4 +1,4 @@
-import { posix } from "node:path";
+import { isAbsolute, posix, sep } from "node:path";
 import { invalid } from "../../../invalid.ts";
 import type { Client } from "../../../rest/client.ts";
 
@@ -8,12 +8,12 @@ export interface CopyPath {
   path: string;
 }
 
-/** Parses `CONTAINER:PATH` or a local path: one that starts with a slash or dot, or has no colon. */
+/** Parses `CONTAINER:PATH` or a local path: one that is absolute, starts with a dot, or has no colon. It gets forward slashes. */
 export function parseCopyPath(text: string): CopyPath {
   const colon = text.indexOf(":");
-  if (text === "-" || colon < 0 || /^[./]/.test(text)) {
+  if (text === "-" || colon < 0 || text.startsWith(".") || isAbsolute(text)) {
     if (text === "") throw invalid("a path must not be empty");
-    return { path: text };
+    return { path: text.replaceAll(sep, "/") };
   }
   const [container, path] = [text.slice(0, colon), text.slice(colon + 1)];
   if (container === "" || path === "")

@@ -11,7 +11,7 @@ import {
   symlinkSync,
   utimesSync,
 } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { extract, type Header } from "tar-stream";
@@ -40,16 +40,22 @@ export async function unpack(archive: Readable, root: string, o: UnpackOptions):
   return target.finish();
 }
 
+function idOf(path: string): string | undefined {
+  const stat = lstatSync(path, { bigint: true, throwIfNoEntry: false });
+  return stat && `${stat.dev}:${stat.ino}`;
+}
+
 class Unpacker {
   readonly #root: string;
   readonly #o: UnpackOptions;
   /** Folders of the archive. Their attributes are set at the end, as adding files changes their times. */
   readonly #folders = new Map<string, Header>();
+  readonly #folderIds = new Set<string>();
   readonly #files = new Set<string>();
   #bytes = 0;
 
   constructor(root: string, o: UnpackOptions) {
-    this.#root = root;
+    this.#root = resolve(root);
     this.#o = o;
   }
 
@@ -63,7 +69,11 @@ class Unpacker {
     if (type === "directory") {
       this.#makeFolder(path, relativePath === "");
       this.#folders.set(path, header);
+      this.#folderIds.add(idOf(path)!);
     } else {
+      // Where the case of letters does not count, a link `a` would replace the folder `A`, and later entries would follow it.
+      if (this.#folderIds.has(idOf(path) ?? ""))
+        throw invalid(`the archive is damaged: ${header.name} would replace a folder of the same archive`);
       rmSync(path, { force: true, recursive: relativePath !== "" });
       if (["symlink", "link"].includes(type)) this.#makeLink(path, header);
       else if (["file", "contiguous-file"].includes(type))
@@ -130,6 +140,8 @@ class Unpacker {
   #relativePath(name: string): string {
     const parts = name.split("/").filter((part) => part !== "");
     if (parts.includes("..")) throw invalid(`the archive is damaged: ${name} points outside of it`);
+    if (process.platform === "win32" && /[\\:]/.test(name))
+      throw invalid(`Windows cannot store a file named ${name}`);
     return parts
       .slice(1)
       .filter((part) => part !== ".")

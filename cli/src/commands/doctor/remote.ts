@@ -1,0 +1,29 @@
+import { text } from "node:stream/consumers";
+import { SshProcess } from "../../ssh/process.ts";
+import { NODE_SOCKET, type SshTarget } from "../../ssh/target.ts";
+import type { Finding } from "./finding.ts";
+
+const GREETING = "creel doctor 1";
+const TIMEOUT_MS = 60_000;
+
+/** What stands in place of the findings about a machine that cannot be examined. */
+export function unexamined(status: Finding["status"], found: string, means: string): Finding {
+  return { area: "nodes", name: "machine", status, found: `not examined: ${found}`, means };
+}
+
+/** Runs the checks on a machine whose creeld does not answer. Undefined if that fails, too. */
+export async function examineBySsh(target: SshTarget): Promise<Finding[] | undefined> {
+  const socket = `unix://${target.socketPath ?? NODE_SOCKET}`;
+  const ssh = new SshProcess(target, `echo ${GREETING}; creel -H ${socket} doctor --json`);
+  const timer = setTimeout(() => ssh.close(), TIMEOUT_MS);
+  try {
+    await ssh.greeted(`${GREETING}\n`);
+    const { findings } = JSON.parse(await text(ssh.output)) as { findings: Finding[] };
+    return findings.filter(({ area }) => area !== "versions" && area !== "daemon");
+  } catch {
+    return undefined;
+  } finally {
+    clearTimeout(timer);
+    ssh.close();
+  }
+}

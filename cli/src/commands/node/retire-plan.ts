@@ -1,0 +1,117 @@
+import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
+import type { Node } from "@creel/shared/api/nodes";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
+import { plural } from "../../output/format.ts";
+import type { Host } from "../../rest/address.ts";
+import { Client } from "../../rest/client.ts";
+import { findNode } from "./find.ts";
+import { volumesOn } from "./move-volumes.ts";
+
+/** What `creel node retire` is going to do. */
+export interface Retirement {
+  node: Node;
+  name: string;
+  /** The worker that takes its place as a manager. */
+  successor: Node | undefined;
+  /** The manager to go on with, if this command talks to the node itself. */
+  otherManager: Client | undefined;
+  lines: string[];
+}
+
+/** Finds out what it takes to retire a node. Throws if that would stop a service or lose its data. */
+export async function planRetirement(context: Context, given: string): Promise<Retirement> {
+  const nodes = await context.client.call("GET /nodes");
+  // A node is also known by the name with which it was added.
+  const node = await findNode(context, given).catch((error: Error) => {
+    const [found, second] = nodes.filter((each) => sshTargetOf(each)?.host === given.replace(/.*@/, ""));
+    if (!found || second) throw error;
+    return found;
+  });
+  const name = node.Description.Hostname;
+  const others = nodes.filter((each) => each.ID !== node.ID && !troubleOf(each));
+  if (others.length === 0)
+    throw invalid(`${name} cannot be retired, as no other node is ready: add one with creel node add`);
+  const { moving, staying } = await volumesOn(context, node.ID);
+  if (moving.length > 0 && node.Status.State !== "ready")
+    throw invalid(
+      `${name} is ${node.Status.State}, and has the data of ${namesOf(moving)}: start it, or restore the data elsewhere with creel backup restore`,
+    );
+  const taskLines = await planTasks(context, node, moving);
+  const managers = others.filter(({ Spec }) => Spec.Role === "manager");
+  // One takes its place if an even number would be left, which tolerates no more losses than the odd number below it.
+  const workers = others.filter(({ Spec }) => Spec.Role === "worker");
+  const successor =
+    node.Spec.Role === "manager" && managers.length % 2 === 0
+      ? (workers.find(sshTargetOf) ?? workers[0])
+      : undefined;
+  const lines = [
+    ...moving.map(
+      ({ Name, Services }) =>
+        `move the volume ${Name}${Services.length > 0 ? `, which stops ${Services.join(", ")} briefly` : ""}`,
+    ),
+    ...taskLines,
+    ...(successor ? [`make ${successor.Description.Hostname} a manager`] : []),
+    ...(node.Spec.Role === "manager" ? [`make ${name} a worker`] : []),
+    `remove ${name} from the cluster`,
+  ].map((line) => `  - ${line}`);
+  const notes = [
+    ...(staying.length > 0
+      ? [`These volumes belong to the machine, and stay there: ${namesOf(staying)}.`]
+      : []),
+    ...(node.Spec.Role === "manager" && !successor && managers.length === 2
+      ? ["Two managers are left, and the cluster needs both: add a third with creel node add --role manager."]
+      : []),
+  ];
+  const otherManager = await findOtherManager(context.client, node, [
+    ...managers,
+    ...(successor ? [successor] : []),
+  ]);
+  return { node, name, successor, otherManager, lines: [`To retire ${name}:`, ...lines, ...notes] };
+}
+
+const namesOf = (volumes: ClusterVolume[]): string => volumes.map(({ Name }) => Name).join(", ");
+
+async function planTasks({ client }: Context, node: Node, moving: ClusterVolume[]): Promise<string[]> {
+  const drain = {
+    Method: "POST" as const,
+    Path: `/nodes/${node.ID}/update`,
+    Query: { version: String(node.Version.Index) },
+    Body: { ...node.Spec, Availability: "drain" },
+  };
+  const plan = await client.call("POST /creel/plan", { body: { Requests: [drain] } });
+  // These wait for their data in the plan, and follow it in fact.
+  const following = moving.flatMap(({ Services }) => Services);
+  return plan.Services.filter(({ Name }) => !following.includes(Name)).flatMap(({ Name, Counts, Tasks }) => {
+    const reason = Tasks.find(({ Action }) => Action === "wait")?.Reason;
+    if (!plan.Fits && Counts.wait)
+      throw invalid(
+        `${node.Description.Hostname} cannot be retired, as ${Name} could not run elsewhere (${reason}): change or remove that service, or add a node`,
+      );
+    const targets = new Set(
+      Tasks.flatMap(({ Action, Node }) => (Action === "move" && Node ? [Node.Hostname] : [])),
+    );
+    return [
+      ...(Counts.move
+        ? [`move ${plural(Counts.move, "task")} of ${Name} to ${[...targets].join(", ")}`]
+        : []),
+      ...(Counts.stop ? [`stop ${plural(Counts.stop, "task")} of ${Name}`] : []),
+    ];
+  });
+}
+
+async function findOtherManager(client: Client, node: Node, managers: Node[]): Promise<Client | undefined> {
+  if ((await client.call("GET /info")).Swarm.NodeID !== node.ID) return undefined;
+  const { others = [], context: _, ...first } = client.host;
+  const byLabel = managers.flatMap((each) => sshTargetOf(each) ?? []).map((ssh): Host => ({ ssh }));
+  for (const host of [...(others.length > 0 ? [...others, first] : []), ...byLabel]) {
+    const other = new Client(host);
+    const info = await other.call("GET /info").catch(() => undefined);
+    if (managers.some(({ ID }) => ID === info?.Swarm.NodeID)) return other;
+  }
+  const name = node.Description.Hostname;
+  throw invalid(
+    `this command talks to ${name} itself, and reaches no other manager: name one with -H, after creel node promote if there is none`,
+  );
+}

@@ -1,0 +1,133 @@
+import type { Node } from "@creel/shared/api/nodes";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { promote } from "../../machines/newcomer.ts";
+import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
+import { waitUntilWell } from "../../machines/progress.ts";
+import { lostTasks, servicesOf } from "../../machines/services.ts";
+import { parseDuration } from "../../options/values.ts";
+import { Client } from "../../rest/client.ts";
+import { targetUrl } from "../../ssh/target.ts";
+import { confirm } from "../prune.ts";
+import { moveVolumesOff, volumesOn } from "./move-volumes.ts";
+import { planRetirement, type Retirement } from "./retire-plan.ts";
+
+interface RetireOptions {
+  yes?: boolean;
+  dryRun?: boolean;
+  /** In nanoseconds. */
+  timeout?: number;
+}
+
+/** States in which a task has, or is about to have, a container. */
+const LIVE = ["assigned", "accepted", "preparing", "ready", "starting", "running"];
+
+/** `creel node retire` */
+export function retire(command: Command, bind: Bind): void {
+  command
+    .argument("<node>")
+    .option("-y, --yes", "do not ask for confirmation")
+    .option("--dry-run", "only show the plan")
+    .option(
+      "--timeout <duration>",
+      "how long the tasks may take to run elsewhere (default: 5m)",
+      parseDuration,
+    )
+    .action(
+      bind(async (context: Context, name: string, o: RetireOptions) => {
+        const plan = await planRetirement(context, name);
+        for (const line of plan.lines) context.print(line);
+        if (o.dryRun) return;
+        if (!o.yes && !(await confirm(`This takes ${plan.name} out of the cluster.`, "--yes")))
+          throw new Exit(1);
+        await carryOut(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+      }),
+    );
+  examples(command, "creel node retire node2", "creel node retire --dry-run node2");
+}
+
+/** Each step can be repeated, and the node leaves only when nothing of the cluster's depends on it. */
+async function carryOut(context: Context, plan: Retirement, timeoutMs: number): Promise<void> {
+  const { node, name, successor } = plan;
+  const { client, print, warn } = context;
+  const id = node.ID;
+  if (node.Spec.Availability === "active") await changeNode(client, id, { Availability: "pause" });
+  await moveVolumesOff(context, id);
+  print(`Moving the tasks off ${name}`);
+  await drain(client, node, timeoutMs);
+  // A deployment may have put data there meanwhile.
+  if ((await volumesOn(context, id)).moving.length > 0) await moveVolumesOff(context, id);
+  if (successor) {
+    print(`Making ${successor.Description.Hostname} a manager`);
+    await promote(client, successor.ID, successor.Description.Hostname);
+  }
+  const cluster = plan.otherManager ?? client;
+  const own = sshTargetOf(node);
+  const added = successor && sshTargetOf(successor);
+  changeContextHosts(context.globalOptions, (hosts) => [
+    ...hosts.filter((host) => !own || host !== targetUrl(own)),
+    ...(added ? [targetUrl(added)] : []),
+  ]);
+  if (node.Spec.Role === "manager" || node.ManagerStatus) {
+    print(`Making ${name} a worker`);
+    await changeNode(cluster, id, { Role: "worker" });
+    await waitUntilWell(
+      STEP_MS,
+      async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),
+      (problem) =>
+        `${name} is still a manager${problem && ` (${problem})`}: see creel why node ${name}, and run the command again`,
+    );
+  }
+  const machine = plan.otherManager
+    ? client
+    : own && node.Status.State === "ready" && new Client({ ssh: own });
+  const stays = machine ? await leave(machine, id) : "it cannot be reached from here";
+  await waitUntilWell(
+    STEP_MS,
+    async () => {
+      const nodes = await cluster.call("GET /nodes");
+      if (nodes.some(({ ID }) => ID === id))
+        await cluster.call("DELETE /nodes/:id", { params: { id }, query: { force: true } });
+      return undefined;
+    },
+    (problem) => `${name} cannot be removed: ${problem}`,
+  );
+  if (stays)
+    warn(`Warning: before ${name} can join a cluster again, run creel swarm leave --force there (${stays})`);
+  print(`${name} is retired. Creel stays installed there.`);
+}
+
+async function drain(
+  client: Client,
+  { ID: id, Description, Status }: Node,
+  timeoutMs: number,
+): Promise<void> {
+  const before = await servicesOf(client);
+  await changeNode(client, id, { Availability: "drain" });
+  const query = { filters: JSON.stringify({ node: [id] }) };
+  const unfinished = async (): Promise<string | undefined> => {
+    const tasks = Status.State === "ready" ? await client.call("GET /tasks", { query }) : [];
+    if (tasks.some((task) => LIVE.includes(task.Status.State)))
+      return `tasks still run there: see creel node ps ${Description.Hostname}`;
+    return lostTasks(before, await servicesOf(client));
+  };
+  await waitUntilWell(
+    timeoutMs,
+    unfinished,
+    (problem) => `${Description.Hostname} is drained, and stays in the cluster, because ${problem}`,
+  );
+}
+
+/** Has the machine forget the cluster. Returns why it could not. */
+async function leave(machine: Client, id: string): Promise<string | undefined> {
+  try {
+    // The address may lead to another machine by now.
+    if ((await machine.call("GET /info")).Swarm.NodeID !== id) return "its address leads to another node";
+    await machine.call("POST /swarm/leave", { query: { force: true } });
+    return undefined;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
