@@ -178,7 +178,7 @@ async function chooseAddresses(all: Newcomer[]): Promise<void> {
       const names = cutOff(one, best).map(({ machine }) => machine.name);
       if (names.length === 0) return [];
       return [
-        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${CLUSTER_PORT}/tcp and 4789-4790/udp between the machines`,
+        `${one.machine.name} cannot be reached from ${names.join(", ")} at ${tried.join(" or ")}: open ${CLUSTER_PORT}/tcp, 2387/tcp and 4789-4790/udp between the machines`,
       ];
     }),
   );

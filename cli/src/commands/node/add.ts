@@ -88,7 +88,7 @@ async function chooseAddress(newcomer: Newcomer, managers: string[]): Promise<vo
   const closed = managers.filter((address) => reached.get(address) !== "open");
   if (closed.length > 0)
     throw invalid(
-      `${machine.name} does not reach the managers at ${closed.join(", ")}: open this TCP port and 4789-4790/udp between all nodes`,
+      `${machine.name} does not reach the managers at ${closed.join(", ")}: open this TCP port, 2387/tcp and 4789-4790/udp between all nodes`,
     );
   newcomer.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
 }

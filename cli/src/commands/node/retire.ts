@@ -53,7 +53,7 @@ async function carryOut(context: Context, plan: Retirement, timeoutMs: number): 
   const { node, name, successor } = plan;
   const { client, print, warn } = context;
   const id = node.ID;
-  if (node.Spec.Availability === "active") await changeNode(client, id, { Availability: "pause" });
+  // The node takes tasks until then: after a move that fails, the service starts there again.
   await moveVolumesOff(context, id);
   print(`Moving the tasks off ${name}`);
   await drain(client, node, timeoutMs);
