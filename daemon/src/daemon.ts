@@ -123,6 +123,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       engine,
       manager: () => cluster.manager,
       inSwarm: () => cluster.localState() !== "inactive",
+      routes: () => proxy.metrics(),
       hostname,
       dataRoot: config.dataRoot,
       version: facts.version,

@@ -14,6 +14,7 @@ describe("a node's metrics", () => {
       engine: client,
       manager: () => undefined,
       inSwarm: () => true,
+      routes: async () => [],
       hostname: () => "node1",
       dataRoot: "/",
       version: "1.2.3",

@@ -15,12 +15,14 @@ describe("a node's history of usage", () => {
     assert.deepEqual(cpu(history, ["a", "b"], 5, 5, 66), [1, 5, 15, 15, Number.NaN]);
   });
 
-  it("forgets old values and the series that were not written for the longest", () => {
+  it("forgets old values, and of too many series only those that have ended", () => {
     const history = new UsageHistory();
     history.add("a", START, START + 60_000, { CPU: 1 });
     assert.ok(cpu(history, ["a"], 60, 360, 7 * 3600)!.every(Number.isNaN));
     assert.equal(cpu(history, ["a"], 60, 1e9, 60)!.length, 360);
     for (let i = 0; i < 200; i++) history.add(`s${i}`, START, START + 60_000, { CPU: 1 });
-    assert.deepEqual([cpu(history, ["a"], 60, 1, 60), cpu(history, ["s0"], 60, 1, 60)], [undefined, [1]]);
+    assert.deepEqual([cpu(history, ["a"], 60, 1, 60), cpu(history, ["s199"], 60, 1, 60)], [[1], undefined]);
+    history.add("late", START + 3_540_000, START + 3_600_000, { CPU: 1 });
+    assert.deepEqual([cpu(history, ["a"], 60, 1, 60), cpu(history, ["late"], 60, 1, 3600)], [undefined, [1]]);
   });
 });

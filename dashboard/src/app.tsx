@@ -10,6 +10,7 @@ import { EventsView } from "./views/events.tsx";
 import { JobsView } from "./views/jobs.tsx";
 import { NodesView, NodeView } from "./views/nodes.tsx";
 import { OverviewView } from "./views/overview.tsx";
+import { RoutesView } from "./views/routes.tsx";
 import { ServicesView, ServiceView } from "./views/services.tsx";
 import { StacksView, StackView, stacks } from "./views/stacks.tsx";
 import { TasksView, TaskView } from "./views/tasks.tsx";
@@ -55,6 +56,7 @@ const SECTIONS: Section[] = [
     count: () => cluster.nodes.size,
     view: ([id]) => (id ? <NodeView id={id} /> : <NodesView />),
   },
+  { name: "routes", title: "Routes", key: "r", view: () => <RoutesView /> },
   { name: "jobs", title: "Jobs", key: "j", view: () => <JobsView /> },
   { name: "volumes", title: "Volumes", key: "v", view: () => <VolumesView /> },
   { name: "deployments", title: "Deployments", key: "d", view: () => <DeploymentsView /> },

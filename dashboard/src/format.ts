@@ -12,8 +12,9 @@ export const perSecond = (value: number) => `${Number(value.toPrecision(3)).toLo
 export const latency = (seconds: number) => scaled(seconds * 1000, 1000, ["ms", "s"]);
 export const count = (value: number) => value.toLocaleString("en");
 
-/** Cores as `top` shows them: 100 % is one. */
+/** 100 % is one core. */
 export function cpu(cores: number): string {
+  if (cores >= 2) return `${count(Number(cores.toPrecision(3)))} cores`;
   return `${count(Number((cores * 100).toFixed(cores < 0.01 ? 2 : cores < 1 ? 1 : 0)))} %`;
 }
 

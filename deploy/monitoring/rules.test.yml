@@ -89,6 +89,20 @@ tests:
           - exp_labels: { severity: warning, task: db.1 }
             exp_annotations: { summary: db.1 uses 98% of its memory limit }
 
+  - name: errors of a route count over all nodes
+    interval: 1m
+    input_series:
+      - { series: 'creel_route_requests_total{instance="a", route="shop/", status="2xx"}', values: 0+75x15 }
+      - { series: 'creel_route_requests_total{instance="b", route="shop/", status="5xx"}', values: 0+25x15 }
+      - { series: 'creel_route_requests_total{instance="a", route="blog/", status="2xx"}', values: 0+99x15 }
+      - { series: 'creel_route_requests_total{instance="b", route="blog/", status="5xx"}', values: 0+1x15 }
+    alert_rule_test:
+      - alertname: CreelRouteErrors
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: warning, route: shop/ }
+            exp_annotations: { summary: 25% of the requests to shop/ fail }
+
   - name: a nightly backup is no alert, one that has stopped is
     interval: 4m
     input_series:

@@ -73,6 +73,15 @@ groups:
         annotations:
           summary: "{{ $labels.task }} uses {{ $value | humanizePercentage }} of its memory limit"
 
+      - alert: CreelRouteErrors
+        expr: >-
+          sum by (route) (rate(creel_route_requests_total{status="5xx"}[5m]))
+          / sum by (route) (rate(creel_route_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.route }} fail"
+
       - alert: CreelBackupOld
         expr: time() - max by (volume, node) (creel_backup_last_success_timestamp_seconds) > 3600 * 12
         # 38 hours in all; a new volume has none until the next night

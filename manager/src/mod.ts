@@ -13,6 +13,7 @@ export { parseUnlockKey } from "./ca/unlock-key.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";
+export { listRoutes } from "./routes/list.ts";
 export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";

@@ -22,7 +22,9 @@ export function limitedProblem<T extends Problem>(problem: T, scope: Scope): T {
 function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
   if (scope.user.role !== "deployer") return true;
   if (Kind === "stack") return scope.user.stacks.includes(Name);
-  return Kind !== "service" || scope.owns(scope.view.service(ID)?.spec);
+  if (Kind === "service" || Kind === "route") return scope.owns(scope.view.service(ID)?.spec);
+  // the cause of a failed dump has the output of its service
+  return Kind !== "backups";
 }
 
 function limitedStatus(status: ClusterStatus, scope: Scope): ClusterStatus {

@@ -271,7 +271,7 @@ export class Member {
     );
     serveAudit(this.#server, this.#dependencies.auditLog);
     const { dataRoot } = this.#dependencies;
-    const meter = new UsageMeter({ engine: engine.containers, dataRoot, clock, logger });
+    const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });
     meter.serve(this.#server, this.#stopping.signal);
     serveProxy(this.#server, proxy);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock);

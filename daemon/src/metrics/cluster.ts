@@ -1,4 +1,11 @@
-import { backupStatus, describeVolumes, type Monitor, type StoreView, summariesOf } from "@creel/manager";
+import {
+  backupStatus,
+  describeVolumes,
+  listRoutes,
+  type Monitor,
+  type StoreView,
+  summariesOf,
+} from "@creel/manager";
 import type { ServiceSummary } from "@creel/shared/api/overview";
 import type { Sample, Scrape } from "./scrape.ts";
 
@@ -43,6 +50,15 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
     byState.map(({ Name, State }) => [{ node: Name }, Number(State === "ready")]),
   );
   addBackups(scrape, health.view);
+  const certificates = listRoutes(health.view).flatMap(({ Certificate }) => Certificate ?? []);
+  const times = (time: "NotBefore" | "NotAfter") =>
+    certificates.map((each): Sample => [{ host: each.Host, source: each.Source }, secondsOf(each[time])]);
+  scrape.gauge(
+    "creel_certificate_start_timestamp_seconds",
+    "From when a host's certificate is valid",
+    times("NotBefore"),
+  );
+  scrape.gauge("creel_certificate_expiry_timestamp_seconds", "Until when it is valid", times("NotAfter"));
   scrape.gauge(
     "creel_problem",
     "A problem that `creel status` shows",

@@ -2,10 +2,12 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { MetricsBackend } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import { CreelError, messageOf } from "@creel/shared";
+import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { EngineClient } from "@creel/worker";
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
 import { addClusterMetrics } from "./cluster.ts";
+import { addRouteMetrics } from "./routes.ts";
 import { Scrape } from "./scrape.ts";
 import { addUsageMetrics } from "./usage.ts";
 
@@ -19,6 +21,8 @@ export interface MetricsSources {
   /** This node's manager; undefined if the node is not a manager. */
   manager(): Manager | undefined;
   inSwarm(): boolean;
+  /** The counters of this node's proxy. */
+  routes(): Promise<RouteMetrics[]>;
   hostname(): string;
   dataRoot: string;
   version: string;
@@ -91,7 +95,8 @@ export class Metrics implements MetricsBackend {
     const manager = this.#sources.manager();
     if (manager) addClusterMetrics(scrape, manager.monitor);
     await addUsageMetrics(scrape, engine.containers, hostname(), dataRoot);
-    return await scrape.text();
+    addRouteMetrics(scrape, await this.#sources.routes());
+    return scrape.text();
   }
 
   /** Started by the first request: measuring the event loop's lag needs a timer, which costs an idle node CPU time. */

@@ -126,6 +126,12 @@ export class ProxySupervisor implements HttpProxy {
     return (await this.#processes.current?.status().catch(() => undefined))?.routes ?? [];
   }
 
+  /** The id of the service that has a route; undefined if there is no such route. */
+  serviceOf(routeId: string): string | undefined {
+    const entry = this.#entries.get(`route/${routeId}`);
+    return entry?.$case === "route" ? entry.value.serviceId : undefined;
+  }
+
   /** For `docker info`. */
   warnings(): string[] {
     const { error, current } = this.#processes;

@@ -3,8 +3,9 @@ import type { PlottedUsage } from "@creel/shared/api/usage";
 import type { HistoryReply, HistoryRequest } from "@creel/shared/gen/cluster/v1/usage.ts";
 import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 
-/** Each takes 24 KB. Beyond this number, the series that was written the longest ago is dropped. */
+/** Each takes 24 KB. Beyond this number, a new series only takes the place of one that has not been written for a while. */
 const MAX_SERIES = 200;
+const STALE_MS = 15 * 60_000;
 const WIDTH = PLOTTED.length;
 
 /** Mean values for steps of time, of which the last `count` are kept. */
@@ -50,21 +51,26 @@ class Ring {
 /** The usage of the last hours, in bounded memory. */
 export class UsageHistory {
   /** The series that was written last comes last. */
-  readonly #series = new Map<string, Ring[]>();
+  readonly #series = new Map<string, { rings: Ring[]; writtenAt: Millis }>();
 
   /** Records the mean values of a span of time. */
   add(series: string, from: Millis, to: Millis, values: Partial<PlottedUsage>): void {
-    const rings = this.#series.get(series) ?? RESOLUTIONS.map(({ step, count }) => new Ring(step, count));
+    if (!this.#series.has(series) && this.#series.size >= MAX_SERIES) {
+      const [oldest, { writtenAt }] = this.#series.entries().next().value!;
+      if (to - writtenAt < STALE_MS) return;
+      this.#series.delete(oldest);
+    }
+    const rings =
+      this.#series.get(series)?.rings ?? RESOLUTIONS.map(({ step, count }) => new Ring(step, count));
     this.#series.delete(series);
-    this.#series.set(series, rings);
-    if (this.#series.size > MAX_SERIES) this.#series.delete(this.#series.keys().next().value!);
+    this.#series.set(series, { rings, writtenAt: to });
     for (const ring of rings) ring.add(from, to, values);
   }
 
   /** The sum of some series, up to the last complete step before `now`. */
   read({ series, step, count }: HistoryRequest, now: Millis): HistoryReply {
     const resolution = RESOLUTIONS.findIndex((each) => each.step === step);
-    const rings = series.flatMap((name) => this.#series.get(name)?.[resolution] ?? []);
+    const rings = series.flatMap((name) => this.#series.get(name)?.rings[resolution] ?? []);
     if (rings.length === 0) return { columns: {} };
     const length = Math.min(count, RESOLUTIONS[resolution]!.count);
     const first = Math.floor(now / 1000 / step) - length;

@@ -1,19 +1,16 @@
 import { type Clock, type Logger, type Millis, messageOf, Semaphore, sleep, toGrpc } from "@creel/shared";
-import type { PlottedUsage } from "@creel/shared/api/usage";
+import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
-  type ContainerSample,
   type CurrentUsage,
   type HistoryReply,
   type HistoryRequest,
   type NodeUsageServer,
   NodeUsageService,
-  type Traffic,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
-import { TASK_LABEL } from "@creel/shared/task-template";
 import type { NodeServer } from "@creel/shared/tls";
-import { ALL_TASKS, MACHINE, PLOTTED } from "@creel/shared/usage-series";
 import type { handleUnaryCall } from "@grpc/grpc-js";
+import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import {
   type ContainerCounters,
   type CountingEngine,
@@ -22,18 +19,18 @@ import {
   readMachine,
 } from "./counters.ts";
 import { UsageHistory } from "./history.ts";
+import { MIN_SPAN_MS, perSecond, requestRates, sampleOf, seriesOf } from "./rates.ts";
 
 /** While nobody asks, a node measures this often; with many tasks less often, so that the share of its processor stays. */
 const IDLE_MS = 60_000;
 const IDLE_MS_PER_TASK = 2_000;
-/** A rate over less time says little. */
-const MIN_SPAN_MS = 1_000;
-/** A rate over more time is not the present one. */
+/** A rate over a longer time is not the present one. */
 const MAX_SPAN_MS = 15_000;
 const MAX_WAITING = 64;
 
 export interface MeterOptions {
   engine: CountingEngine;
+  proxy: Pick<ProxySupervisor, "metrics" | "serviceOf">;
   dataRoot: string;
   clock: Clock;
   logger: Logger;
@@ -45,6 +42,7 @@ interface Reading {
   all: boolean;
   containers: Map<string, ContainerCounters>;
   machine: MachineCounters;
+  routes: Map<string, RouteMetrics>;
   /** The rates since the reading before; undefined if that was too long ago. */
   usage: CurrentUsage | undefined;
 }
@@ -129,9 +127,9 @@ export class UsageMeter {
   }
 
   async #measure(wantsAll: boolean, isPresent: boolean): Promise<Reading> {
-    const { engine, dataRoot, clock } = this.#options;
+    const { engine, proxy, dataRoot, clock } = this.#options;
     const all = wantsAll || clock.now() < this.#allUntil;
-    const containers = await readCounters(engine, all);
+    const [containers, routes] = await Promise.all([readCounters(engine, all), proxy.metrics()]);
     const [at, machine, before] = [clock.now(), readMachine(dataRoot), this.#last];
     let usage: CurrentUsage | undefined;
     if (before) {
@@ -142,60 +140,25 @@ export class UsageMeter {
         diskUsed: machine.diskUsed,
         diskSize: machine.diskSize,
       };
-      for (const [series, values] of seriesOf(usage)) this.#history.add(series, before.at, at, values);
+      const requests = routes.map((now) => ({
+        serviceId: proxy.serviceOf(now.Route) ?? "",
+        ...requestRates(now, before.routes.get(now.Route), at - before.at),
+      }));
+      for (const [series, values] of seriesOf(usage, requests))
+        this.#history.add(series, before.at, at, values);
     }
     const byId = new Map(containers.map((each) => [each.id, each]));
-    this.#last = { at, all, containers: byId, machine, usage: isPresent ? usage : undefined };
+    // after a proxy that did not answer, its whole count would look like a burst
+    const byRoute =
+      before && routes.length === 0 ? before.routes : new Map(routes.map((each) => [each.Route, each]));
+    this.#last = {
+      at,
+      all,
+      containers: byId,
+      machine,
+      routes: byRoute,
+      usage: isPresent ? usage : undefined,
+    };
     return this.#last;
   }
-}
-
-function perSecond(amount: number, ms: number): number {
-  return amount > 0 && ms > 0 ? (amount * 1000) / ms : 0;
-}
-
-/** A container's rates since the reading before, or else since its start. */
-function sampleOf(now: ContainerCounters, earlier: ContainerCounters | undefined): ContainerSample {
-  const before = earlier?.startedAt === now.startedAt ? earlier : undefined;
-  const ms = before ? now.readAt - before.readAt : Math.max(now.readAt - now.startedAt, MIN_SPAN_MS);
-  const rate = (name: keyof Traffic) => perSecond(now.traffic[name] - (before?.traffic[name] ?? 0), ms);
-  return {
-    id: now.id,
-    name: now.name,
-    taskId: now.labels[TASK_LABEL] ?? "",
-    serviceId: now.labels["com.docker.swarm.service.id"] ?? "",
-    cpu: perSecond(now.cpuSeconds - (before?.cpuSeconds ?? 0), ms),
-    memory: now.memory,
-    memoryLimit: now.memoryLimit,
-    pids: now.pids,
-    total: now.traffic,
-    rate: {
-      networkIn: rate("networkIn"),
-      networkOut: rate("networkOut"),
-      diskRead: rate("diskRead"),
-      diskWrite: rate("diskWrite"),
-    },
-  };
-}
-
-/** The values of each service, of all tasks together, and of the machine. */
-function seriesOf({ containers, cpu, memory }: CurrentUsage): Map<string, Partial<PlottedUsage>> {
-  const series = new Map<string, Partial<PlottedUsage>>();
-  const total: Partial<PlottedUsage> = {};
-  const add = (serviceId: string, values: Partial<PlottedUsage>) => {
-    for (const sum of [series.getOrInsert(serviceId, {}), total])
-      for (const name of PLOTTED) sum[name] = (sum[name] ?? 0) + (values[name] ?? 0);
-  };
-  for (const { serviceId, cpu, memory, rate } of containers) {
-    if (serviceId === "" || !rate) continue;
-    add(serviceId, {
-      CPU: cpu,
-      Memory: memory,
-      NetworkIn: rate.networkIn,
-      NetworkOut: rate.networkOut,
-      DiskRead: rate.diskRead,
-      DiskWrite: rate.diskWrite,
-    });
-  }
-  return series.set(ALL_TASKS, total).set(MACHINE, { ...total, CPU: cpu, Memory: memory });
 }

@@ -68,7 +68,7 @@ export function Note({ children }: Children) {
 }
 
 const TONES: Record<string, string[]> = {
-  good: ["running", "ready", "completed", "complete", "succeeded", "present", "serving", "valid"],
+  good: ["running", "ready", "completed", "complete", "succeeded", "present", "serving"],
   bad: [
     "down",
     "failed",
@@ -80,7 +80,7 @@ const TONES: Record<string, string[]> = {
     "node removed",
     "expired",
   ],
-  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "replaced", "not renewed"],
+  warn: ["degraded", "unknown", "drain", "pause", "orphaned", "missed", "skipped", "replaced"],
   idle: ["stopped", "shutdown", "stopping", "never run", "scheduled"],
 };
 const RANKS = ["bad", "warn", "busy", "good", "idle"];

@@ -104,7 +104,7 @@ function options(
       },
       {
         ...axis,
-        size: 56,
+        size: 62,
         gap: 4,
         grid: { stroke: GRID, width: 1 },
         splits: (_, __, ___, most) => [0, most / 2, most],
@@ -113,9 +113,9 @@ function options(
     ],
     series: [
       {},
-      ...lines.map(({ colour }) => ({
+      ...lines.map(({ colour }, i) => ({
         stroke: colour,
-        fill: `${colour}1f`,
+        fill: i === 0 ? `${colour}1f` : undefined,
         width: 1.5,
         points: { show: false },
       })),

@@ -4,11 +4,13 @@ import { request } from "node:http";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import type { Dashboard } from "../../../tools/src/dashboard.ts";
+import { root } from "../../../tools/src/root.ts";
 import { creel } from "../../src/cli.ts";
 import { useDashboard } from "../../src/dashboard.ts";
 import { pidOf, runningTasks } from "../../src/faults.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
+import { SshHosts } from "../../src/ssh-hosts.ts";
 import { addUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 
@@ -222,6 +224,21 @@ describe("creel dashboard", function () {
   });
 
   if (process.env.CREEL_TEST_LONG === undefined) return;
+
+  it("works over SSH, also after that has lost its connection", async () => {
+    const hosts = new SshHosts(fixture.lab);
+    const socket = `mkdir /run/creel; ln -s ${fixture.lab.socket("node1")} /run/creel/creel.sock`;
+    hosts.sh("node1", `${socket}; ln -s ${root}/bin/creel /usr/bin/creel`);
+    const remote = await open(await start(["-H", "ssh://root@node1"], hosts.env));
+    await shows("stuck: 0 of 1 task runs", remote);
+    assert.equal(hosts.calls().length, 1);
+    hosts.dropSessions("node1");
+    await create("later", "whoami");
+    await shows("later was created", remote);
+    assert.notEqual(hosts.calls().length, 0);
+    await cli().ok("service", "rm", "later");
+    await remote.close();
+  });
 
   it("notices a manager that hangs, and comes back by itself", async () => {
     const { lab } = fixture;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { creel } from "../../src/cli.ts";
@@ -6,6 +7,7 @@ import { useDashboard } from "../../src/dashboard.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { assertValidMetrics } from "../../src/prometheus.ts";
+import { ask } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
 
@@ -71,6 +73,63 @@ describe("alerts, metrics and the dashboard", function () {
     await cli().ok("service", "update", "-d", "--args", "true", "report");
     await cli().ok("job", "run", "report");
     await isOver("job-failed");
+  });
+
+  it("know routes and their certificates", async () => {
+    const { address } = fixture.lab.node("node1");
+    const labels = ["-l", "creel.http.hosts=shop.internal", "-l", "creel.http.port=8080"];
+    await cli().ok("service", "create", "-q", "--name", "site", ...labels, "whoami");
+    const ca = await until("the sites' CA", () => cli().ok("route", "ca"));
+    const request = () => ask(address, "https://shop.internal/", { ca });
+    await until("the site answers", async () => (await request()).status === 200);
+    const counted = /^creel_route_requests_total\{route="shop\.internal\/",status="2xx"\} [1-9]/m;
+    const text = await until("the request is counted", async () =>
+      [await metrics()].find((each) => counted.test(each)),
+    );
+    assert.match(
+      text,
+      /^creel_route_request_duration_seconds_bucket\{route="shop\.internal\/",le="\+Inf"\} [1-9]/m,
+    );
+    assert.match(
+      text,
+      /^creel_certificate_expiry_timestamp_seconds\{host="shop\.internal",source="cluster"\} \d{10}/m,
+    );
+    assertValidMetrics(text);
+    await until("the service's history has requests", async () => {
+      await request();
+      const { Values } = await fixture.lab
+        .rest("node1")
+        .get<{ Values: { Requests: number[] } }>("/creel/stats/history?service=site");
+      return Values.Requests.some((rate) => rate > 0);
+    });
+    await view("routes");
+    await shows("serving");
+    await shows("Mean latency");
+    await assertAccessible();
+
+    // made 89 days ago for 90 days
+    const pem = join(fixture.lab.dir, "own.pem");
+    const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-"];
+    const name = ["-subj", "/CN=shop.internal", "-addext", "subjectAltName=DNS:shop.internal"];
+    writeFileSync(
+      pem,
+      execFileSync("faketime", ["-f", "-89d", "openssl", "req", "-x509", "-days", "90", ...key, ...name], {
+        stdio: "pipe",
+      }),
+    );
+    await cli().ok("secret", "create", "own", pem);
+    await cli().ok(
+      "service",
+      "update",
+      "-d",
+      "--secret-add",
+      "own",
+      "--label-add",
+      "creel.http.certificate=own",
+      "site",
+    );
+    assert.match((await alert(/the certificate of shop.internal expires on/)).Text, /it is from a secret/);
+    await shows(/The certificate of shop.internal expires on/);
   });
 
   it("know backups", async () => {

@@ -65,7 +65,11 @@ export class ActivityLog {
       const isRunning = task.state === TaskState.TASK_STATE_RUNNING;
       const what = isRunning ? `runs on ${nodeName(view, task.nodeId)}` : endText(view, task);
       const subject: Subject = { Kind: "service", ID: task.serviceId, Name: task.group.serviceName };
-      add(subject, `${taskName(view, task)} ${what}${more}`, hasFailed(task));
+      const text =
+        isRunning && more
+          ? `${group.length} tasks of ${subject.Name} have started`
+          : `${taskName(view, task)} ${what}${more}`;
+      add(subject, text, hasFailed(task));
     }
     if (this.#entries.length > 2 * MAX_ACTIVITY) this.#entries = this.#entries.slice(-MAX_ACTIVITY);
   }

@@ -5,6 +5,7 @@ import { nodeName } from "../why/format.ts";
 import { deploymentFindings } from "./deployments.ts";
 import { type Finding, toProblem } from "./finding.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
+import { routeFindings } from "./routes.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
 import { backupFindings, servicesOnHold } from "./volumes.ts";
 
@@ -33,6 +34,7 @@ export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health 
     ...nodeFindings(view, now),
     ...deploymentFindings(view, ofServices),
     ...ofServices,
+    ...routeFindings(view, now),
     ...backupFindings(view),
   ];
   // a node that was drained before it went down is no problem itself

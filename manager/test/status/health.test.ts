@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { Availability, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { ACME_CERTIFICATES, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
 import { summariesOf } from "../../src/status/summaries.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -107,6 +110,34 @@ describe("the cluster's health", () => {
     cluster.run(10_000);
     assert.deepEqual(cluster.problems(), ["warning job-failed: job job has failed"]);
     assert.match(cluster.status().Problems[0]!.Causes[0]!, /exit 1/);
+  });
+
+  it("finds a certificate that does not renew, once for all routes of its host", () => {
+    const labels = {
+      "creel.http.hosts": "shop.example",
+      "creel.http.paths": "/,/api",
+      "creel.http.port": "80",
+    };
+    cluster.service("web", aServiceSpec("web", 1, { labels }));
+    const day = 86_400_000;
+    const signed = { notBefore: cluster.now - 65 * day, notAfter: cluster.now + 25 * day };
+    const failure = { message: "shop.example does not lead to the cluster", since: cluster.now };
+    const store = (more: object) =>
+      cluster.apply(
+        write([ACME_CERTIFICATES.put(AcmeCertificate.fromPartial({ id: "shop.example", signed, ...more }))]),
+      );
+    cluster.apply(
+      write([HTTP_SETTINGS.put(HttpSettings.fromPartial({ id: ONLY, acmeEmail: "a@shop.example" }))]),
+    );
+    store({});
+    cluster.run(10_000);
+    assert.deepEqual(cluster.problems(), []);
+    store({ failure });
+    const summary = "certificate-failed: the certificate of shop.example does not renew, and";
+    assert.deepEqual(cluster.problems(), [`warning ${summary} expires on 2023-12-09`]);
+    assert.deepEqual(cluster.status().Problems[0]!.Causes, [failure.message]);
+    cluster.now += 26 * day;
+    assert.deepEqual(cluster.problems(), [`critical ${summary} expired on 2023-12-09`]);
   });
 
   it("traces services back to a lost manager, and warns of the quorum", () => {

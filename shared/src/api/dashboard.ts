@@ -6,6 +6,7 @@ export const READ_ROUTES = [
   "GET /creel/why",
   "GET /creel/stats/history",
   "GET /creel/deployments",
+  "GET /creel/routes",
   "GET /creel/jobs",
   "GET /creel/volumes",
   "GET /creel/backups",

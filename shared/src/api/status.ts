@@ -11,6 +11,7 @@ export type ProblemKind =
   | "deployment-failed"
   | "job-failed"
   | "backup-failed"
+  | "route-failed"
   | "certificate-failed";
 
 /** `pending`: work in progress, such as a first start; it becomes a problem if it takes too long. */
@@ -19,6 +20,7 @@ export type Severity = "critical" | "warning" | "pending";
 /** The object that a problem or an event is about. */
 export interface Subject {
   Kind: "cluster" | "node" | "service" | "stack" | "route" | "backups";
+  /** For a route, that of its service. */
   ID: string;
   Name: string;
 }
