@@ -1,6 +1,6 @@
 import { append, CreelError, messageOf } from "@creel/shared";
 import type { DeployBody, StackService as ServiceBody } from "@creel/shared/api/stacks";
-import type { NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NetworkSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type {
   StackContent,
   StackFile,
@@ -8,7 +8,8 @@ import type {
   StackValue,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
-import { stackValue } from "@creel/shared/kinds/deployment";
+import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { readRegistryAuth } from "./http/registry-auth.ts";
@@ -73,7 +74,9 @@ async function readService(
   container.registryAuth = auth;
   if (body.ImageID) {
     const { digest } = await context.engine.images.getManifest({ ref: body.ImageID });
-    container.image = `${withoutDigest(container.image)}@${digest}`;
+    container.image =
+      (await earlierBuild(context, view, spec, body.BuildInputs)) ??
+      `${withoutDigest(container.image)}@${digest}`;
   }
   const existing = view.services().find((each) => each.spec?.name === spec.name)?.spec;
   const lookup = lookups.of(container.image);
@@ -89,6 +92,28 @@ async function readService(
       restart: Restart ?? false,
     })),
     origin: body.Origin ?? "",
+    buildInputs: body.BuildInputs ?? "",
     mayKeepRunning: body.MayKeepRunning ?? false,
   };
+}
+
+/** The image that an earlier deployment has built from the same inputs, if a node still has it. */
+async function earlierBuild(
+  { cluster }: ApiContext,
+  view: ClusterView,
+  spec: ServiceSpec,
+  inputs: string | null | undefined,
+): Promise<string | undefined> {
+  const imageOf = (each: ServiceSpec) => each.task!.container!.image;
+  const earlier = deploymentsOf(view, spec.labels[STACK_LABEL])
+    .flatMap(({ content }) => contentOf(view, content).services)
+    .findLast(
+      (each) =>
+        inputs &&
+        each.buildInputs === inputs &&
+        each.spec!.name === spec.name &&
+        withoutDigest(imageOf(each.spec!)) === imageOf(spec),
+    );
+  const image = earlier && imageOf(earlier.spec!);
+  return image && (await cluster.findImages(image)).found.length > 0 ? image : undefined;
 }

@@ -17,6 +17,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   density: async () => (await import("./density/bench.ts")).density,
   pull: async () => (await import("./pull/bench.ts")).pull,
   build: async () => (await import("./build/bench.ts")).build,
+  deploy: async () => (await import("./deploy.ts")).deploy,
   share: async () => (await import("./share.ts")).share,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,

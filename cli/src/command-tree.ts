@@ -7,6 +7,8 @@ export interface CommandEntry {
   /** Other names, separated by spaces. */
   alias?: string;
   hidden?: boolean;
+  /** It runs if its group is given no command that it knows. */
+  isDefault?: boolean;
   load(): Promise<DefineCommand>;
 }
 
@@ -26,6 +28,11 @@ const command = (
   summary,
   load,
   ...(alias !== undefined && { alias }),
+});
+
+const nearMiss = (name: string, example: string, advice: string): CommandEntry => ({
+  ...command(name, advice, async () => (await import("./commands/near-misses.ts")).instead(example, advice)),
+  hidden: true,
 });
 
 const container = {
@@ -223,8 +230,18 @@ export const topLevelCommands: CommandEntry[] = [
   command(
     "down",
     "remove a deployed compose file",
-    async () => (await import("./commands/stack/remove.ts")).down,
+    async () => (await import("./commands/stack/down.ts")).down,
   ),
+  nearMiss(
+    "deploy",
+    "creel up",
+    "use creel up in the folder of the compose file, or creel stack deploy -c FILE STACK",
+  ),
+  nearMiss("rollback", "creel stack rollback", "use creel stack rollback, or creel service rollback SERVICE"),
+  {
+    ...command("scale", "set the number of replicas of services", async () => (await services()).scale),
+    hidden: true,
+  },
   command(
     "port-forward",
     "reach a port of a service from this machine",
@@ -641,6 +658,11 @@ export const groups: CommandGroup[] = [
     name: "why",
     summary: "explain the state of a service, task or node",
     commands: [
+      {
+        ...command("any", "explain whatever has this name", async () => (await why()).any),
+        hidden: true,
+        isDefault: true,
+      },
       command("endpoint", "where connections to a name or address go", async () => (await why()).endpoint),
       command("node", "why a node gets no tasks, or has lost tasks", async () => (await why()).node),
       command(

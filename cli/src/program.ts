@@ -69,7 +69,9 @@ function addGroup(parent: Command, { name, summary, commands }: CommandGroup, bi
 
 function addCommand(parent: Command, entry: CommandEntry, bind: Bind): Command {
   const command = withErrorHandling(
-    parent.command(entry.name, { hidden: entry.hidden ?? false }).summary(entry.summary),
+    parent
+      .command(entry.name, { hidden: entry.hidden ?? false, isDefault: entry.isDefault ?? false })
+      .summary(entry.summary),
   );
   command.description(entry.summary);
   if (entry.alias !== undefined) command.aliases(entry.alias.split(" "));

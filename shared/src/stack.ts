@@ -9,6 +9,9 @@ export const RUN_LABEL = "creel.run";
 /** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
 export const STARTING_LABEL = "creel.dns.starting";
 
+/** The IPv4 addresses, with commas between them, that a new service gets as its virtual addresses on their networks. */
+export const ADDRESSES_LABEL = "creel.addresses";
+
 /** The valid names of stacks. */
 export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 

@@ -19,6 +19,7 @@ export type WhyCode =
   | "moved"
   | "update"
   | "update-paused"
+  | "deployment"
   | "job-failed"
   | "backup-failed"
   | "volume-operation"
@@ -47,6 +48,8 @@ export interface WhyCause {
   /** The names of the first few affected tasks, and the number of all. */
   tasks: string[];
   count: number;
+  /** The task whose log may tell more. */
+  failedTaskId?: string;
 }
 
 /** Explains the state of a service, task or node. */

@@ -112,7 +112,7 @@ export function fromMount(mount: DockerMount): Mount {
     tmpfsMode: mount.TmpfsOptions?.Mode ?? 0,
     tmpfsOptions: (mount.TmpfsOptions?.Options ?? []).map((option) => {
       const [name = ""] = option;
-      if (option.length === 1 && (name === "exec" || name === "noexec")) return name;
+      if (option.length === 1 && /^(exec|noexec|[ug]id=\d{1,10})$/.test(name)) return name;
       throw bad(
         `invalid option in TmpfsOptions.Options: ${JSON.stringify(option)}: use ["exec"] or ["noexec"]`,
       );

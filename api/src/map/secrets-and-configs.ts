@@ -15,7 +15,8 @@ import { fromMillis } from "../http/time.ts";
 type SecretBody = NonNullable<ServiceContainer["Secrets"]>[number];
 type ConfigBody = NonNullable<ServiceContainer["Configs"]>[number];
 
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+/** Without a repeated group, which would overflow the stack at some megabytes. */
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Splits the body of a secret or config into its spec and its data. */
 export function fromSecretOrConfigBody(body: DataBody): { spec: SecretSpec; data: Buffer } {
@@ -37,7 +38,7 @@ export function fromSecretOrConfigBody(body: DataBody): { spec: SecretSpec; data
 
 /** Decodes base64. The error does not repeat the text, which may be a secret. */
 export function fromBase64(text: string): Buffer {
-  if (!BASE64.test(text)) {
+  if (text.length % 4 !== 0 || !BASE64.test(text)) {
     throw new CreelError("invalid_parameter", { message: "invalid request: Data is not base64" });
   }
   return Buffer.from(text, "base64");

@@ -72,6 +72,7 @@ function toWhy(why: Omit<Why, "kind"> & { kind: string }): Explanation {
       Text: cause.text,
       Tasks: cause.tasks.length === 0 ? undefined : cause.tasks,
       Count: cause.count || undefined,
+      FailedTaskID: cause.failedTaskId,
     })),
   };
 }

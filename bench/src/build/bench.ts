@@ -11,11 +11,12 @@ import { find } from "../peers.ts";
 import { interleave } from "../rounds.ts";
 import { largeContext, manyFiles, runSteps } from "./contexts.ts";
 
-const BASE = "creel-bench-base:latest";
+/** The name of {@link baseImage}. */
+export const BASE = "creel-bench-base:latest";
 const TIMEOUT_MS = 600_000;
 
 /** A busybox image, from the program of this machine. */
-async function baseImage(): Promise<Buffer> {
+export async function baseImage(): Promise<Buffer> {
   const path = ["/bin/busybox", "/usr/bin/busybox"].find(existsSync);
   if (path === undefined) throw new Error("busybox is missing: apt-get install busybox-static");
   const files = [

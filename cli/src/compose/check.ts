@@ -128,11 +128,7 @@ function checkService(path: string, service: Service, fail: Fail): void {
   checkDuplicates(path, service, fail);
 }
 
-function checkDuplicates(path: string, { volumes, ports }: Service, fail: Fail): void {
-  const targets = volumes?.map(({ target }) => target) ?? [];
-  const duplicate = targets.findIndex((target, i) => targets.indexOf(target) !== i);
-  if (duplicate >= 0)
-    fail(`${path}.volumes[${duplicate}]`, `another volume is already mounted at ${targets[duplicate]}`);
+function checkDuplicates(path: string, { ports }: Service, fail: Fail): void {
   const published =
     ports?.flatMap((port) => (port.published ? [`${port.published}/${port.protocol}`] : [])) ?? [];
   const duplicatePort = published.find((port, i) => published.indexOf(port) !== i);

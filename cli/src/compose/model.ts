@@ -147,6 +147,7 @@ export interface Mount {
 }
 
 export interface NetworkUse {
+  ipv4_address?: string;
   aliases?: string[];
   driver_opts?: Record<string, string>;
 }

@@ -206,11 +206,6 @@ describe("a compose file with mistakes", () => {
     ["a volume", service("volumes: ['a:/b:c:d']"), /too many colons/],
     ["a volume's option", service("volumes: ['/a:/b:rx']"), /unknown option rx/],
     [
-      "two mounts",
-      service("volumes: ['/a:/b', '/c:/b']"),
-      /volumes\[1\]: another volume is already mounted at \/b/,
-    ],
-    [
       "a volume that is not there",
       service("volumes: ['data:/b']"),
       /4:15: services\.web\.volumes\[0\]: undefined volume "data"/,

@@ -1,7 +1,8 @@
 import { type Millis, maxOf } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { currentTasks, hasSchedule } from "../control/deployments/runs.ts";
+import { hasSchedule } from "@creel/shared/schedule";
+import { currentTasks } from "../control/deployments/runs.ts";
 import { mayRestart } from "../loops/restart-policy.ts";
 import { byAge } from "../loops/slots.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
@@ -58,7 +59,7 @@ const DONE: Progress = { started: true, healthy: true, completed: true, done: tr
 /** Judges a service that has got its spec. */
 export function progressOf(round: Round, step: DeploymentStep, service: Service): Progress {
   const { view, now, planning } = round;
-  if (hasSchedule(service)) return DONE;
+  if (hasSchedule(service.spec)) return DONE;
   const tasks = currentTasks(view, service).sort(byAge);
   const all = view.recordsOfService(service.id);
   const wanted = wantedCount(view, service);

@@ -1,5 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import { withAwaitedPorts } from "../control/awaited-ports.ts";
 import { withForceUpdate } from "../control/deployments/changes.ts";
 import { type Target, targetOf } from "../control/deployments/target.ts";
@@ -101,6 +103,16 @@ function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>): 
     ? progress.failure
     : { text: "was removed during the deployment", task: undefined };
   if (failure) Object.assign(step, { state: "failed", error: failure.text, taskId: failure.task?.id ?? "" });
-  else if (progress!.done) Object.assign(step, { state: "done", note: progress!.note ?? "" });
+  else if (progress!.done)
+    Object.assign(step, { state: "done", note: progress!.note ?? addressNote(service!) });
   else all.set(step.service, progress!);
+}
+
+/** Which of the addresses that it asks for a service does not have. */
+function addressNote({ spec, virtualIps }: Service): string {
+  const wanted = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
+  const missing = wanted.filter((each) => !virtualIps.some(({ address }) => address === each));
+  return missing.length === 0
+    ? ""
+    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet`;
 }

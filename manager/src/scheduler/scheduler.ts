@@ -110,7 +110,7 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
         task,
       ),
     );
-  return dataVolumes(round.view, first!).length > 0 || joinedServices(group.spec.container).length > 0
+  return dataVolumes(round.view, first!).length > 0 || round.volumes.isJoined(first!)
     ? assignToVolumes(round, requirements, tasks, limit)
     : assignToBestNodes(round, requirements, tasks, limit);
 }

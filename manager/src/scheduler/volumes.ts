@@ -1,7 +1,17 @@
 import { type Millis, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
-import { acceptsTasks, isDown, isPerNode, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { joinedServices } from "@creel/shared/stack";
+import {
+  acceptsTasks,
+  isDown,
+  isLive,
+  isPerNode,
+  occupiesNode,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
 import {
   createdOn,
   dataMounts,
@@ -30,6 +40,8 @@ export class VolumePlacement {
   readonly #claims = new Map<string, VolumeCopy[]>();
   readonly #companions = new Map<string, Service[]>();
 
+  #joining: Service[] | undefined;
+
   constructor(view: StoreView) {
     this.#view = view;
   }
@@ -38,7 +50,11 @@ export class VolumePlacement {
   nodesFor(task: TaskRecord): DataNodes | undefined {
     const service = this.#view.service(task.serviceId);
     const names = dataVolumes(this.#view, task);
-    if (!service || names.length === 0) return undefined;
+    if (!service) return undefined;
+    if (names.length === 0)
+      return this.isJoined(task) && !isPerNode(service) && joinedServices(task.spec.container).length === 0
+        ? this.#nodesForNew(service)
+        : undefined;
     const hold = names.flatMap((name) => replacementOf(this.#view, name) ?? []).find(isHolding);
     if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
@@ -48,6 +64,25 @@ export class VolumePlacement {
       ids: new Set([...first.ids].filter((id) => others.every(({ ids }) => ids.has(id)))),
       text: located.map(({ text }) => text).join("; "),
     };
+  }
+
+  /** Whether the task shares namespaces with other services. One that they join goes where they can follow. */
+  isJoined({ serviceId }: TaskRecord): boolean {
+    const service = this.#view.service(serviceId);
+    return service !== undefined && this.#neighboursOf(service).length > 0;
+  }
+
+  /** The services of its stack that share namespaces with it, also those that a deployment has yet to create. */
+  #neighboursOf(service: Service): Service[] {
+    const stack = stackOf(service);
+    if (stack === undefined) return [];
+    const joins = ({ spec }: Service) => joinedServices(spec?.task?.container);
+    this.#joining ??= this.#view.services().filter((each) => joins(each).length > 0);
+    const joining = [...this.#joining, ...comingServices(this.#view, service)];
+    return [
+      ...joining.filter((other) => joins(other).includes(service.spec!.name)),
+      ...joins(service).flatMap((name) => this.#view.serviceByName(name) ?? []),
+    ];
   }
 
   /** The task will create its volumes on this node, unless they are there. */
@@ -124,6 +159,14 @@ export class VolumePlacement {
           : createdOn(node, source) !== undefined,
       );
     }
+    for (const other of companions.filter(
+      (each) => each !== service && this.#neighboursOf(each).length > 0,
+    )) {
+      const tasks = this.#view
+        .recordsOfService(other.id)
+        .filter((task) => isLive(task) && occupiesNode(task));
+      nodes = narrow(nodes, (node) => tasks.some(({ nodeId }) => nodeId === node.id));
+    }
     for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec!.task!, node));
     if (nodes.length === 0) return undefined;
     const others = companions.filter((each) => each !== service).map(({ spec }) => spec!.name);
@@ -133,23 +176,23 @@ export class VolumePlacement {
     };
   }
 
-  /** The service, and those that share volumes with it, also by way of others. */
+  /** The service, and those that share volumes or namespaces with it, also by way of others. */
   #companionsOf(service: Service): Service[] {
     const known = this.#companions.get(service.id);
     if (known) return known;
-    const found = new Set([service]);
+    // by name, since a service may be there both as it is and as it will be
+    const byName = new Map([[service.spec!.name, service]]);
     const coming = comingServices(this.#view, service);
-    const mounts = (name: string) => (other: Service) =>
-      dataMounts(other.spec).some(({ source }) => source === name);
-    for (const { spec } of found)
-      for (const { source } of dataMounts(spec))
-        for (const other of [
-          ...Locations.of(this.#view).servicesOf(source),
-          ...coming.filter(mounts(source)),
-        ])
-          if (!isPerNode(other)) found.add(other);
-    this.#companions.set(service.id, [...found]);
-    return [...found];
+    const sharing = ({ source }: { source: string }) => [
+      ...coming.filter(({ spec }) => dataMounts(spec).some((mount) => mount.source === source)),
+      ...Locations.of(this.#view).servicesOf(source),
+    ];
+    for (const each of byName.values())
+      for (const other of [...dataMounts(each.spec).flatMap(sharing), ...this.#neighboursOf(each)])
+        if (!isPerNode(other) && !byName.has(other.spec!.name)) byName.set(other.spec!.name, other);
+    const found = [...byName.values()];
+    this.#companions.set(service.id, found);
+    return found;
   }
 }
 

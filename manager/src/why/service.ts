@@ -14,6 +14,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
+import { deploymentCauses } from "./deployment.ts";
 import { failureText, newCause, nodeName, taskName } from "./format.ts";
 import { scheduleCauses } from "./jobs.ts";
 import { awaitedPortText, stuckText } from "./stuck.ts";
@@ -39,6 +40,7 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
     ...scheduleCauses(service),
     ...volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
     ...updateCauses(view, service),
+    ...deploymentCauses(view, service),
     ...takenPorts(view, service),
     ...networksInClear(view, service),
   );

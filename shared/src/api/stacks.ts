@@ -24,6 +24,8 @@ const StackServiceSchema = Type.Object({
   Origin: Text,
   /** The image that this manager has just built for the service. */
   ImageID: Text,
+  /** A digest of what went into that build. If an earlier deployment has the same, its image is taken instead. */
+  BuildInputs: Text,
   /** As in the header X-Registry-Auth. */
   RegistryAuth: maybe(Type.String()),
   /** A job that may turn out to be a server: it is waited for only for a minute. */

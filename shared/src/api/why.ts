@@ -22,6 +22,8 @@ export interface Cause {
   Tasks?: string[];
   /** The number of all affected tasks. */
   Count?: number;
+  /** The task whose log may tell more. */
+  FailedTaskID?: string;
   Endpoint?: TaskEndpoint;
 }
 

@@ -128,6 +128,7 @@ export async function sendBuild(
   source: BuildContext,
   o: BuildOptions,
   output: NodeJS.WriteStream = process.stdout,
+  observe?: (text: string) => void,
 ): Promise<string> {
   const live = !o.quiet && isLive(o.progress);
   const { client, warn } = context;
@@ -148,7 +149,7 @@ export async function sendBuild(
     : live
       ? new LiveDisplay()
       : new PlainDisplay((text) => output.write(text));
-  return await followBuild(response, display);
+  return await followBuild(response, display, observe);
 }
 
 /** Shows how much of the context has been sent. Returns the function that ends this. */

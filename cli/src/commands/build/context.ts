@@ -30,6 +30,8 @@ export interface BuildContext {
   source: { name: string; text: string } | undefined;
   /** The size of the files sent so far. */
   bytes(): number;
+  /** Of the files of a directory, once they are sent; without their times. */
+  digest?(): string;
 }
 
 /** Opens the context that `creel build` names: a directory, a URL, or `-` for standard input; `file` is the option --file. */
@@ -84,7 +86,8 @@ async function openDirectory(where: string, file: string | undefined): Promise<B
       : { [hidden]: saved, [`${hidden}.dockerignore`]: `${decodeText(ignored).text}\n${hidden}*\n` },
   };
   const archive = pack();
-  const writer = new ArchiveWriter(archive, { owners: false });
+  const hash = createHash("sha256");
+  const writer = new ArchiveWriter(archive, { owners: false, hash });
   writeContext(writer, context).then(
     () => archive.finalize(),
     (error: Error) => archive.destroy(error),
@@ -95,6 +98,7 @@ async function openDirectory(where: string, file: string | undefined): Promise<B
     dockerfile,
     source: { name: path === undefined ? "Dockerfile" : basename(path), text },
     bytes: () => writer.bytes,
+    digest: () => hash.copy().digest("hex"),
   };
 }
 

@@ -28,11 +28,16 @@ export interface BuildDisplay {
 }
 
 /** Shows a build's messages, and returns the image's id. Rejects with the error that the daemon reports. */
-export async function followBuild(stream: Readable, display: BuildDisplay): Promise<string> {
+export async function followBuild(
+  stream: Readable,
+  display: BuildDisplay,
+  observe?: (text: string) => void,
+): Promise<string> {
   let image = "";
   let failure: string | undefined;
   try {
     for await (const message of jsonLines<BuildMessage>(stream)) {
+      if (message.stream !== undefined) observe?.(message.stream);
       if (message.error !== undefined) failure = message.error;
       else if (message.aux?.ID !== undefined) image = message.aux.ID;
       else display.message(message);

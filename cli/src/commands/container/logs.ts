@@ -1,18 +1,36 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 
 export function logs(command: Command, bind: Bind): void {
-  busFlags(logOptions(command.argument("<container>")))
+  busFlags(logOptions(command.argument("<container>", "container, or a service")))
     .option("--until <time>", "show lines until a time, or until a duration such as 10m")
     .action(
       bind(async (context: Context, name: string, o: LogOptions & BusFlags) => {
         if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
         const { client } = context;
-        const { Config } = await client.call("GET /containers/:id/json", { params: { id: name } });
+        const found = await client
+          .call("GET /containers/:id/json", { params: { id: name } })
+          .catch(async (error: unknown) => {
+            const isMissing = error instanceof DaemonError && error.status === 404;
+            const service =
+              isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
+            if (!service) throw error;
+            if (o.until) throw invalid(`${name} is a service, whose logs have no --until`);
+          });
+        if (!found)
+          return (await import("../service/logs.ts")).printLogs(context, name, {
+            ...o,
+            trunc: true,
+            resolve: true,
+            taskIds: true,
+          });
+        const { Config } = found;
         const stream = await client.open("GET /containers/:id/logs", {
           params: { id: name },
           query: logQuery(o),

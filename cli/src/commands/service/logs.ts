@@ -20,11 +20,12 @@ export function logs(command: Command, bind: Bind): void {
     .option("--no-trunc", "do not shorten ids of tasks")
     .option("--no-resolve", "print ids instead of names")
     .option("--no-task-ids", "do not print ids of tasks")
-    .action(bind(run));
+    .action(bind(printLogs));
   examples(command, "creel service logs -f --tail 20 web", "creel service logs --raw web");
 }
 
-async function run({ client }: Context, name: string, o: Options): Promise<void> {
+/** Prints the logs of a service or task. */
+export async function printLogs({ client }: Context, name: string, o: Options): Promise<void> {
   const query = logQuery({ ...o, details: !o.raw || o.details === true });
   const stream = await client
     .open("GET /services/:id/logs", { params: { id: name }, query })

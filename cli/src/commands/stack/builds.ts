@@ -11,6 +11,7 @@ import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { sendBuild } from "../build/build.ts";
 import { openContext } from "../build/context.ts";
+import { BuildInputs } from "./build-inputs.ts";
 import type { ImageLookups, ImageOptions } from "./images.ts";
 
 /** When a stack's images are built. */
@@ -18,11 +19,17 @@ export interface BuildOptions extends ImageOptions {
   /** Undefined: those that have no other source. */
   build?: boolean;
   quiet?: boolean;
-  /** The images get no tag, so that no tag changes its meaning. */
-  untagged?: boolean;
+  /** The images get only the tag `plan`, so that no other one changes its meaning. */
+  isPlan?: boolean;
 }
 
-/** Builds the images of those of these services that need it, on the daemon. Returns the id of each by the service's key. */
+/** An image that was built: its id, and the digest of what went into it, if that is known. */
+export interface Built {
+  id: string;
+  inputs: string | undefined;
+}
+
+/** Builds the images of those of these services that need it, on the daemon. Returns each by the service's key. */
 export async function buildImages(
   context: Context,
   name: string,
@@ -30,7 +37,7 @@ export async function buildImages(
   keys: string[],
   lookups: ImageLookups,
   o: BuildOptions,
-): Promise<Map<string, string>> {
+): Promise<Map<string, Built>> {
   const { services } = stack.model;
   const needed = await Promise.all(
     keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
@@ -41,7 +48,7 @@ export async function buildImages(
     const same = JSON.stringify([services[key]!.build, services[key]!.platform]);
     groups.set(same, [...(groups.get(same) ?? []), key]);
   }
-  const ids = new Map<string, string>();
+  const ids = new Map<string, Built>();
   for (const group of groups.values()) {
     const { build, platform } = services[group[0]!]!;
     const tags = [
@@ -52,7 +59,7 @@ export async function buildImages(
       const id = await buildOne(
         context,
         { context: stack.folder, ...build },
-        o.untagged ? [] : tags,
+        o.isPlan ? [`${imageName(name, group[0]!, undefined)}:plan`] : tags,
         platform,
         o,
       );
@@ -84,7 +91,7 @@ async function needsBuild(
   if (!build || o.build === false) return false;
   if (!image || o.build || pull_policy === "build") return true;
   // A registry that does not answer is no reason to replace its image.
-  if (o.resolveImage === "never" || image.includes("@") || lookups.isDeployed(service, image)) return false;
+  if (o.resolveImage === "never" || image.includes("@") || lookups.isPinned(service, image)) return false;
   return "error" in (await lookups.resolve(withDefaultTag(image)));
 }
 
@@ -94,7 +101,7 @@ async function buildOne(
   tag: string[],
   platform: string | undefined,
   o: BuildOptions,
-): Promise<string> {
+): Promise<Built> {
   const missing = NEEDS_BUILDKIT.find((key) => build[key]);
   if (missing)
     throw invalid(
@@ -129,15 +136,14 @@ async function buildOne(
       addHost: build.extra_hosts,
       shmSize: build.shm_size,
       // standard output is for the plan, or for the command that is run
-      quiet: o.quiet || o.untagged,
+      quiet: o.quiet || o.isPlan,
       progress: "auto",
     } as const;
-    return await sendBuild(
-      context,
-      await openContext(build.context, file || undefined),
-      options,
-      process.stderr,
-    );
+    const source = await openContext(build.context, file || undefined);
+    const inputs = new BuildInputs(source);
+    const id = await sendBuild(context, source, options, process.stderr, inputs.observe);
+    const { tag: _tag, quiet: _quiet, ...rest } = options;
+    return { id, inputs: build.no_cache || o.build ? undefined : inputs.digest(rest) };
   } finally {
     if (folder) rmSync(folder, { recursive: true, force: true });
   }

@@ -5,7 +5,6 @@ import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
-import { booleanOptions } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
@@ -40,7 +39,7 @@ function deployOptions(command: Command): Command {
     .addOption(when.choices(["always", "changed", "never"]))
     .option("--prune", "remove services that are no longer in the files")
     .addOption(new Option("--remove-orphans").hideHelp());
-  return booleanOptions(command, "prune");
+  return command;
 }
 
 function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
@@ -111,7 +110,7 @@ async function run(
     named.length === 0
       ? Object.keys(services)
       : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
-  const prepared = await prepare(context, name, stack, keys, paths, { ...o, untagged: isPlan });
+  const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan });
   const keepsName =
     stack.nameInEnvFile &&
     stack.nameInEnvFile !== name &&

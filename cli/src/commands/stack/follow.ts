@@ -3,9 +3,9 @@ import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
 import { StatusLines } from "../../output/status-lines.ts";
+import { lastLogLines } from "../../rest/task-logs.ts";
 import { fetchProgress, NodeNames, type WaitOptions, waitFor } from "../service/wait.ts";
 import { stackFilter } from "./objects.ts";
-import { lastLogLines } from "./task-logs.ts";
 
 const POLL_MS = 100;
 const DETAILS_MS = 500;

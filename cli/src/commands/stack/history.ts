@@ -117,14 +117,20 @@ export function whyStack(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, given: string | undefined, o: FileOptions & { json?: boolean }) => {
         const stack = await projectOf(context, { ...o, project: given ?? o.project });
-        const [last] = await context.client.call("GET /creel/deployments", { query: { stack } });
-        if (!last)
+        if (!(await explainStack(context, stack, o)))
           throw invalid(`stack ${stack} has no deployments: for one of its services, use creel why service`);
-        for (const line of o.json ? [JSON.stringify(last, undefined, 2)] : await explain(context, last))
-          context.print(line);
       }),
     );
   examples(command, "creel why stack", "creel why stack shop");
+}
+
+/** Prints the state of a stack's last deployment; false if it has none. */
+export async function explainStack(context: Context, stack: string, o: { json?: boolean }): Promise<boolean> {
+  const [last] = await context.client.call("GET /creel/deployments", { query: { stack } });
+  if (!last) return false;
+  for (const line of o.json ? [JSON.stringify(last, undefined, 2)] : await explain(context, last))
+    context.print(line);
+  return true;
 }
 
 async function explain(context: Context, deployment: Deployment): Promise<string[]> {

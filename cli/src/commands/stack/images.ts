@@ -34,6 +34,13 @@ export class ImageLookups {
     return this.#current.some(({ Spec }) => Spec.Name === service && Spec.Labels?.[IMAGE] === image);
   }
 
+  /** Whether that name has also led to an image. */
+  isPinned(service: string, image: string): boolean {
+    const current = this.#current.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
+      .Image;
+    return this.isDeployed(service, image) && current!.includes("@");
+  }
+
   /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */
   async pin(service: string, image: string): Promise<string> {
     const { resolveImage = "always" } = this.#o;

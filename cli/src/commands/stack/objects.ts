@@ -1,6 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import { RUN_LABEL } from "@creel/shared/stack";
-import type { CurrentFile, CurrentService, StackObjects } from "../../compose/changes.ts";
+import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { didYouMean } from "../../compose/problems.ts";
@@ -17,12 +17,12 @@ type Network = StackObjects["networks"][number] & { Labels?: Record<string, stri
 /** A stack's services, and all networks, secrets and configs, which it may refer to. */
 export async function fetchObjects(client: Client, name: string): Promise<StackObjects> {
   const [services, networks, secrets, configs] = await Promise.all([
-    client.get<CurrentService[]>("/services", stackFilter(name)),
-    client.get<Network[]>("/networks"),
-    client.get<CurrentFile[]>("/secrets"),
-    client.get<CurrentFile[]>("/configs"),
+    client.call("GET /services", { query: stackFilter(name) }),
+    client.call("GET /networks"),
+    client.call("GET /secrets"),
+    client.call("GET /configs"),
   ]);
-  return { services, networks, secrets, configs };
+  return { services, networks, secrets, configs } as unknown as StackObjects;
 }
 
 /** The objects with a stack's label. */

@@ -21,7 +21,7 @@ import { ImageLookups } from "./images.ts";
 import { fetchObjects } from "./objects.ts";
 
 /** Values up to this size in all are part of the deployment's request. */
-const MAX_INLINE_BYTES = 3 << 20;
+const MAX_INLINE_BYTES = 512 << 10;
 
 /** A deployment before it is sent. */
 export interface Prepared {
@@ -90,7 +90,7 @@ export async function prepare(
   if (Object.values(model.services).some(({ volumes_from }) => volumes_from?.length)) {
     const volumes = new Map<string, string[]>();
     for (const key of Object.keys(model.services))
-      volumes.set(key, await imageVolumes(context, lookups, built.get(key), imageOf(key)));
+      volumes.set(key, await imageVolumes(context, lookups, built.get(key)?.id, imageOf(key)));
     shareVolumes(model, (key) => volumes.get(key)!);
   }
 
@@ -99,7 +99,8 @@ export async function prepare(
   const services = deployedServices(specs, stack, keys, places, values);
   for (const [i, service] of services.entries()) {
     service.Spec.TaskTemplate.ContainerSpec.Image = images[i]!;
-    service.ImageID = built.get(service.key);
+    service.ImageID = built.get(service.key)?.id;
+    service.BuildInputs = built.get(service.key)?.inputs;
     if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(images[i]!);
   }
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });

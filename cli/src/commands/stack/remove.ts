@@ -3,9 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
-import { booleanOptions } from "../../options/values.ts";
-import { apiPath } from "../../rest/path.ts";
-import { type FileOptions, projectOf, projectOptions, unlessOlderDaemon, validStackName } from "./files.ts";
+import { unlessOlderDaemon, validStackName } from "./files.ts";
 import { fetchStackObjects, stackFilter } from "./objects.ts";
 
 const POLL_MS = 100;
@@ -13,7 +11,7 @@ const GIVE_UP_MS = 120_000;
 const TERMINAL_STATES = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
 
 export function rm(command: Command, bind: Bind): void {
-  booleanOptions(command, "detach")
+  command
     .argument("<stack...>")
     .option("-d, --detach", "do not wait until the tasks have ended")
     .action(
@@ -24,35 +22,23 @@ export function rm(command: Command, bind: Bind): void {
   examples(command, "creel stack rm shop");
 }
 
-/** `creel down` */
-export function down(command: Command, bind: Bind): void {
-  booleanOptions(projectOptions(command), "detach")
-    .option("-d, --detach", "do not wait until the tasks have ended")
-    .action(
-      bind(async (context: Context, o: FileOptions & { detach?: boolean }) => {
-        await removeStack(context, await projectOf(context, o), o.detach ?? false);
-      }),
-    );
-  examples(command, "creel down", "creel down --project shop");
-}
-
 /** Removes all objects of a stack, and waits until its tasks have ended unless `detach` is set. */
 export async function removeStack(context: Context, name: string, detach: boolean): Promise<void> {
   // first, so that no deployment creates anything any more
   await context.client.call("DELETE /creel/stacks/:name", { params: { name } }).catch(unlessOlderDaemon);
   const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
   const parts = [
-    ...services.map(({ ID, Spec }) => ({ kind: "service", id: ID, name: Spec.Name })),
-    ...secrets.map(({ ID, Spec }) => ({ kind: "secret", id: ID, name: Spec.Name })),
-    ...configs.map(({ ID, Spec }) => ({ kind: "config", id: ID, name: Spec.Name })),
-    ...networks.map(({ Id, Name }) => ({ kind: "network", id: Id, name: Name })),
+    ...services.map(({ ID, Spec }) => ({ kind: "service" as const, id: ID, name: Spec.Name })),
+    ...secrets.map(({ ID, Spec }) => ({ kind: "secret" as const, id: ID, name: Spec.Name })),
+    ...configs.map(({ ID, Spec }) => ({ kind: "config" as const, id: ID, name: Spec.Name })),
+    ...networks.map(({ Id, Name }) => ({ kind: "network" as const, id: Id, name: Name })),
   ].sort((a, b) => order(a.kind) - order(b.kind) || a.name.localeCompare(b.name));
   if (parts.length === 0) return context.warn(`Nothing found in stack: ${name}`);
   let failed = false;
   for (const part of parts) {
     context.print(`Removing ${part.kind} ${part.name}`);
     try {
-      await context.client.delete(apiPath(`${part.kind}s`, part.id));
+      await context.client.call(`DELETE /${part.kind}s/:id`, { params: { id: part.id } });
     } catch (error) {
       if (error instanceof DaemonError && error.status === 404) continue;
       failed = true;
@@ -68,7 +54,7 @@ const order = (kind: string) => ["service", "secret", "config", "network"].index
 async function waitForTasks(context: Context, name: string): Promise<void> {
   const end = Date.now() + GIVE_UP_MS;
   for (;;) {
-    const tasks = await context.client.get<{ Status: { State: string } }[]>("/tasks", stackFilter(name));
+    const tasks = await context.client.call("GET /tasks", { query: stackFilter(name) });
     const left = tasks.filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
     if (left === 0) return;
     if (Date.now() > end) {

@@ -1,4 +1,3 @@
-import type { Service } from "@creel/shared/api/services";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
@@ -31,8 +30,8 @@ export function config(command: Command, bind: Bind): void {
 export function ls(command: Command, bind: Bind): void {
   command.option("--format <format>", "table, table TEMPLATE, json, or a Go template for each").action(
     bind(async ({ client, print }: Context, o: ListOptions) => {
-      const services = await client.get<Service[]>("/services", {
-        filters: JSON.stringify({ label: [NAMESPACE] }),
+      const services = await client.call("GET /services", {
+        query: { filters: JSON.stringify({ label: [NAMESPACE] }) },
       });
       const counts = new Map<string, number>();
       for (const { Spec } of services) {
@@ -59,9 +58,8 @@ export function ls(command: Command, bind: Bind): void {
 export function services(command: Command, bind: Bind): void {
   listOptions(filterOption(command.argument("<stack>"), "id, label, mode, name")).action(
     bind(async ({ client, print, warn }: Context, name: string, o: ListOptions & { filter?: string[] }) => {
-      const found = await client.get<Service[]>("/services", {
-        status: true,
-        ...filterQuery(inStack(validStackName(name), o.filter)),
+      const found = await client.call("GET /services", {
+        query: { status: true, ...filterQuery(inStack(validStackName(name), o.filter)) },
       });
       if (found.length === 0) return warn(`Nothing found in stack: ${name}`);
       found.sort((a, b) => compareNatural(a.Spec.Name, b.Spec.Name));

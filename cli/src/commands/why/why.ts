@@ -2,7 +2,10 @@ import type { Explanation } from "@creel/shared/api/why";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
 import { humanDuration } from "../../output/format.ts";
+import { lastLogLines } from "../../rest/task-logs.ts";
 
 interface Options {
   json?: boolean;
@@ -23,14 +26,40 @@ function why(command: Command, bind: Bind, kind: string, lines: string[]): void 
   command
     .argument(`<${kind}>`)
     .option("--json", "print the causes as JSON")
+    .action(bind((context: Context, name: string, o: Options) => explain(context, kind, name, o)));
+  examples(command, ...lines);
+}
+
+/** `creel why NAME`, without the kind. */
+export function any(command: Command, bind: Bind): void {
+  examples(command, "creel why shop_web")
+    .argument("[name...]")
+    .option("--json", "print the causes as JSON")
     .action(
-      bind(async ({ client, print }: Context, name: string, o: Options) => {
-        const explanation = await client.call("GET /creel/why", { query: { [kind]: name } });
-        if (o.json) print(JSON.stringify(explanation, undefined, 2));
-        else for (const line of whyLines(explanation)) print(line);
+      bind(async (context: Context, [name, ...more]: string[], o: Options) => {
+        if (name === undefined) return command.parent!.outputHelp();
+        const kinds = command
+          .parent!.commands.map((each) => each.name())
+          .filter((each) => each !== command.name());
+        const advice = `use creel why ${kinds.join("|")} NAME`;
+        if (more.length > 0) throw invalid(`there is no command creel why ${name}: ${advice}`);
+        const isMissing = (error: unknown) =>
+          (error instanceof DaemonError && error.status === 404) || Promise.reject(error);
+        for (const kind of ["service", "task", "node"])
+          if (!(await explain(context, kind, name, o).catch(isMissing))) return;
+        const { explainStack } = await import("../stack/history.ts");
+        if (!(await explainStack(context, name, o)))
+          throw invalid(`no service, task, node or stack is called ${name}: ${advice}`);
       }),
     );
-  examples(command, ...lines);
+}
+
+async function explain(context: Context, kind: string, name: string, o: Options): Promise<void> {
+  const explanation = await context.client.call("GET /creel/why", { query: { [kind]: name } });
+  if (o.json) return context.print(JSON.stringify(explanation, undefined, 2));
+  for (const line of whyLines(explanation)) context.print(line);
+  const id = explanation.Causes.find(({ FailedTaskID }) => FailedTaskID)?.FailedTaskID;
+  if (id) for (const line of await lastLogLines(context, id, "the task that has failed")) context.print(line);
 }
 
 /** Formats the causes, newest first, each with its age. */

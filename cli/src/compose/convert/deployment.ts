@@ -4,6 +4,7 @@ import type { LoadedStack } from "../load.ts";
 import type { Model } from "../model.ts";
 import type { Place } from "../paths.ts";
 import { originOf } from "../problems.ts";
+import { useFixedAddresses } from "./addresses.ts";
 import { conditionsOn, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { useKeysOfOneMachine } from "./one-machine.ts";
@@ -30,6 +31,7 @@ export function deployedServices(
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
     useKeysOfOneMachine(Spec, key, model, specs.name);
+    useFixedAddresses(Spec, key, model, specs);
     const isJob = useJobMode(Spec, key, model);
     usePlaces(Spec, places, values);
     if (isJob === "no" && mayOverlap(Spec, key, model)) {

@@ -54,10 +54,11 @@ function tmpfsOf(text: string): object {
   const [target = "", options = ""] = text.split(":");
   const values = new Map(options.split(",").map((option) => option.split("=", 2) as [string, string]));
   const [size, mode] = [values.get("size"), values.get("mode")];
+  const others = options.split(",").filter((option) => /^(exec$|[ug]id=)/.test(option));
   const given = {
     ...(size !== undefined && { SizeBytes: bytes(size) }),
     ...(mode !== undefined && { Mode: Number.parseInt(mode, 8) }),
-    ...(values.has("exec") && { Options: [["exec"]] }),
+    ...(others.length > 0 && { Options: others.map((option) => [option]) }),
   };
   return {
     Type: "tmpfs",

@@ -1,10 +1,13 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { SentFiles } from "@creel/shared/api/task-options";
-import { MAX_VALUE_BYTES, SENT_SUBPATH } from "@creel/shared/stack";
+import { SENT_SUBPATH } from "@creel/shared/stack";
 import { type Place, volumeOf } from "../paths.ts";
 import { pathWithin } from "../sent-tree.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+
+/** Each part is an entry of the managers' log, and a large one holds up their heartbeats. */
+const PART_BYTES = 512 << 10;
 
 /** The label of a volume with the path that it stands for. */
 const PATH_LABEL = "creel.path";
@@ -27,9 +30,9 @@ export class Values extends Map<string, Buffer> {
 
   /** Adds data of any size. */
   addParts(data: Buffer): string[] {
-    const count = Math.ceil(data.length / MAX_VALUE_BYTES);
+    const count = Math.ceil(data.length / PART_BYTES);
     return Array.from({ length: count }, (_, i) =>
-      this.add(data.subarray(i * MAX_VALUE_BYTES, (i + 1) * MAX_VALUE_BYTES)),
+      this.add(data.subarray(i * PART_BYTES, (i + 1) * PART_BYTES)),
     );
   }
 }

@@ -24,7 +24,10 @@ export interface NetworkSpec {
   Internal?: boolean;
   Attachable?: boolean;
   EnableIPv6?: boolean;
-  IPAM?: { Driver?: string; Config?: { Subnet?: string; Gateway?: string }[] };
+  IPAM?: {
+    Driver?: string;
+    Config?: { Subnet?: string; Gateway?: string; AuxiliaryAddresses?: Record<string, string> }[];
+  };
 }
 
 /** The body of POST /secrets/create and /configs/create. */

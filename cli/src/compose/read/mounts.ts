@@ -36,8 +36,14 @@ const readLongForm = object<Mount>(
   { required: ["type", "target"] },
 );
 
-/** Bind mounts, volumes and tmpfs, in short and long form. */
-export const mounts: Reader<Mount[]> = list((node, scope) => {
+/** Bind mounts, volumes and tmpfs, in short and long form. Of two with the same target, the later one counts. */
+export const mounts: Reader<Mount[]> = (node, scope) => {
+  const all = allMounts(node, scope);
+  const cleaned = (target: string) => target.replace(/(?<=.)\/$/, "");
+  return all && [...new Map(all.map((mount) => [cleaned(mount.target), mount])).values()];
+};
+
+const allMounts: Reader<Mount[]> = list((node, scope) => {
   const mount = node.kind === "dict" ? readLongForm(node, scope) : undefined;
   if (node.kind === "dict") {
     if (mount === undefined) return undefined;
@@ -64,10 +70,10 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
   const supportedOptions = options.split(",").filter((option) => {
     const known = /^size=/i.test(option)
       ? sizeInBytes(option.slice("size=".length)) !== undefined
-      : /^(mode=[0-7]{1,4}|exec|ro)$/i.test(option);
+      : /^(mode=[0-7]{1,4}|[ug]id=\d+|exec|ro)$/i.test(option);
     if (!known && !["", "rw", "noexec", "nosuid", "nodev"].includes(option))
       scope.problems.warnings.add(
-        `${scope.path}: the option ${option} is ignored: only size, mode, exec and ro are supported`,
+        `${scope.path}: the option ${option} is ignored: only size, mode, uid, gid, exec and ro are supported`,
       );
     return known;
   });

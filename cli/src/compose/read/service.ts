@@ -75,7 +75,7 @@ const fileUse: Reader<FileUse> = (node, scope) => {
 const networkUse = object<NetworkUse>({
   aliases: list(text),
   driver_opts: keyValueMap(""),
-  ipv4_address: ignoredAddress,
+  ipv4_address: optional(text),
   ipv6_address: ignoredAddress,
   link_local_ips: ignoredAddress,
   mac_address: ignoredAddress,

@@ -9,9 +9,10 @@ import {
   type StackService,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { hasSchedule } from "@creel/shared/schedule";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../../store/mod.ts";
-import { hasFailedRun, hasSchedule } from "./runs.ts";
+import { hasFailedRun } from "./runs.ts";
 import { dataOf, type NewValues, targetOf } from "./target.ts";
 
 /** The detail of a change that gives a secret or config another value. */
@@ -48,6 +49,7 @@ export function workOf(
 
   const values = new Map<string, Buffer>();
   for (const { kind, file, name } of filesOf(content)) {
+    if (deployment.untouched.includes(`${kind.name} ${name}`)) continue;
     const existing = kind.byName(view, name);
     if (!existing) {
       add({ kind: kind.name, name, action: "create" });
@@ -116,7 +118,7 @@ function stepOf(
   if (!current) return { step, change: { action: "create" } };
   step.forceUpdate = current.spec!.task!.forceUpdate;
   const { differences } = targetOf(view, withForceUpdate(spec!, step.forceUpdate), current, newValues);
-  const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule({ spec })];
+  const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
   const runsOnce = wantsJob || spec!.task!.restart?.condition === "none";
   const restarted = dependsOn.filter(
     ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),

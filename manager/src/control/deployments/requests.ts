@@ -5,6 +5,7 @@ import {
   type Deploy,
   Deployment,
   type StackContent,
+  type StackFile,
   type StackService,
   type StackValue,
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -65,13 +66,24 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     state: "queued",
   });
   const { changes, steps, warnings } = workOf(view, deployment, content, readValue);
-  const isSame = last?.content === stored.id;
-  const isUnderWay =
+  const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
+  if (
     isSame &&
     !hasEnded(last) &&
-    isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove]);
-  if (isUnderWay || (isSame && last.state === "completed" && changes.length === 0))
+    isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
+  )
     return { actions: [], id: last.id, warnings };
+  if (isSame && last.state === "completed" && changes.length === 0) {
+    const renewed = [
+      STACK_VALUES.put(stored),
+      DEPLOYMENTS.put({ ...last, content: stored.id }, last.meta!.version),
+    ];
+    return {
+      actions: last.content === stored.id || !request.content ? [] : [write(renewed)],
+      id: last.id,
+      warnings,
+    };
+  }
   if (history.filter((each) => !hasEnded(each)).length >= MAX_OPEN)
     throw new CreelError("conflict", {
       message: `${MAX_OPEN} deployments of stack ${stack} have not ended: see creel stack history ${stack}`,
@@ -99,6 +111,16 @@ export function forgetStack(stack: string, { view }: RequestContext): Proposal {
 export function valuesOf(content: StackContent): string[] {
   const sent = content.services.flatMap(({ spec }) => sentParts(spec?.task?.container));
   return [...new Set([...filesOf(content).map(({ file }) => file.value), ...sent])];
+}
+
+/** Whether only lines of the compose file have moved, or files have changed that no image has taken. */
+function haveSameMeaning(a: StackContent, b: StackContent): boolean {
+  const meaning = (content: StackContent) =>
+    contentValue("", {
+      ...content,
+      services: content.services.map((each) => ({ ...each, origin: "", buildInputs: "" })),
+    }).id;
+  return meaning(a) === meaning(b);
 }
 
 function checked(value: StackValue): StackValue {
@@ -146,13 +168,23 @@ function scopeOfFiles(
     !names.includes(nameOf(service)) &&
     service.spec!.labels[RUN_LABEL] === undefined;
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
+  const otherFiles = (kind: "secrets" | "configs") =>
+    before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));
+  const [secrets, configs] = [otherFiles("secrets"), otherFiles("configs")];
+  const byName = (a: string, b: string) => (a < b ? -1 : 1);
+  const sorted = (files: StackFile[]) => files.sort((a, b) => byName(nameOf(a), nameOf(b)));
   return {
     content: {
       ...given,
-      networks: [...given.networks, ...networks],
+      networks: [...given.networks, ...networks].sort((a, b) => byName(a.name, b.name)),
+      secrets: sorted([...given.secrets, ...secrets]),
+      configs: sorted([...given.configs, ...configs]),
       services: inOrder([...given.services, ...others]),
     },
-    untouched: others.map(nameOf),
+    untouched: [
+      ...others.map(nameOf),
+      ...filesOf({ ...before, secrets, configs }).map(({ kind, name }) => `${kind.name} ${name}`),
+    ],
     remove: prune && !partial ? view.services().filter(isObsolete).map(nameOf) : [],
     rollbackTo: 0,
   };

@@ -15,11 +15,6 @@ export function currentTasks(view: StoreView, service: Service): TaskRecord[] {
   return view.recordsOfService(service.id).filter(isCurrent);
 }
 
-/** Whether a job runs by a schedule, and not when it is deployed. */
-export function hasSchedule({ spec }: Pick<Service, "spec">): boolean {
-  return "creel.schedule" in { ...spec?.labels, ...spec?.task?.container?.labels };
-}
-
 /** Whether a task of a service that runs once has failed, and none has done its work since. */
 export function hasFailedRun(view: StoreView, service: Service): boolean {
   const tasks = currentTasks(view, service);

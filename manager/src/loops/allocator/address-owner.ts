@@ -1,12 +1,17 @@
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFinished, parseIp, type StoreView } from "../../store/mod.ts";
 
-/** Who has an address of a network, in words; undefined if nobody. */
-export function addressOwner(view: StoreView, networkId: string, address: string): string | undefined {
+/** Who has an address of a network, in words; undefined if nobody. The auxiliary host `except` does not count. */
+export function addressOwner(
+  view: StoreView,
+  networkId: string,
+  address: string,
+  except = "",
+): string | undefined {
   const { gateway, spec } = view.network(networkId) ?? {};
   if (address === gateway) return "the gateway";
   for (const [name, auxiliary] of Object.entries(spec?.auxAddresses ?? {}))
-    if (auxiliary === address) return `the auxiliary host ${name}`;
+    if (auxiliary === address && name !== except) return `the auxiliary host ${name}`;
   const matches = (other: { networkId: string; address: string }): boolean =>
     other.networkId === networkId && other.address === address;
   const service = view.services().find(({ virtualIps }) => virtualIps.some(matches));

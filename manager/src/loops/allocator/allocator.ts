@@ -15,6 +15,7 @@ import {
   type VirtualIp,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
+import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import {
   type ChangeSet,
   formatIp,
@@ -147,7 +148,7 @@ class Round {
     const withVip = service.spec?.endpoint?.mode === "dnsrr" ? [] : this.networksOf(service);
     for (const networkId of withVip) {
       const previous = service.virtualIps.find((v) => v.networkId === networkId)?.address;
-      const address = previous ?? this.take(networkId);
+      const address = previous ?? this.requested(service, networkId) ?? this.take(networkId);
       if (address === undefined) return this.noAddress(networkId);
       virtualIps.push({ networkId, address });
     }
@@ -156,6 +157,18 @@ class Round {
     if (isDeepStrictEqual(virtualIps, service.virtualIps) && isDeepStrictEqual(ports, service.ports))
       return undefined;
     return { kind: { $case: "allocateService", value: { serviceId: service.id, virtualIps, ports } } };
+  }
+
+  /** The address that the service asks for on the network, if that is free, or is kept for it as an auxiliary one. */
+  private requested({ spec }: Service, networkId: string): string | undefined {
+    const network = this.view.network(networkId);
+    const kept = network?.spec?.auxAddresses[spec!.name];
+    const addresses = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
+    const isUnused = (address: string) =>
+      addressOwner(this.view, networkId, address, spec!.name) === undefined;
+    return addresses.find((address) =>
+      address === kept ? isUnused(address) : this.pool.claim(networkId, network?.subnet ?? "", address),
+    );
   }
 
   private tasks(newTasks: TaskRecord[], failures: Map<string, string>): Action[] {

@@ -1,3 +1,4 @@
+import type { Hash } from "node:crypto";
 import {
   createReadStream,
   lstatSync,
@@ -76,16 +77,19 @@ export function packPath(path: string, o: PackOptions): PackedPath {
   };
 }
 
+/** `hash` receives the names, modes and contents of the files. */
+type WriterOptions = Pick<PackOptions, "owners"> & { hash?: Hash };
+
 /** Writes local files to a tar archive. */
 export class ArchiveWriter {
   readonly #archive: Pack;
-  readonly #o: Pick<PackOptions, "owners">;
+  readonly #o: WriterOptions;
   /** The first name of each hard-linked file, by device and inode. */
   readonly #links = new Map<string, string>();
   /** The size of the files written so far. */
   bytes = 0;
 
-  constructor(archive: Pack, o: Pick<PackOptions, "owners">) {
+  constructor(archive: Pack, o: WriterOptions) {
     this.#archive = archive;
     this.#o = o;
   }
@@ -132,6 +136,8 @@ export class ArchiveWriter {
     }
     // a file that grows in the meantime is cut at its initial size
     const content = createReadStream(path, { end: stat.size - 1 });
+    this.#o.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
+    if (this.#o.hash) content.pause().on("data", (chunk) => this.#o.hash!.update(chunk));
     await pipeline(content, this.#archive.entry({ ...header, type: "file", size: stat.size }));
     this.bytes += stat.size;
   }
@@ -142,6 +148,9 @@ export class ArchiveWriter {
   }
 
   #entry(header: Entry, content: Buffer | string = ""): Promise<void> {
+    this.#o.hash
+      ?.update(JSON.stringify([header.name, header.mode, header.size, header.type, header.linkname]))
+      .update(content);
     return new Promise((done, fail) =>
       this.#archive.entry(header, content, (error) => (error ? fail(error) : done())),
     );

@@ -9,7 +9,7 @@ import {
 import { IMAGE, type StackServiceSpec, type StackSpecs } from "../../../compose/convert/specs.ts";
 import type { Context } from "../../../context.ts";
 import { DaemonError } from "../../../error.ts";
-import { apiPath } from "../../../rest/path.ts";
+import type { Client } from "../../../rest/client.ts";
 import { clientWithAuth } from "../../image/pull.ts";
 import { ImageLookups, type ImageOptions } from "../images.ts";
 import { fetchObjects } from "../objects.ts";
@@ -35,13 +35,17 @@ export async function applyStack(
   const changed = changes.some(({ action }) => action !== "compare");
   const ids = new Map(current.services.map(({ ID, Spec }) => [Spec.Name, ID]));
   if (context.planning) {
-    for (const { Method, Path, Query, Body } of changes.flatMap(requestOf))
-      await (Method === "POST" ? client.post(Path, Query, Body) : client.delete(Path));
+    for (const change of changes.filter((each) => requestOf(each).length > 0)) {
+      const spec = requestOf(change)[0]!.Body as object;
+      if (change.action === "remove") await remove(client, "service", change.current.ID);
+      else if (change.action === "create") await post(client, change.kind, spec);
+      else await update(context, change, spec);
+    }
     return { changed, ids: [] };
   }
   if (changes.length > 0)
-    await client.post("/creel/plan", undefined, { Requests: changes.flatMap(requestOf) });
-  const created: { path: string; name: string }[] = [];
+    await client.call("POST /creel/plan", { body: { Requests: changes.flatMap(requestOf) } });
+  const created: Created[] = [];
   const objects: StackObjects = { ...current, secrets: [...current.secrets], configs: [...current.configs] };
   /** The secrets and configs that have got a new value, or new labels. */
   const renewed: Change[] = [];
@@ -60,7 +64,7 @@ export async function applyStack(
       }
       if (change.action === "update" && change.kind !== "service") renewed.push(change);
       if (change.action !== "create") continue;
-      created.push({ path: apiPath(`${change.kind}s`, id), name: `${change.kind} ${change.name}` });
+      created.push({ kind: change.kind, id, name: `${change.kind} ${change.name}` });
       if (change.kind === "service") ids.set(change.name, id);
     } catch (error) {
       await undo(context, created);
@@ -120,7 +124,7 @@ interface PlannedRequest {
 /** The request of a change, for a plan. Secrets and configs are left out, as they move no tasks. */
 function requestOf(change: Change): PlannedRequest[] {
   if (change.kind === "secret" || change.kind === "config") return [];
-  if (change.action === "remove") return [{ Method: "DELETE", Path: apiPath("services", change.current.ID) }];
+  if (change.action === "remove") return [{ Method: "DELETE", Path: `/services/${change.current.ID}` }];
   const Body = change.kind === "service" ? withoutMissingIds(change.spec) : change.spec;
   if (change.action === "create")
     return [{ Method: "POST", Path: `/${change.kind}s/create`, Query: AS_SENT, Body }];
@@ -128,7 +132,7 @@ function requestOf(change: Change): PlannedRequest[] {
   return [
     {
       Method: "POST",
-      Path: apiPath("services", ID, "update"),
+      Path: `/services/${ID}/update`,
       Query: { ...AS_SENT, version: String(Version.Index) },
       Body,
     },
@@ -147,17 +151,15 @@ async function applyChange(context: Context, change: Change, objects: StackObjec
   const { client } = context;
   switch (change.action) {
     case "remove":
-      await client.delete(apiPath("services", change.current.ID));
+      await remove(client, "service", change.current.ID);
       return change.current.ID;
     case "create":
       return await create(context, change, objects);
     case "compare":
     case "update": {
-      const { ID, Version } = change.current;
       const spec = change.kind === "service" ? withIds(change.spec, objects) : change.spec;
-      const path = apiPath(`${change.kind}s`, ID);
-      warn(context, await update(context, path, Version.Index, spec));
-      return ID;
+      warn(context, await update(context, change, spec));
+      return change.current.ID;
     }
   }
 }
@@ -169,16 +171,22 @@ const RETRY_MS = 100;
  * Updates an object. Earlier steps of the same deployment may have changed it: services that exchange ports are
  * updated twice. A released port is free a moment later.
  */
-async function update({ client }: Context, path: string, first: number, spec: object): Promise<Warned> {
-  let version = first;
+async function update(
+  { client }: Context,
+  { kind, current }: Change & { action: "update" | "compare" },
+  spec: object,
+): Promise<Warned> {
+  const params = { id: current.ID };
+  let version = current.Version.Index;
   for (let attempt = 1; ; attempt++) {
     try {
-      return await client.post<Warned>(`${path}/update`, { ...AS_SENT, version }, spec);
+      const request = { params, query: { ...AS_SENT, version }, body: spec as never };
+      return (await client.call(`POST /${kind}s/:id/update`, request)) as Warned;
     } catch (error) {
       const isTemporary = /out of sequence|already in use by service/.test((error as Error).message);
       if (attempt === ATTEMPTS || !isTemporary) throw error;
       await delay(RETRY_MS);
-      version = (await client.get<{ Version: { Index: number } }>(path)).Version.Index;
+      version = (await client.call(`GET /${kind}s/:id`, { params })).Version.Index;
     }
   }
 }
@@ -188,7 +196,7 @@ async function hasChanged(
   { client }: Context,
   { current }: Change & { action: "compare" },
 ): Promise<boolean> {
-  const { Version } = await client.get<{ Version: { Index: number } }>(apiPath("secrets", current.ID));
+  const { Version } = await client.call("GET /secrets/:id", { params: { id: current.ID } });
   return Version.Index !== current.Version.Index;
 }
 
@@ -204,29 +212,42 @@ async function create(
   objects: StackObjects,
 ): Promise<string> {
   const { client } = context;
-  const post = <T>(spec: object) => client.post<T>(`/${change.kind}s/create`, AS_SENT, spec);
   switch (change.kind) {
     case "network": {
-      const { Id } = await post<{ Id: string }>(change.spec);
+      const { Id } = await post<{ Id: string }>(client, "network", change.spec);
       return Id;
     }
     case "service": {
-      const answer = await post<{ ID: string } & Warned>(withIds(change.spec, objects));
+      const answer = await post<{ ID: string } & Warned>(client, "service", withIds(change.spec, objects));
       warn(context, answer);
       return answer.ID;
     }
     default: {
-      const { ID } = await post<{ ID: string }>(change.spec);
+      const { ID } = await post<{ ID: string }>(client, change.kind, change.spec);
       objects[`${change.kind}s`].push({ ID, Version: { Index: 0 }, Spec: change.spec });
       return ID;
     }
   }
 }
 
-async function undo(context: Context, created: { path: string; name: string }[]): Promise<void> {
-  for (const { path, name } of created.toReversed()) {
+function post<T>(client: Client, kind: Change["kind"], spec: object): Promise<T> {
+  return client.call(`POST /${kind}s/create`, { query: AS_SENT, body: spec } as never) as Promise<T>;
+}
+
+function remove(client: Client, kind: Change["kind"], id: string): Promise<unknown> {
+  return client.call(`DELETE /${kind}s/:id`, { params: { id } });
+}
+
+interface Created {
+  kind: Change["kind"];
+  id: string;
+  name: string;
+}
+
+async function undo(context: Context, created: Created[]): Promise<void> {
+  for (const { kind, id, name } of created.toReversed()) {
     try {
-      await context.client.delete(path);
+      await remove(context.client, kind, id);
       context.print(`Removing ${name} again`);
     } catch (error) {
       context.warn(

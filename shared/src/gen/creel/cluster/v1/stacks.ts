@@ -47,6 +47,8 @@ export interface StackService {
   dependsOn: Dependency[];
   /** file and line */
   origin: string;
+  /** a digest of what its image was built from */
+  buildInputs: string;
   /** a job that may turn out to be a server: it is waited for only for a while */
   mayKeepRunning: boolean;
 }
@@ -79,7 +81,7 @@ export interface Deployment {
   rollbackTo: number;
   /** id of the StackValue with its StackContent */
   content: string;
-  /** services of `content` that are left as they are */
+  /** what of `content` is left as it is: "SERVICE", "secret NAME", "config NAME" */
   untouched: string[];
   /** names of services */
   remove: string[];
@@ -374,7 +376,7 @@ export const StackFile: MessageFns<StackFile> = {
 };
 
 function createBaseStackService(): StackService {
-  return { spec: undefined, dependsOn: [], origin: "", mayKeepRunning: false };
+  return { spec: undefined, dependsOn: [], origin: "", buildInputs: "", mayKeepRunning: false };
 }
 
 export const StackService: MessageFns<StackService> = {
@@ -387,6 +389,9 @@ export const StackService: MessageFns<StackService> = {
     }
     if (message.origin !== "") {
       writer.uint32(26).string(message.origin);
+    }
+    if (message.buildInputs !== "") {
+      writer.uint32(42).string(message.buildInputs);
     }
     if (message.mayKeepRunning !== false) {
       writer.uint32(32).bool(message.mayKeepRunning);
@@ -431,6 +436,14 @@ export const StackService: MessageFns<StackService> = {
             message.origin = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.buildInputs = reader.string();
+            continue;
+          }
           case 4: {
             if (tag !== 32) {
               break;
@@ -460,6 +473,11 @@ export const StackService: MessageFns<StackService> = {
         ? object.depends_on.map((e: any) => Dependency.fromJSON(e))
         : [],
       origin: isSet(object.origin) ? globalThis.String(object.origin) : "",
+      buildInputs: isSet(object.buildInputs)
+        ? globalThis.String(object.buildInputs)
+        : isSet(object.build_inputs)
+        ? globalThis.String(object.build_inputs)
+        : "",
       mayKeepRunning: isSet(object.mayKeepRunning)
         ? globalThis.Boolean(object.mayKeepRunning)
         : isSet(object.may_keep_running)
@@ -479,6 +497,9 @@ export const StackService: MessageFns<StackService> = {
     if (message.origin !== "") {
       obj.origin = message.origin;
     }
+    if (message.buildInputs !== "") {
+      obj.buildInputs = message.buildInputs;
+    }
     if (message.mayKeepRunning !== false) {
       obj.mayKeepRunning = message.mayKeepRunning;
     }
@@ -495,6 +516,7 @@ export const StackService: MessageFns<StackService> = {
       : undefined;
     message.dependsOn = object.dependsOn?.map((e) => Dependency.fromPartial(e)) || [];
     message.origin = object.origin ?? "";
+    message.buildInputs = object.buildInputs ?? "";
     message.mayKeepRunning = object.mayKeepRunning ?? false;
     return message;
   },

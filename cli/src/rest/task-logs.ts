@@ -1,12 +1,16 @@
 import { Writable } from "node:stream";
-import type { Context } from "../../context.ts";
-import { demultiplex } from "../../rest/frames.ts";
+import type { Client } from "./client.ts";
+import { demultiplex } from "./frames.ts";
 
 const LINES = 20;
 const TIMEOUT_MS = 10_000;
 
 /** The last lines of a task's log under a heading; none if it has written nothing, or its node does not answer. */
-export async function lastLogLines({ client }: Context, id: string, name: string): Promise<string[]> {
+export async function lastLogLines(
+  { client }: { client: Client },
+  id: string,
+  name: string,
+): Promise<string[]> {
   let text = "";
   const sink = new Writable({
     write(chunk, _, done) {

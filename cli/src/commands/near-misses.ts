@@ -1,0 +1,17 @@
+// Commands that people type who know other tools, and that do not exist.
+import type { Command } from "commander";
+import { type Bind, type DefineCommand, examples } from "../command.ts";
+import { invalid } from "../invalid.ts";
+
+/** A command that only names the right one. */
+export function instead(example: string, advice: string): DefineCommand {
+  return (command: Command, bind: Bind) =>
+    void examples(command, example)
+      .allowUnknownOption()
+      .allowExcessArguments()
+      .action(
+        bind(() => {
+          throw invalid(`there is no command creel ${command.name()}: ${advice}`);
+        }),
+      );
+}

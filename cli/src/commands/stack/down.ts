@@ -1,0 +1,114 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { type Command, Option } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { type Context, forEachName } from "../../context.ts";
+import { DaemonError } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
+import { confirm } from "../prune.ts";
+import { type FileOptions, loadFiles, projectOptions, stackName, validStackName } from "./files.ts";
+import { findServices } from "./objects.ts";
+import { removeStack } from "./remove.ts";
+
+/** How long the nodes may take to remove the containers that have a volume. */
+const IN_USE_MS = 60_000;
+const POLL_MS = 200;
+/** The rest of the name of a volume that keeps a path of the compose file. */
+const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent)?$/;
+
+type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean };
+
+/** `creel down` */
+export function down(command: Command, bind: Bind): void {
+  projectOptions(command)
+    .option("-d, --detach", "do not wait until the tasks have ended")
+    .option("-v, --volumes", "also remove the stack's volumes on all nodes, with their data")
+    .option("--force", "do not ask before volumes are removed")
+    .addOption(new Option("--remove-orphans").hideHelp())
+    .action(bind(run));
+  examples(command, "creel down", "creel down --project shop", "creel down -v");
+}
+
+async function run(context: Context, o: DownOptions): Promise<void> {
+  if (o.volumes && o.detach)
+    throw invalid("--volumes has to wait until the tasks have ended: leave out --detach");
+  const files =
+    o.project === undefined || (o.volumes && o.file) ? loadFiles(context, o, { namesOnly: true }) : undefined;
+  const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
+  const declared = Object.entries(files?.model.volumes ?? {}).flatMap(([key, each]) =>
+    each.external ? [] : (each.name ?? `${name}_${key}`),
+  );
+  const volumes = o.volumes ? await volumesOf(context, name, declared) : [];
+  const list = volumes.map(({ Name, Node }) => `${Name} on ${Node}`).join(", ");
+  if (
+    volumes.length > 0 &&
+    !o.force &&
+    !(await confirm(`This removes stack ${name} and all data in ${list}.`))
+  )
+    return;
+  await removeStack(context, name, o.detach ?? false);
+  const byLine = new Map(
+    volumes.map((volume) => [`Removing volume ${volume.Name} on ${volume.Node}`, volume]),
+  );
+  await forEachName(context, [...byLine.keys()], async (line) => {
+    context.print(line);
+    await removeVolume(context, byLine.get(line)!);
+    return undefined;
+  });
+}
+
+/** The stack's own volumes: not external ones, and none that a service of another stack uses. */
+async function volumesOf(
+  { client, warn }: Context,
+  stack: string,
+  declared: string[],
+): Promise<ClusterVolume[]> {
+  const [services, all] = await Promise.all([
+    findServices(client, stack, []),
+    client.call("GET /creel/volumes"),
+  ]);
+  const mounted = services
+    .flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Mounts ?? [])
+    .filter(({ VolumeOptions }) => VolumeOptions?.Labels?.[STACK_LABEL] === stack)
+    .map(({ Source }) => Source);
+  const isOwn = (name: string) =>
+    declared.includes(name) ||
+    mounted.includes(name) ||
+    (name.startsWith(`${stack}_`) && OF_PATH.test(name.slice(stack.length + 1)));
+  const isOfStack = (name: string) => services.some(({ Spec }) => Spec.Name === name);
+  return all.filter(({ Name, Services, State }) => {
+    // volumes with placeholders in their names are found by their users
+    if (
+      State === "missing" ||
+      !(
+        isOwn(Name) ||
+        (Name.startsWith(`${stack}_`) &&
+          mounted.some((each) => isMadeFrom(each ?? "", Name)) &&
+          Services.some(isOfStack))
+      )
+    )
+      return false;
+    const others = Services.filter((name) => !isOfStack(name));
+    if (others.length > 0) warn(`volume ${Name} stays: service ${others.join(", ")} uses it`);
+    return others.length === 0;
+  });
+}
+
+const isMadeFrom = (template: string, name: string) =>
+  template.includes("{{") && name.startsWith(template.slice(0, template.indexOf("{{")));
+
+async function removeVolume({ client }: Context, { Name, NodeID }: ClusterVolume): Promise<void> {
+  for (const end = Date.now() + IN_USE_MS; ; await delay(POLL_MS)) {
+    try {
+      return void (await client.call("DELETE /creel/volumes/:name", {
+        params: { name: Name },
+        query: { node: NodeID },
+      }));
+    } catch (error) {
+      const status = error instanceof DaemonError ? error.status : 0;
+      if (status === 404) return;
+      if (status !== 409 || Date.now() > end) throw error;
+    }
+  }
+}

@@ -1,0 +1,149 @@
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { deployedServices } from "../../src/compose/convert/deployment.ts";
+import { Values } from "../../src/compose/convert/places.ts";
+import { stackSpecs } from "../../src/compose/convert/stack.ts";
+import { loadStack } from "../../src/compose/load.ts";
+import { type ClusterPaths, placePaths } from "../../src/compose/paths.ts";
+
+interface Cluster {
+  nodes?: (string[] | undefined)[];
+  Volumes?: string[];
+  mounts?: ReturnType<ClusterPaths["mountsOf"]>;
+}
+
+describe("a compose file for one machine", () => {
+  let dir: string;
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), "cc-"));
+  });
+  afterEach(() => rmSync(dir, { recursive: true }));
+  function write(files: Record<string, string>) {
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(dir, name)), { recursive: true });
+      writeFileSync(join(dir, name), text);
+    }
+  }
+  /** The deployed services by key. `nodes`: for each node, the paths of the project that it has. */
+  function deployed(services: string, { nodes = [[], []], Volumes = [], mounts = [] }: Cluster = {}) {
+    write({ "c.yaml": `services: {${services}}` });
+    const stack = loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir });
+    const Nodes = nodes.map((paths, i) => ({
+      ID: `n${i}`,
+      Hostname: `node${i}`,
+      Paths: paths?.map((path) => join(dir, path)),
+    }));
+    const places = placePaths("s", stack, { Nodes, Volumes, mountsOf: () => mounts });
+    const all = deployedServices(
+      stackSpecs("s", stack),
+      stack,
+      Object.keys(stack.model.services),
+      places,
+      new Values("s"),
+    );
+    return Object.fromEntries(all.map((each) => [each.key, each]));
+  }
+  function mounted(volumes: string, cluster?: Cluster) {
+    const { ContainerSpec, Placement } = deployed(`a: {image: a, volumes: [${volumes}]}`, cluster).a!.Spec
+      .TaskTemplate;
+    return [
+      ...ContainerSpec.Mounts!.map(
+        ({ Type, Source, Target }) =>
+          `${Type} ${Source!.replace(dir, ".").replace(/-[0-9a-f]{6}\b/, "")} ${Target}`,
+      ),
+      ...(ContainerSpec.SentFiles ?? []).map(({ Source }) => `sent ${Source}`),
+      ...(Placement?.Constraints ?? []),
+    ].join(", ");
+  }
+
+  it("has its paths mounted, sent or created", () => {
+    write({ "conf/a": "a", "empty/.gitkeep": "", "app.db": "rows" });
+    assert.equal(mounted("./conf:/c", { nodes: [["conf"], ["conf"]] }), "bind ./conf /c");
+    assert.equal(mounted("./conf:/c", { nodes: [[], ["conf"]] }), "bind ./conf /c, node.id==n1");
+    assert.equal(mounted("./conf:/c:ro", { nodes: [[], ["conf"]] }), "sent ./conf");
+    assert.equal(mounted("./conf/a:/a"), "sent ./conf/a");
+    assert.equal(mounted("./conf:/c"), "volume s_conf-sent /c, sent ./conf");
+    assert.equal(mounted("./app.db:/d"), "volume s_app-db-sent /d, sent ./app.db");
+    assert.equal(mounted("./none:/n, ./empty:/e"), "volume s_none /n, volume s_empty /e");
+    assert.equal(mounted("/etc/passwd:/p, /run/x.sock:/s"), "volume s_etc-passwd /p, bind /run/x.sock /s");
+  });
+
+  it("finds its data where it is, whatever the client has now", () => {
+    const volume = deployed("a: {image: a, volumes: [./data:/d]}").a!.Spec.TaskTemplate.ContainerSpec
+      .Mounts![0]!.Source!;
+    write({ "data/laptop.db": "rows" });
+    assert.equal(
+      mounted("./data:/d", { Volumes: [volume], nodes: [["data"], ["data"]] }),
+      "volume s_data /d",
+    );
+    const bind = (Source: string) => [{ Type: "bind", Source, Target: "/d" }];
+    assert.equal(
+      mounted("./data:/d", { mounts: bind(join(dir, "data")), nodes: [[], undefined] }),
+      "bind ./data /d, node.id==n1",
+    );
+    assert.equal(mounted("./rows:/d", { mounts: bind("/srv/shop/rows") }), "bind /srv/shop/rows /d");
+  });
+
+  it("shows a service the folders below its own that others write to", () => {
+    const { b } = deployed("a: {image: a, volumes: [./data/db:/d]}, b: {image: b, volumes: [./data:/all]}");
+    assert.deepEqual(
+      b!.Spec.TaskTemplate.ContainerSpec.Mounts!.map(({ Target }) => Target),
+      ["/all", "/all/db"],
+    );
+  });
+
+  it("sends the same for the same content, without what is mounted over", () => {
+    const parts = () =>
+      deployed("a: {image: a, volumes: [./app:/app:ro, /app/modules]}").a!.Spec.TaskTemplate.ContainerSpec
+        .SentFiles![0]!.Parts;
+    write({ "app/a": "1" });
+    const first = parts();
+    utimesSync(join(dir, "app/a"), 1, 1);
+    write({ "app/modules/m": "m", "app/.git/HEAD": "x" });
+    assert.deepEqual(parts(), first);
+    write({ "app/a": "2" });
+    assert.notDeepEqual(parts(), first);
+  });
+
+  it("has jobs where services run once, but not where a server is not to be restarted", () => {
+    const all =
+      deployed(`awaited: {image: a}, alone: {image: a, restart: "no"}, nightly: {image: a, labels: [creel.schedule=@daily]},
+      server: {image: a, restart: "no", ports: ["80"]}, needed: {image: a, restart: "no"}, worker: {image: a, restart: on-failure},
+      web: {build: ., expose: [80], depends_on: {needed: , awaited: {condition: service_completed_successfully}}}`);
+    const keys = (test: (service: (typeof all)[string]) => unknown) =>
+      Object.keys(all).filter((key) => test(all[key]!));
+    assert.deepEqual(
+      keys(({ Spec }) => "ReplicatedJob" in Spec.Mode),
+      ["awaited", "alone", "nightly"],
+    );
+    assert.deepEqual(
+      keys(({ MayKeepRunning }) => MayKeepRunning),
+      ["alone"],
+    );
+    assert.deepEqual(
+      keys(({ Spec }) => JSON.stringify(Spec).includes("start-first")),
+      ["web"],
+    );
+  });
+
+  it("includes files with their own folder and variables, and merges with !!merge", () => {
+    write({
+      ".env": "A=outer",
+      "sub/.env": "A=inner\nB=b",
+      "sub/c.yaml": "services: {b: {build: ., environment: [A, B]}}",
+    });
+    write({
+      "c.yaml":
+        "name: ''\ninclude: [sub/c.yaml]\nx-a: &a {image: a}\nservices:\n  a: {!!merge <<: *a, hostname: $COMPOSE_PROJECT_NAME}",
+    });
+    const load = () => loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir }, { project: "p" });
+    assert.deepEqual(load().model.services, {
+      a: { image: "a", hostname: "p" },
+      b: { build: { context: join(dir, "sub") }, environment: { A: "outer", B: "b" } },
+    });
+    write({ "sub/c.yaml": "include: [../c.yaml]" });
+    assert.throws(load, /c\.yaml includes itself/);
+  });
+});
