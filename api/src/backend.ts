@@ -75,6 +75,8 @@ export interface RestoreRequest {
   backup: Buffer;
   /** Empty unless the managers were locked when the backup was made. */
   unlockKey: string;
+  /** Of the repository that the backup is from; empty for a file of `creel cluster backup`. */
+  password: string;
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;

@@ -19,6 +19,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   build: async () => (await import("./build/bench.ts")).build,
   deploy: async () => (await import("./deploy.ts")).deploy,
   share: async () => (await import("./share.ts")).share,
+  move: async () => (await import("./move.ts")).move,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
   dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,

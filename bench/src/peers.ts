@@ -22,6 +22,7 @@ const PACKAGES = {
   nft: "nftables",
   rsync: "rsync",
   sshd: "openssh-server",
+  busybox: "busybox-static",
 } as const;
 
 /**

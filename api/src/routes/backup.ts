@@ -19,6 +19,7 @@ export function backupRoutes(routes: RouteTable, { cluster }: ApiContext): void 
     const id = await cluster.restore({
       backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
       unlockKey: typeof key === "string" ? key : "",
+      password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),
       listenAddr: text(query, "listenAddr"),
       advertiseAddr: text(query, "advertiseAddr"),
       dataPathAddr: text(query, "dataPathAddr"),

@@ -1,10 +1,11 @@
-import { createHash } from "node:crypto";
+import { createHash, randomBytes, scryptSync } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { seal, unseal } from "./sealing.ts";
 
-const FORMAT = 1;
+/** 2 only for a file with a password, which earlier releases cannot read. */
+const FORMAT = 2;
 const MAX_HEAD_BYTES = 4096;
 
 /** A cluster's state as one of its managers saved it. */
@@ -24,21 +25,31 @@ interface Head {
   nodeId: string;
   /** The state is encrypted with the cluster's unlock key. */
   locked: boolean;
+  /** The state is encrypted with a key that is derived from this and the password of a repository. */
+  salt?: string;
   /** Of what follows this line. */
   bytes: number;
   sha256: string;
 }
 
-/** The backup as a file: a line that describes it, then the state, compressed and, with an unlock key, encrypted. */
-export function encodeBackup({ clusterId, nodeId, state }: Backup, unlockKey: string, now: number): Buffer {
+/** The backup as a file: a line that describes it, then the state, compressed and, with an unlock key or else a password, encrypted. */
+export function encodeBackup(
+  { clusterId, nodeId, state }: Backup,
+  unlockKey: string,
+  now: number,
+  password = "",
+): Buffer {
   const packed = gzipSync(state);
-  const body = unlockKey === "" ? packed : seal(packed, parseUnlockKey(unlockKey), clusterId);
+  const salt = unlockKey === "" && password !== "" ? randomBytes(16).toString("hex") : undefined;
+  const key = salt ? keyOf(password, salt) : unlockKey !== "" && parseUnlockKey(unlockKey);
+  const body = key ? seal(packed, key, clusterId) : packed;
   const head: Head = {
-    "creel-backup": FORMAT,
+    "creel-backup": salt ? FORMAT : 1,
     created: new Date(now).toISOString(),
     clusterId,
     nodeId,
     locked: unlockKey !== "",
+    ...(salt && { salt }),
     bytes: body.length,
     sha256: digest(body),
   };
@@ -46,8 +57,8 @@ export function encodeBackup({ clusterId, nodeId, state }: Backup, unlockKey: st
 }
 
 /** Reads the result of {@link encodeBackup}; throws an error for the user if the file or the unlock key is wrong. */
-export function decodeBackup(file: Buffer, unlockKey: string): Backup {
-  const { clusterId, nodeId, locked, bytes, sha256, ...head } = readHead(file);
+export function decodeBackup(file: Buffer, unlockKey: string, password = ""): Backup {
+  const { clusterId, nodeId, locked, salt, bytes, sha256, ...head } = readHead(file);
   if (head["creel-backup"] > FORMAT)
     throw new CreelError("data_format_newer", {
       path: "the backup",
@@ -65,8 +76,29 @@ export function decodeBackup(file: Buffer, unlockKey: string): Backup {
     throw invalid(
       "the backup is encrypted: enter the unlock key that the cluster had when the backup was made",
     );
+  if (salt)
+    return { clusterId, nodeId, state: gunzipSync(withPassword(body, password, String(salt), clusterId)) };
+  // any node can write to the repository, and only managers have the password
+  if (password !== "" && !locked)
+    throw invalid("this file is not encrypted, so no manager has put it into the repository");
   const packed = locked ? unseal(body, parseUnlockKey(unlockKey), clusterId) : body;
   return { clusterId, nodeId, state: gunzipSync(packed) };
+}
+
+function withPassword(body: Buffer, password: string, salt: string, clusterId: string): Buffer {
+  if (password === "")
+    throw invalid("the backup is encrypted with the password of its repository: add --password-file");
+  try {
+    return unseal(body, keyOf(password, salt), clusterId);
+  } catch {
+    throw invalid(
+      "wrong password: the backup needs the one that creel backup init had been given when it was made",
+    );
+  }
+}
+
+function keyOf(password: string, salt: string): Buffer {
+  return scryptSync(password, salt, 32, { N: 2 ** 15, maxmem: 64 << 20 });
 }
 
 function readHead(file: Buffer): Head {

@@ -264,7 +264,7 @@ export class ClusterNode implements ClusterBackend {
   restore(request: RestoreRequest): Promise<string> {
     return this.#runTransition(async () => {
       this.#requireInactive();
-      const { nodeId, state } = decodeBackup(request.backup, request.unlockKey.trim());
+      const { nodeId, state } = decodeBackup(request.backup, request.unlockKey.trim(), request.password);
       const addresses = await this.#resolveAddresses(request);
       const restore = await restoreCluster(state, { addr: addresses.advertise, nodeId }, this.#dependencies);
       const { dataPathPort } = restore.cluster;

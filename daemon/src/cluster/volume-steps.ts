@@ -2,6 +2,7 @@ import { join } from "node:path";
 import type { Manager } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { hasRegistry } from "@creel/shared/image-reference";
+import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { ClusterServer, IdentitySource } from "@creel/shared/tls";
 import { serveVolumes } from "@creel/worker";
 import { encodeBackup } from "./backup-file.ts";
@@ -26,10 +27,10 @@ export function volumeFolders({ dataRoot, execRoot }: { dataRoot: string; execRo
 }
 
 /** The file of `creel cluster backup`. */
-export async function clusterBackup(manager: Manager, now: number): Promise<Uint8Array> {
+export async function clusterBackup(manager: Manager, now: number, password = ""): Promise<Uint8Array> {
   const state = await manager.snapshot();
   const { id, unlockKey } = manager.view().cluster();
-  return encodeBackup({ clusterId: id, nodeId: manager.nodeId, state }, unlockKey, now);
+  return encodeBackup({ clusterId: id, nodeId: manager.nodeId, state }, unlockKey, now, password);
 }
 
 /** Lets managers have this node do steps on its volumes. Returns a function that ends the steps. */
@@ -45,7 +46,13 @@ export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberPa
     ...{ engine, identity, describeNode, clock, random, dir: volumes.dir, runDir: volumes.runDir },
     logger: logger.child({ part: "volumes" }),
     ensureImage: images.ensure,
-    clusterState: () => clusterBackup(manager(), clock.now()),
+    // every node that has a volume can read the repository, and must not get the cluster's keys
+    clusterState: () =>
+      clusterBackup(
+        manager(),
+        clock.now(),
+        manager().view().of(BACKUP_CONFIGS).get(BACKUP_CONFIG_ID)!.password,
+      ),
     isOnlyInCluster: async (ref: string) => {
       const { found } = await images.findOnAllNodes(manager(), ref);
       // Only registries have images for several platforms. A copy from another node counts as pulled too.

@@ -7,17 +7,23 @@ import { creel, docker } from "../cli.ts";
 import { until } from "../wait.ts";
 import type { Ledger } from "./ledger.ts";
 
-/** The labels with which the ledger's database is backed up by a dump. */
-export const DUMP_LABELS = [
-  "creel.backup.dump=pg_dump -h 127.0.0.1 -U app postgres",
-  `creel.backup.restore=${[
-    "initdb -D /data/pg -U app --no-locale -A trust -N </dev/null",
-    "echo host all all all trust >> /data/pg/pg_hba.conf",
-    "pg_ctl -D /data/pg -o '-k /data' start </dev/null",
-    "psql -h /data -U app -v ON_ERROR_STOP=1 postgres",
-    "pg_ctl -D /data/pg stop",
-  ].join(" && ")}`,
-];
+/** Commands that dump the ledger's database, and restore it. */
+export const DUMPS = {
+  pg_basebackup: {
+    dump: "pg_basebackup -h 127.0.0.1 -U app -D - -Ft -X fetch -c fast",
+    restore: "mkdir -m 700 /data/pg && tar -x -C /data/pg",
+  },
+  pg_dump: {
+    dump: "pg_dump -h 127.0.0.1 -U app postgres",
+    restore: [
+      "initdb -D /data/pg -U app --no-locale -A trust -N </dev/null",
+      "echo host all all all trust >> /data/pg/pg_hba.conf",
+      "pg_ctl -D /data/pg -o '-k /data' start </dev/null",
+      "psql -h /data -U app -v ON_ERROR_STOP=1 postgres",
+      "pg_ctl -D /data/pg stop",
+    ].join(" && "),
+  },
+};
 
 /** A repository of restic in a folder of the lab, which all its hosts see. */
 export class FolderRepository {

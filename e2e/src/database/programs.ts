@@ -8,7 +8,7 @@ export function programsImage(): Promise<Buffer> {
   const version = readdirSync("/usr/lib/postgresql").sort().at(-1)!;
   const [home, share] = [`/usr/lib/postgresql/${version}`, `/usr/share/postgresql/${version}`];
   const programs = [
-    ...["postgres", "initdb", "psql", "pg_isready", "pgbench", "pg_dump", "pg_ctl"].map(
+    ...["postgres", "initdb", "psql", "pg_isready", "pgbench", "pg_basebackup", "pg_dump", "pg_ctl"].map(
       (name) => `${home}/bin/${name}`,
     ),
     ...["plpgsql", "dict_snowball"].map((name) => `${home}/lib/${name}.so`),

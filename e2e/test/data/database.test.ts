@@ -7,7 +7,7 @@ import { joinCluster } from "../../src/cluster-setup.ts";
 import {
   assertDatabase,
   BALANCED,
-  DUMP_LABELS,
+  DUMPS,
   FolderRepository,
   forgetRowsAfter,
   operationsEnded,
@@ -89,11 +89,11 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
     await assertDatabase(lab, home, kept!, later);
   });
 
-  if (LONG)
-    it("a dump by pg_dump restores, on trial and in earnest", async () => {
+  for (const [name, { dump, restore }] of LONG ? Object.entries(DUMPS) : [])
+    it(`a dump by ${name} restores, on trial and in earnest`, async () => {
       const update = (...args: string[]) =>
         docker(fixture.lab).ok("service", "update", "-d", ...args, "ledger_db");
-      await update(...DUMP_LABELS.flatMap((label) => ["--label-add", label]));
+      await update("--label-add", `creel.backup.dump=${dump}`, "--label-add", `creel.backup.restore=${restore}`);
       try {
         const count = ledger.client.committed.length;
         assert.match(await ok("backup", "run", "ledger_data"), /by its dump command/);
@@ -112,6 +112,18 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
       await ok("backup", "run"),
       /^ledger_data: backed up.*\ncluster state: backed up.*\nold backups: /,
     );
+    // what a worker can read of it
+    const state = join(lab.dir, "state");
+    repository.restic(
+      "restore",
+      "latest",
+      "--tag",
+      "state",
+      "--target",
+      state,
+      "--include",
+      "/cluster.backup",
+    );
     for (const { name } of lab.nodes) await lab.kill(name);
     forgetRowsAfter(ledger, count);
     for (const { name } of lab.nodes) {
@@ -120,6 +132,8 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
     }
     takeOffline(lab);
     writeFileSync(join(lab.dir, "credentials"), "");
+    const { stderr: refusal } = await creel(lab).fails("cluster", "restore", join(state, "cluster.backup"));
+    assert.match(refusal, /encrypted with the password of its repository/);
     const blocks = commandsOf("recovery.md").map(({ commands }) => commands);
     assert.equal(blocks.length, 3);
     for (const block of blocks) {

@@ -91,16 +91,19 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
       await ok(...job("leap", "0 0 29 2 *"), "sh", "-c", "echo out; echo err >&2; exit 3"),
       /runs at the times/,
     );
-    await ok(...job("often", "*/2 * * * * *"), "echo", "tick");
-    const history = async () => (await ok("job", "history", "often")).match(/^\d+(?= .* succeeded)/gm) ?? [];
+    const file = join(fixture.lab.dir, "compose.yaml");
+    const tick = { image: "busybox", command: "echo tick", labels: { "creel.schedule": "*/2 * * * * *" } };
+    writeFileSync(file, JSON.stringify({ name: "often", services: { tick } }));
+    await ok("up", "-f", file);
+    const history = async () => (await ok("job", "history", "often_tick")).match(/^\d+(?= .* succeeded)/gm) ?? [];
     const [last] = await until(
       "two runs",
       () => history().then((runs) => runs.length >= 2 && runs),
       120_000,
       1_000,
     );
-    await ok("service", "update", "--label-add", "creel.schedule=0 0 29 2 *", "often");
-    assert.equal(await ok("job", "logs", "--run", last!, "often"), "tick");
+    await ok("service", "update", "--label-add", "creel.schedule=0 0 29 2 *", "often_tick");
+    assert.equal(await ok("job", "logs", "--run", last!, "often_tick"), "tick");
     assert.match(await ok("job", "ls"), /leap +0 0 29 2 \* +never +- +\d{4}-02-29T00:00:00Z/);
 
     const { code, stdout, stderr } = await run("job", "run", "leap");

@@ -1,3 +1,4 @@
+import { createHmac } from "node:crypto";
 import { type Clock, CreelError, isCreelError, messageOf } from "@creel/shared";
 import type {
   BackupSnapshot,
@@ -91,7 +92,9 @@ export class VolumeAdmin {
     const { clock, nodeId } = this.#options;
     const repository: Repository = {
       location: request.Repository,
-      password: request.Password,
+      password:
+        request.Password && createHmac("sha256", request.Password).update("creel nodes").digest("hex"),
+      keyId: "",
       env: request.Env ?? {},
       sshKey: request.SSHKey ?? "",
       sshKnownHosts: request.SSHKnownHosts ?? "",
@@ -102,23 +105,26 @@ export class VolumeAdmin {
     const before = await this.#options.view();
     requireFeatures([STORED_KINDS], before.nodes());
     configOf(before);
-    const open = async (id: string, create: boolean) =>
-      (await this.#inRepository(before, id, repository, { $case: "openRepository", value: { create } }))
+    const open = async (id: string, userPassword = "") =>
+      (await this.#inRepository(before, id, repository, { $case: "openRepository", value: { userPassword } }))
         .message;
-    const id = await open(nodeId(), true);
+    repository.keyId = await open(nodeId(), request.Password);
     const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId());
     const warnings = await Promise.all(
       others.map(async (node) => {
-        const other = (found: string) => (found === id ? "" : "it has another repository at this location");
-        const cause = await open(node.id, false).then(other, messageOf);
+        const other = (found: string) =>
+          found === repository.keyId ? "" : "it has another repository at this location";
+        const cause = await open(node.id).then(other, messageOf);
         return cause && `volumes on ${hostnameOf(node)} cannot be backed up: ${cause}`;
       }),
     );
     await this.#write((view) => {
       const old = configIn(view);
-      const outdated =
-        old?.repository?.location === repository.location ? [] : view.of(BACKUP_RECORDS).list();
-      const put = BACKUP_CONFIGS.put({ ...configOf(view), repository }, old?.meta?.version ?? ABSENT);
+      const outdated = old?.repository?.keyId === repository.keyId ? [] : view.of(BACKUP_RECORDS).list();
+      const put = BACKUP_CONFIGS.put(
+        { ...configOf(view), repository, password: request.Password },
+        old?.meta?.version ?? ABSENT,
+      );
       return [put, ...outdated.map((record) => BACKUP_RECORDS.remove(record.id))];
     });
     return warnings.filter((warning) => warning !== "");
@@ -188,13 +194,10 @@ export class VolumeAdmin {
       .snapshots;
   }
 
-  #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
-    return doStep(
-      this.#options.peers,
-      view.node(nodeId)!,
-      { repository, kind },
-      { timeoutMs: REPOSITORY_TIMEOUT_MS },
-    );
+  async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
+    const ask = () => doStep(this.#options.peers, view.node(nodeId)!, { repository, kind }, { timeoutMs: REPOSITORY_TIMEOUT_MS });
+    // a busy machine may miss the pings of the connection
+    return await ask().catch((error: unknown) => (isCreelError(error, "remote_unreachable") ? ask() : Promise.reject(error)));
   }
 
   async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {

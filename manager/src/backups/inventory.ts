@@ -1,6 +1,7 @@
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { joinedServices } from "@creel/shared/stack";
 import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { isDown, isPerNode, isReady, type StoreView } from "../store/mod.ts";
 import { createdOn, Locations, seriesOf, stateOf } from "../volumes/mod.ts";
@@ -41,7 +42,7 @@ export function recordedHoldings(view: StoreView, name: string): Holding[] {
       createdAt: copy.createdAt,
       state: stateOn(view.node(copy.nodeId), stateOf(view, name, copy)),
       services,
-      included: services.length > 0 && !isExcluded(services, name),
+      included: services.length > 0 && !(services.some(isPerNode) && !view.node(copy.nodeId)) && !isExcluded(services, name),
       series: seriesOf(view, name, copy.hostname),
     };
   });
@@ -77,14 +78,17 @@ export function isPerNodeHolding({ services }: Holding): boolean {
   return services.some(isPerNode);
 }
 
-/** The other recorded volumes that have to be on the same node, because the same tasks mount them; also by way of further ones. */
+/** The other recorded volumes that have to be on the same node, because their tasks are the same or share namespaces; also by way of further ones. */
 export function companionsOf(view: StoreView, holding: Holding): Holding[] {
   const all = allRecordedHoldings(view).filter(({ name }) => name !== holding.name);
   const isOnlyOne = (each: Holding) => each.series === each.name;
-  const belongTogether = (a: Holding, b: Holding) =>
+  const shareTasks = (a: Holding, b: Holding) =>
     a.services.some((service) => b.services.includes(service)) &&
     (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
       [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
+  const joins = (a: Holding, b: Holding) =>
+    a.services.some(({ spec }) => joinedServices(spec!.task?.container).some((name) => b.services.some((each) => each.spec!.name === name)));
+  const belongTogether = (a: Holding, b: Holding) => shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
   const found = new Set([holding]);
   for (const known of found) for (const other of all) if (belongTogether(known, other)) found.add(other);
   return [...found].slice(1);

@@ -1,7 +1,8 @@
 // Which nodes can get a volume.
 import { CreelError, type Millis } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { joinedServices } from "@creel/shared/stack";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { explainTask } from "../scheduler/mod.ts";
@@ -62,7 +63,13 @@ function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): s
       .some(({ nodeId }) => nodeId === node.id),
   );
   if (taken) return `${name} has a volume ${taken.name} with the data of other tasks`;
-  for (const { id, spec, ports } of new Set(volumes.flatMap(({ services }) => services))) {
+  const services = new Set(volumes.flatMap((volume) => volume.services));
+  const staysAway = (other: Service | undefined) =>
+    other && !services.has(other) && !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
+  for (const { id, spec, ports } of services) {
+    const joined = joinedServices(spec!.task?.container).find((other) => staysAway(view.serviceByName(other)));
+    // of a node that is gone, the other service moves by itself
+    if (joined && isReady(view.node(volumes[0]!.nodeId))) return `service ${spec!.name} has to run beside ${joined}, which is not on ${name}`;
     if (!acceptsTasks(node))
       return `${name} is drained or paused, so service ${spec!.name} could not run there`;
     const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec!.task, ports };

@@ -103,7 +103,7 @@ export interface SwarmRoutes {
   "POST /swarm/unlock": { body: Static<typeof SwarmUnlockSchema> };
   /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
   "GET /creel/backup": { media: "application/octet-stream" };
-  /** Makes this node the only manager of the cluster in such a file. The header X-Unlock-Key has the key of an encrypted one. */
+  /** Makes this node the only manager of the cluster in such a file. The header X-Unlock-Key has the key of an encrypted one, and X-Backup-Password, in base64, the password of the repository that it is from. */
   "POST /creel/restore": {
     query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
     upload: "application/octet-stream";

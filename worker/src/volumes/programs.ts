@@ -8,7 +8,7 @@ const MAX_OUTPUT = 32 << 20;
 const MAX_ERRORS = 16 << 10;
 /** For a program to clean up after it was interrupted. */
 const GRACE_MS = 3_000;
-const LOW_PRIORITY = ["nice", "-n", "19", "ionice", "-c", "2", "-n", "7"];
+const LOW_PRIORITY = ["nice", "-n", "10", "ionice", "-c", "2", "-n", "7"];
 const PATH = process.env.PATH ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** How to run a program. */

@@ -6,7 +6,7 @@ import { messageOf } from "@creel/shared";
 import type { Prune, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { failure, type StepContext } from "./environment.ts";
 import { lastLines } from "./programs.ts";
-import { isMissingRepository, restic } from "./restic.ts";
+import { isMissingRepository, isWrongPassword, restic } from "./restic.ts";
 
 /** The tag of a first pass over files that were changing: it only makes the next pass short. */
 const DRAFT = "creel-unfinished";
@@ -34,20 +34,42 @@ export interface StoreOptions {
   confirm?(): Promise<void>;
 }
 
-/** The repository's id. With `create`, a repository is made if the location has none. */
+/** The id of the key that opens the repository. With the user's password, the repository and that key are made if need be. */
 export async function openRepository(
   context: StepContext,
   repository: Repository,
-  create: boolean,
+  userPassword: string,
 ): Promise<string> {
-  const idOf = async () => JSON.parse(await restic(context, repository, ["cat", "config", "--no-lock"])).id;
+  const keyOf = async (opened: Repository): Promise<string> => {
+    const keys: { id: string; current: boolean }[] = JSON.parse(
+      await restic(context, opened, ["key", "list", "--json", "--no-lock"]),
+    );
+    return keys.find(({ current }) => current)!.id;
+  };
+  if (userPassword === "") return await keyOf(repository);
+  const asUser = { ...repository, password: userPassword };
   try {
-    return await idOf();
+    await keyOf(asUser);
+    return await keyOf(repository).catch(async (error: unknown) => {
+      if (!isWrongPassword(error)) throw error;
+      return await addKey(context, asUser, repository.password).then(() => keyOf(repository));
+    });
   } catch (error) {
-    if (!create || !isMissingRepository(error)) throw error;
+    if (!isMissingRepository(error)) throw error;
   }
-  await restic(context, repository, ["init"]);
-  return await idOf();
+  await restic(context, asUser, ["init"]);
+  await addKey(context, asUser, repository.password);
+  return await keyOf(repository);
+}
+
+async function addKey(context: StepContext, repository: Repository, password: string): Promise<void> {
+  const file = join(context.runDir, basename(context.tempDir));
+  writeFileSync(file, password, { mode: 0o600 });
+  try {
+    await restic(context, repository, ["key", "add", "--user", "creel-nodes", "--new-password-file", file]);
+  } finally {
+    rmSync(file);
+  }
 }
 
 /** The backups of all clusters, oldest first. */

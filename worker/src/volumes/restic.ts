@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -9,8 +9,7 @@ import { lastLines, type ProgramOptions, runProgram } from "./programs.ts";
 /** restic tries a repository that is away for many minutes. It is ended when it has done next to nothing for so long. */
 const STALL_MS = 45_000;
 const MIN_BYTES = 64 << 10;
-/** In hundredths of a second. */
-const MIN_PROCESSOR_TIME = 100;
+const MIN_BUSY_MS = 5_000;
 const LOOK_MS = 3_000;
 
 /** Runs restic on the repository; returns its output. A lock that a dead restic has left is removed. */
@@ -35,6 +34,11 @@ export function isMissingRepository(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith("there is no repository");
 }
 
+/** Whether it says that no key has the password. */
+export function isWrongPassword(error: unknown): boolean {
+  return error instanceof Error && error.message.startsWith("the password of");
+}
+
 async function attempt(
   context: StepContext,
   repository: Repository,
@@ -49,6 +53,8 @@ async function attempt(
     TMPDIR: context.tempDir,
     RESTIC_REPOSITORY: repository.location,
     RESTIC_PASSWORD: repository.password,
+    // each key that it tries takes half a second
+    RESTIC_KEY_HINT: repository.keyId,
     RESTIC_CACHE_DIR: join(context.dir, "cache"),
     RESTIC_PROGRESS_FPS: "0.2",
   };
@@ -57,7 +63,7 @@ async function attempt(
   let last = { at: context.clock.now(), bytes: 0, time: 0 };
   const check = () => {
     const now = { at: context.clock.now(), ...activityOf(pid) };
-    if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_PROCESSOR_TIME) last = now;
+    if (now.bytes - last.bytes > MIN_BYTES || now.time - last.time > MIN_BUSY_MS) last = now;
     if (now.at - last.at < STALL_MS) return;
     const where = `the repository ${shownRepository(repository.location)}`;
     const cause = said && `: ${withoutSecrets(repository, lastLines(said, 1))}`;
@@ -83,20 +89,24 @@ async function attempt(
   }
 }
 
-/** The bytes that a process has read and written, and its processor time. */
+/** The bytes that a process has read and written, and the milliseconds for which it has had a processor or waited for one. */
 function activityOf(pid: number): { bytes: number; time: number } {
-  const numbers = (file: string, pattern: RegExp) => {
-    try {
-      const [, a, b] = pattern.exec(readFileSync(`/proc/${pid}/${file}`, "utf8")) ?? [];
-      return Number(a ?? 0) + Number(b ?? 0);
-    } catch {
-      return 0;
-    }
+  const sum = (file: string, pattern: RegExp) => {
+    const [, a = 0, b = 0] = orElse(() => pattern.exec(readFileSync(`/proc/${pid}/${file}`, "utf8")), null) ?? [];
+    return Number(a) + Number(b);
   };
-  return {
-    bytes: numbers("io", /rchar: (\d+)\nwchar: (\d+)/),
-    time: numbers("stat", /\) (?:\S+ ){11}(\d+) (\d+)/),
-  };
+  const threads = orElse(() => readdirSync(`/proc/${pid}/task`), []);
+  const nanos = threads.reduce((total, id) => total + sum(`task/${id}/schedstat`, /^(\d+) (\d+)/), 0);
+  return { bytes: sum("io", /rchar: (\d+)\nwchar: (\d+)/), time: nanos / 1e6 };
+}
+
+/** For a process that may have ended. */
+function orElse<T>(read: () => T, otherwise: T): T {
+  try {
+    return read();
+  } catch {
+    return otherwise;
+  }
 }
 
 /** Has restic's ssh use the stored key and host keys, instead of those of the node's root. */

@@ -147,7 +147,7 @@ class Steps {
         await removeVolume(context, kind.value);
         return void context.describeNode();
       case "openRepository":
-        return { message: await openRepository(context, repository!, kind.value.create) };
+        return { message: await openRepository(context, repository!, kind.value.userPassword) };
       case "listSnapshots":
         return { snapshots: await listSnapshots(context, repository!) };
       case "backUpVolume":

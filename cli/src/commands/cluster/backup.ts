@@ -12,10 +12,12 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
+import { readTextFile } from "../../options/text-files.ts";
 import { readText } from "../../rest/client.ts";
 import { readKey } from "../swarm/lock.ts";
 
 interface RestoreOptions {
+  passwordFile?: string;
   advertiseAddr?: string;
   listenAddr?: string;
   dataPathAddr?: string;
@@ -49,12 +51,15 @@ export function backup(command: Command, bind: Bind): void {
 export function restore(command: Command, bind: Bind): void {
   command
     .argument("<file>", "written by creel cluster backup")
+    .option("--password-file <file>", "for a file from a repository of creel backup: its password")
     .option("--advertise-addr <address>", "address at which other nodes reach this node")
     .option("--listen-addr <address>", "address on which this node listens (default: 0.0.0.0:2377)")
     .option("--data-path-addr <address>", "address for the traffic between containers")
     .action(
-      bind(async ({ client, print }: Context, path: string, o: RestoreOptions) => {
+      bind(async ({ client, print }: Context, path: string, { passwordFile, ...o }: RestoreOptions) => {
         const key: Record<string, string> = isLocked(path) ? { "x-unlock-key": await readKey() } : {};
+        if (passwordFile !== undefined)
+          key["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
         const answer = await client
           .with(key)
           .stream("POST", "/creel/restore", { ...o }, createReadStream(path));

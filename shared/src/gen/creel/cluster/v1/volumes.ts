@@ -191,12 +191,17 @@ export interface BackupConfig {
   /** the times of `schedule` up to this one are handled */
   backedUpUntil: number;
   verifiedUntil: number;
+  /** the user's, which stays on the managers: it also encrypts the cluster's state in the repository */
+  password: string;
 }
 
 /** A repository of restic with its credentials. Sent only to a node that works on it, and never part of a response. */
 export interface Repository {
   location: string;
+  /** of a key for the nodes; it is derived from the user's */
   password: string;
+  /** of that key */
+  keyId: string;
   env: { [key: string]: string };
   sshKey: string;
   sshKnownHosts: string;
@@ -294,9 +299,10 @@ export interface StepResult_NumbersEntry {
 export interface ListVolumes {
 }
 
-/** The result's message is the repository's id. */
+/** The result's message is the id of the repository's key that has the password. */
 export interface OpenRepository {
-  create: boolean;
+  /** only for the manager itself: creates the repository and that key where they are missing */
+  userPassword: string;
 }
 
 export interface ListSnapshots {
@@ -876,6 +882,7 @@ function createBaseBackupConfig(): BackupConfig {
     maxPause: 0,
     backedUpUntil: 0,
     verifiedUntil: 0,
+    password: "",
   };
 }
 
@@ -910,6 +917,9 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     }
     if (message.verifiedUntil !== 0) {
       writer.uint32(80).int64(message.verifiedUntil);
+    }
+    if (message.password !== "") {
+      writer.uint32(90).string(message.password);
     }
     return writer;
   },
@@ -1007,6 +1017,14 @@ export const BackupConfig: MessageFns<BackupConfig> = {
             message.verifiedUntil = longToNumber(reader.int64());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.password = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1051,6 +1069,7 @@ export const BackupConfig: MessageFns<BackupConfig> = {
         : isSet(object.verified_until)
         ? globalThis.Number(object.verified_until)
         : 0,
+      password: isSet(object.password) ? globalThis.String(object.password) : "",
     };
   },
 
@@ -1086,6 +1105,9 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     if (message.verifiedUntil !== 0) {
       obj.verifiedUntil = Math.round(message.verifiedUntil);
     }
+    if (message.password !== "") {
+      obj.password = message.password;
+    }
     return obj;
   },
 
@@ -1106,12 +1128,13 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     message.maxPause = object.maxPause ?? 0;
     message.backedUpUntil = object.backedUpUntil ?? 0;
     message.verifiedUntil = object.verifiedUntil ?? 0;
+    message.password = object.password ?? "";
     return message;
   },
 };
 
 function createBaseRepository(): Repository {
-  return { location: "", password: "", env: {}, sshKey: "", sshKnownHosts: "" };
+  return { location: "", password: "", keyId: "", env: {}, sshKey: "", sshKnownHosts: "" };
 }
 
 export const Repository: MessageFns<Repository> = {
@@ -1121,6 +1144,9 @@ export const Repository: MessageFns<Repository> = {
     }
     if (message.password !== "") {
       writer.uint32(18).string(message.password);
+    }
+    if (message.keyId !== "") {
+      writer.uint32(50).string(message.keyId);
     }
     globalThis.Object.entries(message.env).forEach(([key, value]: [string, string]) => {
       Repository_EnvEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
@@ -1161,6 +1187,14 @@ export const Repository: MessageFns<Repository> = {
             }
 
             message.password = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.keyId = reader.string();
             continue;
           }
           case 3: {
@@ -1206,6 +1240,11 @@ export const Repository: MessageFns<Repository> = {
     return {
       location: isSet(object.location) ? globalThis.String(object.location) : "",
       password: isSet(object.password) ? globalThis.String(object.password) : "",
+      keyId: isSet(object.keyId)
+        ? globalThis.String(object.keyId)
+        : isSet(object.key_id)
+        ? globalThis.String(object.key_id)
+        : "",
       env: isObject(object.env)
         ? (globalThis.Object.entries(object.env) as [string, any][]).reduce(
           (acc: { [key: string]: string }, [key, value]: [string, any]) => {
@@ -1241,6 +1280,9 @@ export const Repository: MessageFns<Repository> = {
     if (message.password !== "") {
       obj.password = message.password;
     }
+    if (message.keyId !== "") {
+      obj.keyId = message.keyId;
+    }
     if (message.env) {
       const entries = globalThis.Object.entries(message.env) as [string, string][];
       if (entries.length > 0) {
@@ -1266,6 +1308,7 @@ export const Repository: MessageFns<Repository> = {
     const message = createBaseRepository();
     message.location = object.location ?? "";
     message.password = object.password ?? "";
+    message.keyId = object.keyId ?? "";
     message.env = (globalThis.Object.entries(object.env ?? {}) as [string, string][]).reduce(
       (acc: { [key: string]: string }, [key, value]: [string, string]) => {
         if (value !== undefined) {
@@ -2674,13 +2717,13 @@ export const ListVolumes: MessageFns<ListVolumes> = {
 };
 
 function createBaseOpenRepository(): OpenRepository {
-  return { create: false };
+  return { userPassword: "" };
 }
 
 export const OpenRepository: MessageFns<OpenRepository> = {
   encode(message: OpenRepository, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.create !== false) {
-      writer.uint32(8).bool(message.create);
+    if (message.userPassword !== "") {
+      writer.uint32(10).string(message.userPassword);
     }
     return writer;
   },
@@ -2699,11 +2742,11 @@ export const OpenRepository: MessageFns<OpenRepository> = {
         const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
-            if (tag !== 8) {
+            if (tag !== 10) {
               break;
             }
 
-            message.create = reader.bool();
+            message.userPassword = reader.string();
             continue;
           }
         }
@@ -2719,13 +2762,19 @@ export const OpenRepository: MessageFns<OpenRepository> = {
   },
 
   fromJSON(object: any): OpenRepository {
-    return { create: isSet(object.create) ? globalThis.Boolean(object.create) : false };
+    return {
+      userPassword: isSet(object.userPassword)
+        ? globalThis.String(object.userPassword)
+        : isSet(object.user_password)
+        ? globalThis.String(object.user_password)
+        : "",
+    };
   },
 
   toJSON(message: OpenRepository): unknown {
     const obj: any = {};
-    if (message.create !== false) {
-      obj.create = message.create;
+    if (message.userPassword !== "") {
+      obj.userPassword = message.userPassword;
     }
     return obj;
   },
@@ -2735,7 +2784,7 @@ export const OpenRepository: MessageFns<OpenRepository> = {
   },
   fromPartial(object: DeepPartial<OpenRepository>): OpenRepository {
     const message = createBaseOpenRepository();
-    message.create = object.create ?? false;
+    message.userPassword = object.userPassword ?? "";
     return message;
   },
 };
