@@ -92,8 +92,13 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
   for (const [name, { dump, restore }] of LONG ? Object.entries(DUMPS) : [])
     it(`a dump by ${name} restores, on trial and in earnest`, async () => {
       const update = (...args: string[]) =>
-        docker(fixture.lab).ok("service", "update", "-d", ...args, "ledger_db");
-      await update("--label-add", `creel.backup.dump=${dump}`, "--label-add", `creel.backup.restore=${restore}`);
+        ok("service", "update", "-q", "--timeout", "5m", ...args, "ledger_db");
+      await update(
+        "--label-add",
+        `creel.backup.dump=${dump}`,
+        "--label-add",
+        `creel.backup.restore=${restore}`,
+      );
       try {
         const count = ledger.client.committed.length;
         assert.match(await ok("backup", "run", "ledger_data"), /by its dump command/);

@@ -37,7 +37,6 @@ interface Operation {
 if (process.env.CREEL_TEST_LONG !== undefined)
   describe(`kills at random points of backups to S3, restores and moves (seed ${SEED})`, function () {
     this.timeout(900_000);
-    const fixture = useLab({ nodes: 3, managers: 3 });
     const random = randomFrom(SEED);
     const pick = <T>(list: readonly T[]) => list[random(list.length)]!;
     let ledger: Ledger;
@@ -45,6 +44,12 @@ if (process.env.CREEL_TEST_LONG !== undefined)
     /** How many rows were committed when the last backup that succeeded began. */
     let backedUp = 0;
 
+    // before the lab looks for what is left
+    after(async () => {
+      await ledger?.client.stop();
+      await s3?.kill();
+    });
+    const fixture = useLab({ nodes: 3, managers: 3 });
     before(async () => {
       const { lab } = fixture;
       ledger = await Ledger.start(lab);
@@ -63,10 +68,6 @@ if (process.env.CREEL_TEST_LONG !== undefined)
       await insist(creel(lab), "backup", "init", ...s3.initArguments, ...options);
       backedUp = ledger.client.committed.length;
       await insist(creel(lab), "backup", "run", VOLUME);
-    });
-    after(async () => {
-      await ledger?.client.stop();
-      await s3?.kill();
     });
 
     /** The node whose volume the managers use. */

@@ -6,6 +6,7 @@ import {
   readFileSync,
   renameSync,
   statSync,
+  truncateSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
@@ -13,6 +14,7 @@ import { join } from "node:path";
 import { removeServices } from "../../src/cleanup.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { FolderRepository, operationsEnded, volumesOnDisk } from "../../src/database/backups.ts";
+import { killProgram } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
@@ -95,7 +97,8 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     const tick = { image: "busybox", command: "echo tick", labels: { "creel.schedule": "*/2 * * * * *" } };
     writeFileSync(file, JSON.stringify({ name: "often", services: { tick } }));
     await ok("up", "-f", file);
-    const history = async () => (await ok("job", "history", "often_tick")).match(/^\d+(?= .* succeeded)/gm) ?? [];
+    const history = async () =>
+      (await ok("job", "history", "often_tick")).match(/^\d+(?= .* succeeded)/gm) ?? [];
     const [last] = await until(
       "two runs",
       () => history().then((runs) => runs.length >= 2 && runs),
@@ -266,6 +269,45 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
       [],
     );
     assert.match(await ok("volume", "ls", "--cluster"), /cache .* excluded/);
+  });
+
+  const disturbances = {
+    "a user resumes the task": (id: string) => fixture.lab.rest("node1").post(`/containers/${id}/unpause`),
+    "creeld is killed": () => killProgram(fixture.lab, "node1", "creeld"),
+  };
+  for (const [i, [name, disturb]] of Object.entries(disturbances).entries())
+    it(`${name} during the pause: that pass is no backup, and the task goes on`, async () => {
+      const { lab } = fixture;
+      await service("still", [`still${i}`]);
+      const operation = await ok("backup", "run", "-d", `still${i}`);
+      const filters = encodeURIComponent('{"status":["paused"]}');
+      const paused = async () =>
+        (await lab.rest("node1").get<{ Id: string }[]>(`/containers/json?filters=${filters}`))[0];
+      await disturb((await until("the pause", paused, 240_000, 10)).Id);
+      const [, id] = /backed up as (\w+), with a pause/.exec(await ok("operation", "wait", operation))!;
+      assert.equal(await ok("backup", "ls", "-q", `still${i}`), id);
+      assert.equal(await paused(), undefined);
+    });
+
+  it("a pause ends at its limit", async () => {
+    await service("slow", ["slow"]);
+    await ok("backup", "update", "--max-pause", "1s");
+    try {
+      const backup = fails(/took longer than the 1 s for which tasks may be paused/, "backup", "run", "slow");
+      await until(
+        "the pause",
+        async () => existsSync(join(fixture.lab.dir, "node1/data/backups/paused")),
+        240_000,
+        5,
+      );
+      const file = join(dataOf("node1", "slow"), "file");
+      // takes no room, and long to read
+      truncateSync(file, 100e9);
+      await backup.finally(() => truncateSync(file));
+      assert.equal(await ok("backup", "ls", "-q", "slow"), "");
+    } finally {
+      await ok("backup", "update", "--max-pause", "1m");
+    }
   });
 
   it("a move whose task does not start keeps the source", async () => {

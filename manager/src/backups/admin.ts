@@ -17,7 +17,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository } from "@creel/shared/repository";
 import type { NodeConnector } from "@creel/shared/tls";
 import { isReady, type StoreView } from "../store/mod.ts";
-import { createdOn, ended, isActive, operationsIn } from "../volumes/mod.ts";
+import { createdOn, ended, isActive, notStartedText, operationsIn } from "../volumes/mod.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { recordedHoldings } from "./inventory.ts";
 import { backupsOf, draft, moveOf, numbered, requireIdle, restoreOf, verificationsOf } from "./requests.ts";
@@ -174,15 +174,23 @@ export class VolumeAdmin {
     return describeOperation(view, operationIn(view, id));
   }
 
-  /** Ends an operation that has not changed a volume yet. */
+  /** Ends an operation that has not changed a volume yet, or only waits for its tasks. */
   cancel(id: string): Promise<void> {
     return this.#write((view) => {
       const operation = operationIn(view, id);
-      if (operation.phase > Phase.PHASE_FINISHING) {
+      const isStarting = operation.phase === Phase.PHASE_STARTING;
+      if (operation.phase > Phase.PHASE_FINISHING && !isStarting) {
         const message = `operation ${id} has ${isActive(operation) ? "begun to switch over, and ends by itself" : "ended"}`;
         throw new CreelError("conflict", { message });
       }
-      const cancelled = ended(operation, false, "it was cancelled", this.#options.clock.now());
+      const cancelled = ended(
+        operation,
+        false,
+        isStarting
+          ? notStartedText(view, operation, "the wait for its tasks was cancelled")
+          : "it was cancelled",
+        this.#options.clock.now(),
+      );
       return [OPERATIONS.put(cancelled, operation.meta?.version)];
     });
   }
@@ -195,9 +203,17 @@ export class VolumeAdmin {
   }
 
   async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
-    const ask = () => doStep(this.#options.peers, view.node(nodeId)!, { repository, kind }, { timeoutMs: REPOSITORY_TIMEOUT_MS });
+    const ask = () =>
+      doStep(
+        this.#options.peers,
+        view.node(nodeId)!,
+        { repository, kind },
+        { timeoutMs: REPOSITORY_TIMEOUT_MS },
+      );
     // a busy machine may miss the pings of the connection
-    return await ask().catch((error: unknown) => (isCreelError(error, "remote_unreachable") ? ask() : Promise.reject(error)));
+    return await ask().catch((error: unknown) =>
+      isCreelError(error, "remote_unreachable") ? ask() : Promise.reject(error),
+    );
   }
 
   async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {

@@ -42,7 +42,10 @@ export function recordedHoldings(view: StoreView, name: string): Holding[] {
       createdAt: copy.createdAt,
       state: stateOn(view.node(copy.nodeId), stateOf(view, name, copy)),
       services,
-      included: services.length > 0 && !(services.some(isPerNode) && !view.node(copy.nodeId)) && !isExcluded(services, name),
+      included:
+        services.length > 0 &&
+        !(services.some(isPerNode) && !view.node(copy.nodeId)) &&
+        !isExcluded(services, name),
       series: seriesOf(view, name, copy.hostname),
     };
   });
@@ -87,8 +90,13 @@ export function companionsOf(view: StoreView, holding: Holding): Holding[] {
     (Object.keys(a.copy?.users ?? {}).some((user) => Object.hasOwn(b.copy!.users, user)) ||
       [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
   const joins = (a: Holding, b: Holding) =>
-    a.services.some(({ spec }) => joinedServices(spec!.task?.container).some((name) => b.services.some((each) => each.spec!.name === name)));
-  const belongTogether = (a: Holding, b: Holding) => shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
+    a.services.some(({ spec }) =>
+      joinedServices(spec!.task?.container).some((name) =>
+        b.services.some((each) => each.spec!.name === name),
+      ),
+    );
+  const belongTogether = (a: Holding, b: Holding) =>
+    shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
   const found = new Set([holding]);
   for (const known of found) for (const other of all) if (belongTogether(known, other)) found.add(other);
   return [...found].slice(1);

@@ -1,10 +1,10 @@
 // Which nodes can get a volume.
 import { CreelError, type Millis } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
-import { joinedServices } from "@creel/shared/stack";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { joinedServices } from "@creel/shared/stack";
 import { explainTask } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
 import { isActive, Locations, operationsIn } from "../volumes/mod.ts";
@@ -65,11 +65,16 @@ function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): s
   if (taken) return `${name} has a volume ${taken.name} with the data of other tasks`;
   const services = new Set(volumes.flatMap((volume) => volume.services));
   const staysAway = (other: Service | undefined) =>
-    other && !services.has(other) && !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
+    other &&
+    !services.has(other) &&
+    !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
   for (const { id, spec, ports } of services) {
-    const joined = joinedServices(spec!.task?.container).find((other) => staysAway(view.serviceByName(other)));
+    const joined = joinedServices(spec!.task?.container).find((other) =>
+      staysAway(view.serviceByName(other)),
+    );
     // of a node that is gone, the other service moves by itself
-    if (joined && isReady(view.node(volumes[0]!.nodeId))) return `service ${spec!.name} has to run beside ${joined}, which is not on ${name}`;
+    if (joined && isReady(view.node(volumes[0]!.nodeId)))
+      return `service ${spec!.name} has to run beside ${joined}, which is not on ${name}`;
     if (!acceptsTasks(node))
       return `${name} is drained or paused, so service ${spec!.name} could not run there`;
     const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec!.task, ports };

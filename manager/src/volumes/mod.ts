@@ -7,6 +7,7 @@ export {
   ended,
   isActive,
   isHolding,
+  notStartedText,
   operationsIn,
   replacedCopies,
   replacementOf,

@@ -53,6 +53,17 @@ export function replacementText(view: StoreView, operation: Operation): string {
   return `${subject} being ${operation.kind === "move" ? "moved to" : "restored on"} ${nodeName(view, operation.toNodeId)}`;
 }
 
+/** For an operation that has switched over, and whose tasks have not started. */
+export function notStartedText(view: StoreView, operation: Operation, problem: string): string {
+  const { kind, volumes, fromNodeId, toNodeId, kept } = operation;
+  const from = nodeName(view, fromNodeId);
+  const back =
+    kind === "move"
+      ? `; ${from} keeps the data as it was before: to go back to it, scale the service to 0 and run creel volume adopt ${volumes[0]!.name} ${from}`
+      : kept && `; what it has replaced is in volume ${kept}`;
+  return `the data is on ${nodeName(view, toNodeId)} now, but ${problem}${back}`;
+}
+
 /** The operation when it has ended. The node that it has filled a scratch volume on has to tidy up after a failure. */
 export function ended(operation: Operation, succeeded: boolean, message: string, now: number): Operation {
   const hasScratch = !succeeded && operation.phase > Phase.PHASE_WAITING && operation.toNodeId !== "";

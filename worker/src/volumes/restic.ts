@@ -92,7 +92,8 @@ async function attempt(
 /** The bytes that a process has read and written, and the milliseconds for which it has had a processor or waited for one. */
 function activityOf(pid: number): { bytes: number; time: number } {
   const sum = (file: string, pattern: RegExp) => {
-    const [, a = 0, b = 0] = orElse(() => pattern.exec(readFileSync(`/proc/${pid}/${file}`, "utf8")), null) ?? [];
+    const [, a = 0, b = 0] =
+      orElse(() => pattern.exec(readFileSync(`/proc/${pid}/${file}`, "utf8")), null) ?? [];
     return Number(a) + Number(b);
   };
   const threads = orElse(() => readdirSync(`/proc/${pid}/task`), []);

@@ -14,7 +14,8 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
   return withinRoom(outer, async (context) => {
     const { snapshot, dump, trial } = request;
     const { id, method } = snapshot!;
-    await prefetch(context, request.prefetch);
+    // the data is worth having also while a registry is away
+    await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
     const scratch = await scratchFor(context, request.volume, { empty: true });
     const isFolder = method !== "dump" && method !== "state";

@@ -22,6 +22,7 @@ import {
   isActive,
   Locations,
   newCopy,
+  notStartedText,
   putVolume,
   replacedCopies,
   replacementText,
@@ -157,16 +158,6 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
   return [...view.recordsOnNode(toNodeId), ...waiting.filter(({ nodeId }) => nodeId === "")].filter((task) =>
     dataVolumes(view, task).some((name) => names.includes(name)),
   );
-}
-
-function notStartedText(view: StoreView, operation: Operation, problem: string): string {
-  const { kind, volumes, fromNodeId, toNodeId, kept } = operation;
-  const from = nodeName(view, fromNodeId);
-  const back =
-    kind === "move"
-      ? `; ${from} keeps the data as it was before: to go back to it, scale the service to 0 and run creel volume adopt ${volumes[0]!.name} ${from}`
-      : kept && `; what it has replaced is in volume ${kept}`;
-  return `the data is on ${nodeName(view, toNodeId)} now, but ${problem}${back}`;
 }
 
 function enter(operation: Operation, phase: Phase, now: Millis): Next {
