@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { href, usePath } from "./address.ts";
 import { cluster, lost, useCluster } from "./cluster.ts";
 import { count, timeOfDay } from "./format.ts";
@@ -70,8 +70,8 @@ export function App() {
   const section = SECTIONS.find(({ name }) => name === (first || "overview"));
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
-  useEffect(listenToKeys, []);
-  useEffect(() => {
+  useLayoutEffect(listenToKeys, []);
+  useLayoutEffect(() => {
     scrollTo(0, 0);
     if (!isFirst.current) main.current?.focus({ preventScroll: true });
     isFirst.current = false;

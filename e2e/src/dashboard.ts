@@ -35,7 +35,7 @@ export function useDashboard() {
     page.on("dialog", (dialog) => complaints.push(`a dialog: ${dialog.message()}`));
     page.on("request", (sent) => sent.url().startsWith(`${origin}/`) || complaints.push(sent.url()));
     await page.goto(address);
-    await page.waitForFunction("!location.hash.includes('token') && document.querySelector('h1')");
+    await page.locator("h1").waitFor();
     return page;
   }
 

@@ -89,7 +89,7 @@ function options(
   return {
     width,
     height: HEIGHT,
-    padding: [8, 6, 0, 0],
+    padding: [8, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "plots" } },
     hooks: { setCursor: [(plot) => point(plot.cursor.idx ?? null)] },
@@ -98,7 +98,8 @@ function options(
       {
         ...axis,
         size: 24,
-        space: 56,
+        space: 50,
+        incrs: [30, 60, 120, 300, 600, 1200, 1800, 3600, 7200],
         grid: { show: false },
         values: (_, splits, __, ___, step) => splits.map((time) => timeOfDay(time * 1000, step < 60)),
       },

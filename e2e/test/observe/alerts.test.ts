@@ -86,7 +86,7 @@ describe("creel status and alerts", function () {
     hooks.faults.set("/hangs", "hang").set("/refuses", 503);
     for (const name of ["ops", "hangs", "refuses"]) await add(name);
     assert.match(
-      await cli().ok("alert", "silence", "--for", "10m", "quiet"),
+      await cli().ok("alert", "silence", "--for", "2h", "quiet"),
       /^No alerts begin for quiet until/,
     );
     for (const name of ["quiet", "crashes"])
@@ -106,9 +106,10 @@ describe("creel status and alerts", function () {
     const begin = JSON.parse((await hooks.receives("/ops", /crashes is in a crash loop/)).body);
     assert.match(begin.Text, /^\[Creel\] crashes is in a crash loop: [01] of 1 task runs\n[\s\S]*exit 3/);
     await statusShows(/quiet is in a crash loop.*\n[\s\S]*quiet\.1: .*exit 3/, 1);
-    assert.match(
-      await cli().ok("alert", "ls"),
-      /refuses .* waiting: it answers with status 503[\s\S]*crashes is in a/,
+    await until("alert ls shows both", async () =>
+      /refuses .* waiting: it answers with status 503[\s\S]*crashes is in a/.test(
+        await cli().ok("alert", "ls"),
+      ),
     );
 
     const lost = (await leader(lab, "node1"))!;

@@ -31,6 +31,10 @@ describe("creel dashboard", function () {
     const talk = `echo '${MARKUP}'; echo needle >&2; sleep 1000`;
     await create("shop_web", ...labels, "--replicas", "2", "busybox", "sh", "-c", talk);
     await create("stuck", "--constraint", "node.labels.disk==ssd", "whoami");
+    await until(
+      "shop_web runs",
+      async () => (await runningTasks(fixture.lab, "node1", "shop_web")).length === 2,
+    );
     [admin, page] = [now.served, now.page];
   });
 
@@ -124,7 +128,7 @@ describe("creel dashboard", function () {
     await view("");
     await shows("All tasks");
     await page.keyboard.type("gt");
-    await page.getByRole("heading", { name: "Tasks" }).waitFor();
+    await page.getByRole("heading", { name: "Tasks", level: 1 }).waitFor();
     await page.keyboard.type("/web.2");
     await page.getByRole("link", { name: "shop_web.1" }).waitFor({ state: "detached" });
     assert.match(page.url(), /#\/tasks\?q=web\.2$/);

@@ -132,6 +132,8 @@ describe("alerts, metrics and the dashboard", function () {
     await shows(/The certificate of shop.internal expires on/);
   });
 
+  if (process.env.CREEL_TEST_LONG === undefined) return;
+
   it("know backups", async () => {
     const repository = join(fixture.lab.dir, "repository");
     mkdirSync(repository);

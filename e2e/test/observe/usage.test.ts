@@ -130,6 +130,7 @@ describe("the usage of a cluster", function () {
       await cli().ok("service", "scale", "-d", "web=3");
       await terminal.shows(/web\.3 +running/);
       await cli().ok("service", "scale", "-d", "web=2");
+      await until("web.3 has gone", async () => !/web\.3/.test(terminal.screen()));
       terminal.press("Escape");
       await terminal.shows(/busy\.1/);
       terminal.press("m");

@@ -1,5 +1,5 @@
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
-import type { StoreView } from "../store/mod.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
 import type { Finding } from "./finding.ts";
 
 const MAX_LINES = 4;
@@ -14,9 +14,13 @@ export function deploymentFindings(view: StoreView, ofServices: Finding[]): Find
     const { stack, number, state, error, steps } = deployment;
     if (state === "completed") return [];
     const ID = `deployment/${stack}`;
-    for (const finding of failures)
-      if (steps.some((step) => step.changes && step.service === finding.Subject.Name)) finding.CausedBy = ID;
     const hasFailed = hasEnded(deployment);
+    // one that is under way may not have its steps yet
+    const concerns = ({ ID, Name }: Finding["Subject"]) =>
+      hasFailed
+        ? steps.some((step) => step.changes && step.service === Name)
+        : stackOf(view.service(ID)) === stack;
+    for (const finding of failures) if (concerns(finding.Subject)) finding.CausedBy = ID;
     const outcome = deployment.undone ? "has failed and was undone" : "has failed";
     return [
       {

@@ -53,7 +53,10 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         since: node.status?.since || (node.meta?.createdAt ?? now),
         patience: PATIENCE_MS,
         causes: () =>
-          causeLines(whyNode(view, node, now), ({ code }) => code === "node-state" || code === "moved"),
+          causeLines(
+            whyNode(view, node, now),
+            ({ code }) => code === "node-state" || code === "moved",
+          ).reverse(),
       });
     }
     const disk = node.description?.fullDisk;

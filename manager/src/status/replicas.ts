@@ -4,7 +4,6 @@ import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-pol
 import { slotsOf } from "../loops/slots.ts";
 import {
   hasFailed,
-  isDown,
   isFinished,
   isJob,
   isOfCurrentRun,
@@ -42,7 +41,7 @@ export interface Replicas {
   /** Those that have ended well and are not restarted now. */
   completed: number;
   missing: MissingReplica[];
-  /** The last failures of the slots that are in a crash loop, or of a job's slots that are not tried again. */
+  /** A failure of each slot that is in a crash loop, the earliest that is known, or of a job's slots that are not tried again. */
   failures: TaskRecord[];
   /** The tasks that have not ended, and for slots without any the last one. */
   tasks: TaskRecord[];
@@ -59,7 +58,7 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
     if (counts || !isFinished(task)) replicas.tasks.push(task);
     if (!counts) continue;
     replicas.desired++;
-    const failure = lastFailure(service, slot, task, now);
+    const failure = failureOf(service, slot, task, now);
     if (failure) replicas.failures.push(failure);
     if (slot.some((each) => runs(view, each))) replicas.running++;
     else if (hasCompleted(service, task)) replicas.completed++;
@@ -92,7 +91,7 @@ function hasCompleted(service: Service, { state, desiredState, madeBy }: TaskRec
   return rests && !isJob(service) && desiredState === TaskState.TASK_STATE_READY;
 }
 
-function lastFailure(
+function failureOf(
   service: Service,
   slot: TaskRecord[],
   task: TaskRecord,
@@ -109,13 +108,13 @@ function lastFailure(
       (hasFailed(each) || (endedByItself(each) && endedWithin(each, STARTUP_PERIOD))),
   );
   // the backoff also counts tasks that the history no longer has
-  return crashes.length >= CRASHES || task.madeBy.backoff > CRASHES ? (crashes.at(-1) ?? task) : undefined;
+  return crashes.length >= CRASHES || task.madeBy.backoff > CRASHES ? (crashes[0] ?? task) : undefined;
 }
 
 function missingReplica(view: StoreView, task: TaskRecord): MissingReplica {
   const { madeBy, nodeId } = task;
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
-  const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && isDown(view.node(id))) ?? "";
+  const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
   const hasRun = task.state >= TaskState.TASK_STATE_RUNNING;
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
   return {

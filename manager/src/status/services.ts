@@ -2,7 +2,8 @@ import { type Millis, minOf, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
+import { isJob, isUpdating, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { endText, taskName } from "../why/format.ts";
 import { whyService } from "../why/service.ts";
 import { causeLines, type Finding, serviceSubject } from "./finding.ts";
 import { jobFinding, jobState } from "./jobs.ts";
@@ -68,7 +69,13 @@ function replicaFinding(
   if (failures.length > 0) {
     const Summary = `${Subject.Name} is in a crash loop: ${count}`;
     const since = minOf(failures.map(({ updatedAt }) => updatedAt));
-    return { ...common, Kind: "crash-loop", Severity, Summary, since, patience: 0 };
+    // between the end of a task and its replacement, `why` has nothing to say
+    const [failure] = failures as [TaskRecord];
+    const causes = () => {
+      const lines = common.causes();
+      return lines.length > 0 ? lines : [`${taskName(view, failure)}: ${endText(view, failure)}`];
+    };
+    return { ...common, causes, Kind: "crash-loop", Severity, Summary, since, patience: 0 };
   }
   if (missing.length === 0) return undefined;
   const failed = missing.filter(({ isStarting, since }) => !isStarting || now - since >= START_MS);

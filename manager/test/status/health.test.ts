@@ -65,6 +65,17 @@ describe("the cluster's health", () => {
     });
   }
 
+  it("has the cause of a crash loop in each state of the store", () => {
+    const causes = new Set<boolean>();
+    cluster.onApply = () => {
+      const problem = cluster.status().Problems.find(({ Kind }) => Kind === "crash-loop");
+      if (problem) causes.add(/exit 1/.test(problem.Causes.join()));
+    };
+    cluster.service("web", aServiceSpec("web", 1, { task: bad() }));
+    cluster.run(120_000);
+    assert.deepEqual([...causes], [true]);
+  });
+
   it("finds a task that its policy does not restart, but not one that has completed", () => {
     cluster.short.add("short");
     const restart = { condition: "none" };
