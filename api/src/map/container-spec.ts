@@ -47,6 +47,7 @@ export function toContainerSpec(body: CreateContainer, inherited: Mount[]): Cont
     stopTimeoutSeconds: body.StopTimeout ?? undefined,
     healthcheck: toHealthcheck(body.Healthcheck),
     mounts: mountsOf(body, host, inherited),
+    volumeDriver: host.VolumeDriver || undefined,
     readOnly: host.ReadonlyRootfs ?? false,
     resources: { ...toResources(host), oomScoreAdj: host.OomScoreAdj ?? 0 },
     security: {

@@ -58,7 +58,9 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
       for (const files of task.files) {
         const volume = volumeOf(task, files);
         if (!volume) continue;
-        const { mountpoint } = await client.volumes.inspect({ name: volume.source });
+        const { mountpoint, driver } = await client.volumes.inspect({ name: volume.source });
+        // a plugin's volume is only there while a container has it mounted
+        if (driver !== "local") throw notLocalError(files, volume.source, driver);
         await turns.run(() => writeTo(mountpoint, task, files, dryRun));
       }
     },
@@ -97,5 +99,10 @@ function conflictError({ source }: SentFiles, paths: string[], folder: string): 
   const names = paths.slice(0, MAX_NAMED).map((path) => source + path.slice(SENT_SUBPATH.length));
   const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : "";
   const message = `${names.join(", ")}${more}: changed both by a task and beside the compose file; to take the file from there, remove it from ${join(folder, SENT_SUBPATH)} on the task's node`;
+  return new CreelError("conflict", { message });
+}
+
+function notLocalError({ source }: SentFiles, volume: string, driver: string): CreelError {
+  const message = `${source} cannot be written into the volume ${volume}: its driver is ${driver}, not local`;
   return new CreelError("conflict", { message });
 }

@@ -105,6 +105,18 @@ export function volumeCases(node: () => { lab: Lab; cli: Cli }): void {
     plugin.remove();
   });
 
+  it("--volume-driver is also the driver of an image's volumes", async () => {
+    const { cli } = node();
+    const plugin = await start("unnamed");
+    await cli.ok("create", "--name", "base", "busybox");
+    await cli.ok("commit", "--change", "VOLUME /data", "base", "with-volume");
+    await cli.ok("create", "--name", "user", "--volume-driver", "unnamed", "with-volume");
+    assert.equal(await cli.ok("inspect", "-f", "{{range .Mounts}}{{.Driver}}{{end}}", "user"), "unnamed");
+    await cli.ok("rm", "-v", "base", "user");
+    assert.equal(plugin.calls("remove").length, 1);
+    plugin.remove();
+  });
+
   it("each mount ends once, also if the engine is killed or the plugin is away", async () => {
     const { lab, cli } = node();
     const plugin = await start("counter");

@@ -56,6 +56,7 @@ pub fn resolve(spec: &ContainerSpec, image: &ImageConfig) -> Result<ResolvedMoun
         let mut mount = Mount {
             r#type: "volume".into(),
             target,
+            volume_driver: spec.volume_driver().to_owned(),
             ..Mount::default()
         };
         resolve_volume(&mut mount, &mut resolved)?;

@@ -159,6 +159,8 @@ export interface ContainerSpec {
   links: string[];
   /** with `clear_entrypoint`: an empty `cmd` is the image's */
   imageCmd: boolean;
+  /** of the volumes that the image declares */
+  volumeDriver?: string | undefined;
 }
 
 export interface ContainerSpec_LabelsEntry {
@@ -1057,6 +1059,7 @@ function createBaseContainerSpec(): ContainerSpec {
     shell: [],
     links: [],
     imageCmd: false,
+    volumeDriver: undefined,
   };
 }
 
@@ -1205,6 +1208,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     if (message.imageCmd !== false) {
       writer.uint32(384).bool(message.imageCmd);
+    }
+    if (message.volumeDriver !== undefined) {
+      writer.uint32(394).string(message.volumeDriver);
     }
     return writer;
   },
@@ -1615,6 +1621,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.imageCmd = reader.bool();
             continue;
           }
+          case 49: {
+            if (tag !== 394) {
+              break;
+            }
+
+            message.volumeDriver = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1816,6 +1830,11 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
         : isSet(object.image_cmd)
         ? globalThis.Boolean(object.image_cmd)
         : false,
+      volumeDriver: isSet(object.volumeDriver)
+        ? globalThis.String(object.volumeDriver)
+        : isSet(object.volume_driver)
+        ? globalThis.String(object.volume_driver)
+        : undefined,
     };
   },
 
@@ -1983,6 +2002,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.imageCmd !== false) {
       obj.imageCmd = message.imageCmd;
     }
+    if (message.volumeDriver !== undefined) {
+      obj.volumeDriver = message.volumeDriver;
+    }
     return obj;
   },
 
@@ -2073,6 +2095,7 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.shell = object.shell?.map((e) => e) || [];
     message.links = object.links?.map((e) => e) || [];
     message.imageCmd = object.imageCmd ?? false;
+    message.volumeDriver = object.volumeDriver ?? undefined;
     return message;
   },
 };
