@@ -121,6 +121,8 @@ export const http: Bench = {
       const routes = await lab.rest("node1").get<{ Certificate?: object }[]>("/creel/routes");
       return await delay(1_000, routes.every(({ Certificate }) => Certificate) || undefined);
     });
+    // one address may not have so many connections
+    await lab.rest("node1").post("/creel/routes/settings", { TrustedProxies: [`${address}/24`] });
     const full = await memoryWith(CONNECTIONS, address, ours);
     const caddyFull = await memoryWith(
       CONNECTIONS,

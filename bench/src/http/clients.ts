@@ -53,7 +53,7 @@ export async function p99Of(address: string, side: Side, dir: string): Promise<n
 /** The proxy's resident memory in MB, with so many connections that have each had one request. */
 export async function memoryWith(connections: number, address: string, side: Side): Promise<number> {
   const counts = ["-c", String(connections), "-n", String(2 * connections)];
-  const pace = ["--rps", "0.002", "-r", "50", "--rate-period", "100ms"];
+  const pace = ["--rps", "0.002", "-r", "200", "--rate-period", "100ms"];
   const command = [find("h2load")!, "--h1", ...counts, ...pace, ...target(address, side)];
   const client = spawn("prlimit", [`--nofile=${connections + 1000}`, ...command], { stdio: "ignore" });
   try {

@@ -7,6 +7,7 @@ import {
   type IncomingMessage,
 } from "node:http";
 import { request as httpsRequest } from "node:https";
+import { resolve } from "node:path";
 import { text } from "node:stream/consumers";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { WebSocket } from "ws";
@@ -19,6 +20,12 @@ import { loadEverywhere, withLibraries } from "../images.ts";
 import { takeOffline } from "../offline.ts";
 import { type HostProcess, hostProcesses } from "../processes.ts";
 import { until } from "../wait.ts";
+
+/** In the order into which `docker service update` brings them; another one would make it replace the tasks. */
+const MOUNTS = [
+  [resolve(root), "/creel"],
+  [process.execPath, "/node"],
+].sort(([a], [b]) => (a! < b! ? -1 : 1));
 
 /** Loads the image `site`, and has all names below example.org lead to the last node. Nothing outside the lab is asked. */
 export async function prepareSites(lab: Lab): Promise<void> {
@@ -48,12 +55,7 @@ export function siteArguments(name: string, labels: Record<string, string>, ...o
       "--update-monitor",
       "1ms",
     ],
-    ...[
-      "--mount",
-      `type=bind,src=${process.execPath},dst=/node,ro`,
-      "--mount",
-      `type=bind,src=${root},dst=/creel,ro`,
-    ],
+    ...MOUNTS.flatMap(([from, to]) => ["--mount", `type=bind,src=${from},dst=${to},ro`]),
     ...Object.entries(labels).flatMap(([key, value]) => ["--label", `creel.http.${key}=${value}`]),
     ...options,
     "site",

@@ -12,7 +12,7 @@ async function* slowly(): AsyncGenerator<string> {
 }
 
 /**
- * Requests to a site at a steady rate, none of which is repeated: on standing and new connections, by HTTP/1.1 and HTTP/2, with
+ * Requests to a site at a steady rate, none of which is sent twice: on standing and new connections, by HTTP/1.1 and HTTP/2, with
  * slow answers and slow uploads.
  */
 export class Visitors {
@@ -54,7 +54,13 @@ export class Visitors {
 
   async #visit(address: string, kind: number): Promise<void> {
     const [ca, agent] = [this.#ca, this.#agent];
-    if (kind >= 14) return await this.#visitByHttp2(address);
+    if (kind >= 14) {
+      // After a GOAWAY, Node itself refuses the requests that it has not sent yet. Browsers send them on a new connection.
+      return await this.#visitByHttp2(address).catch((error) => {
+        if (!/REFUSED_STREAM|GOAWAY/.test(`${error.code} ${error.message}`)) throw error;
+        return this.#visitByHttp2(address);
+      });
+    }
     const body = kind === 0 ? slowly() : kind < 5 ? "0123456789".repeat(10) : "";
     const url = kind === 5 ? `${this.#url}?wait=700` : this.#url;
     const answer = await ask(address, url, {

@@ -51,6 +51,8 @@ describe("routes while the cluster changes", function () {
       await until(`${name} has a leader`, () => leader(fixture.lab, name));
   };
   before(() => prepareSites(fixture.lab));
+  // so that a slow restart of creeld does not count as the loss of its node
+  before(() => cli().ok("swarm", "update", "--dispatcher-heartbeat", "30s"));
   afterEach(async () => {
     await allAnswer();
     await removeServices(fixture.lab);
@@ -170,6 +172,23 @@ describe("routes while the cluster changes", function () {
       for (const pid of others) process.kill(pid, "SIGCONT");
     }
   });
+
+  if (LONG) {
+    it("answer every GET while a node is cut off", async () => {
+      const { lab } = fixture;
+      await createSite(lab, "shop", { hosts: "shop.internal" }, "--replicas", "3");
+      const ca = await siteAuthority(lab);
+      const get = () => seen(addresses()[0]!, "https://shop.internal/", { ca });
+      const tasks = new Set<string>();
+      await until("all tasks answer", async () => tasks.add((await get()).task).size === 3);
+      lab.cut("node2");
+      try {
+        for (let i = 0; i < 12; i++) await get();
+      } finally {
+        lab.heal("node2");
+      }
+    });
+  }
 
   it("order a certificate once, through the loss of the leader, renew it when asked to, and tell what fails", async () => {
     const { lab } = fixture;

@@ -170,6 +170,8 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
       for (const [name, row] of Object.entries(ROWS)) {
         const [ours, theirs = ours] = row.status;
         const { status, answer } = await send(address(), 80, row);
+        // the connection may be reset before all of a header that is too large is sent
+        if (ours === 431 && answer === "") continue;
         const isRight = status === ours && (row.check?.(JSON.parse(/\{.*\}/.exec(answer)![0])) ?? true);
         if (!isRight) differences.push(`${name}: ${answer.slice(0, 600)}`);
         // Its versions differ in the status of a refusal, and newer ones refuse more.

@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { Client, credentials, status } from "@grpc/grpc-js";
+import { buildImage } from "../../../tools/src/image.ts";
 import { removeAll, removeServices } from "../../src/cleanup.ts";
 import { creel, docker, program } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
-import { loadTestImages } from "../../src/images.ts";
+import { busyboxFiles, loadEverywhere, loadTestImages, withLibraries } from "../../src/images.ts";
 import {
   ask,
   createSite,
@@ -22,6 +23,36 @@ import { until } from "../../src/wait.ts";
 import { oddRequests } from "./odd-requests.ts";
 
 const ON_NODE2 = ["--constraint", "node.hostname==node2"];
+
+const COMPOSE = `
+name: store
+services:
+  web:
+    image: nginx
+    command: [/usr/sbin/nginx, -c, /nginx.conf, -e, stderr]
+    configs: [nginx.conf]
+    labels:
+      creel.http.hosts: store.internal
+    deploy:
+      labels:
+        creel.http.www.hosts: www.store.internal
+        creel.http.www.redirect: https://store.internal
+        creel.http.admin.hosts: store.internal
+        creel.http.admin.paths: /admin
+        creel.http.admin.basic-auth: staff
+configs:
+  nginx.conf:
+    file: ./nginx.conf
+secrets:
+  staff:
+    file: ./staff.htpasswd
+`;
+
+function nginxConfig(text: string): string {
+  const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((it) => `${it}_temp_path /tmp;`);
+  const server = `server { listen 80; return 200 "${text}"; }`;
+  return `daemon off; user root; pid /tmp/pid; events {} http { access_log off; ${folders.join(" ")} ${server} }`;
+}
 
 describe("routes", function () {
   this.timeout(240_000);
@@ -51,6 +82,7 @@ describe("routes", function () {
   describe("of a running site", () => {
     let ca = "";
     before(async () => {
+      await removeServices(fixture.lab);
       await cli().ok("network", "create", "-d", "overlay", "back");
       const labels = {
         hosts: "shop.internal,*.shop.internal",
@@ -67,6 +99,7 @@ describe("routes", function () {
       );
       ca = await siteAuthority(fixture.lab);
       await everywhere(fixture.lab, "https://shop.internal/api", 200, { ca });
+      await everywhere(fixture.lab, "http://shop.internal/", 308);
     });
     after(async () => {
       await removeServices(fixture.lab);
@@ -238,6 +271,8 @@ describe("routes", function () {
     });
 
     it("redirect, keep sessions, and limit addresses, sizes and rates", async () => {
+      const tasks = () => cli().ok("service", "ps", "-q", "api");
+      const before = await tasks();
       await label("api", {
         ...{ "old.hosts": "old.internal", "old.redirect": "https://shop.internal/new" },
         ...{
@@ -282,6 +317,7 @@ describe("routes", function () {
           (await seen(address, "https://cart.internal/", { ca, headers: { cookie } })).task,
           JSON.parse(body).task,
         );
+      assert.equal(await tasks(), before, "labels replace no task");
     });
 
     it("repeat a request on another task only if that is safe", async () => {
@@ -361,8 +397,41 @@ describe("routes", function () {
     oddRequests(fixture, () => ca);
   });
 
+  it("come from a compose file, with its secrets, for nginx", async () => {
+    const { lab } = fixture;
+    const files = [...busyboxFiles(), ...withLibraries("/usr/sbin/nginx")];
+    await loadEverywhere(lab, [await buildImage({ tag: "nginx:latest", files, exposedPorts: ["80/tcp"] })]);
+    const dir = join(lab.dir, "node1", "project");
+    mkdirSync(dir);
+    const compose = join(dir, "compose.yaml");
+    writeFileSync(compose, COMPOSE);
+    const up = (users: string, version: string) => {
+      writeFileSync(join(dir, "staff.htpasswd"), users);
+      writeFileSync(join(dir, "nginx.conf"), nginxConfig(version));
+      return own().run(["up", "-f", compose], { timeout: 200_000 });
+    };
+    const deployed = await up("ada:first", "one");
+    assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
+    const ca = await siteAuthority(lab);
+    const as = (user: string) => ({ ca, headers: { authorization: `Basic ${btoa(user)}` } });
+    await everywhere(lab, "https://store.internal/admin", 200, as("ada:first"));
+    await everywhere(lab, "https://store.internal/admin", 401, { ca });
+    await everywhere(lab, "https://www.store.internal/", 308, { ca });
+    assert.match(
+      (await up("ada", "two")).stderr,
+      /secret staff of route store.internal\/admin: line 1 is not/,
+    );
+    assert.equal((await up("ada:second", "two")).code, 0);
+    await everywhere(lab, "https://store.internal/admin", 401, as("ada:first"));
+    assert.equal((await ask(first(), "https://store.internal/admin", as("ada:second"))).body, "two");
+    await own().ok("down", "-f", compose);
+    assert.equal(await own().ok("route", "ls", "-q"), "");
+    await removeServices(lab);
+  });
+
   it("open ports only while there are some, leave them to others, and say what is missing", async () => {
     const { lab } = fixture;
+    await removeServices(lab);
     const isClosed = (address: string) =>
       ask(address, "http://a.internal/").then(
         () => false,

@@ -112,7 +112,6 @@ export function rotateSecretOrConfig(
   context: RequestContext,
 ): Proposal {
   const existing = findSecretOrConfig(kind, id, context.view);
-  checkSecretValue(id, data, context.view);
   const { add, rotation } = nextRevision(kind, existing, data, context);
   const value = {
     id,
@@ -137,6 +136,7 @@ export function nextRevision(
   { view, clock }: RequestContext,
 ): { add: Revision; rotation: Rotation } {
   checkValue(kind, existing.spec!, data);
+  checkSecretValue(existing.id, data, view);
   if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec!.name });
   }

@@ -21,6 +21,9 @@ import { probeOf } from "./name-check.ts";
 import { secretsOf } from "./secrets.ts";
 
 type Kind = NonNullable<RoutingEntry["kind"]>;
+const START_SECONDS = 10;
+const MIN_HOLD_SECONDS = 30;
+const MAX_HOLD_SECONDS = 300;
 const KINDS = [HTTP_SETTINGS.name, CLUSTER_CERTIFICATES.name, ACME_CERTIFICATES.name];
 
 /** What all proxies are to know, kept up with the store. It is empty while there is no route. */
@@ -144,7 +147,17 @@ function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const tasks = records.filter(acceptsTraffic).map(({ id, nodeId }) => ({ id, nodeId }));
   const mode = service.spec?.mode;
   const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
-  return { serviceId: service.id, tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)), awaited };
+  return {
+    serviceId: service.id,
+    tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
+    holdSeconds: awaited ? holdSeconds(service) : 0,
+  };
+}
+
+/** Time for a task's requests to end, for its process to exit, and for the next one to start. */
+function holdSeconds({ spec }: Service): number {
+  const grace = (spec?.task?.container?.stopGracePeriod ?? 0) / 1000;
+  return Math.min(Math.max(Math.round(2 * grace) + START_SECONDS, MIN_HOLD_SECONDS), MAX_HOLD_SECONDS);
 }
 
 function peerOf(node: Node): Kind {

@@ -11,9 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// How long a route without a task holds its requests: for a task to drain, to stop, and for the next one to start.
-const HOLD: Duration = Duration::from_secs(30);
-/// The same if there are tasks, but none accepts connections.
+/// How long requests wait if there are tasks, but none accepts connections.
 const HOLD_WHILE_REFUSED: Duration = Duration::from_secs(10);
 /// A proxy that cannot serve another one's request waits this long before it passes it on, as one of their tables may be behind.
 const PAUSE_OF_HOP: Duration = Duration::from_millis(50);
@@ -86,14 +84,14 @@ pub async fn choose(proxy: &Proxy, route: &Arc<Route>, wish: &Wish) -> Option<Ch
             pass_on_at
         } else {
             let hold = if route.targets.is_empty() {
-                HOLD
+                route.hold
             } else {
                 HOLD_WHILE_REFUSED
             };
-            (route.state.balancer.short_since(now) + hold).min(wish.arrived + HOLD)
+            (route.state.balancer.short_since(now) + hold).min(wish.arrived + route.hold)
         };
         // The other proxy may know of a task before this one does.
-        let end = if route.awaited { end } else { pass_on_at };
+        let end = if route.hold.is_zero() { pass_on_at } else { end };
         if now >= end {
             return None;
         }

@@ -78,7 +78,7 @@ pub struct User {
 pub struct Backends {
     pub service_id: String,
     pub tasks: Vec<Backend>,
-    pub awaited: bool,
+    pub hold_seconds: u16,
 }
 
 #[derive(Deserialize)]

@@ -48,10 +48,10 @@ pub enum Use {
 }
 
 impl Connections {
-    /// Each connection may need a second file for its task.
+    /// A third of the files is left for connections to tasks.
     pub fn new(max_files: usize) -> Self {
         Self {
-            limit: MAX_CONNECTIONS.min(max_files / 3),
+            limit: MAX_CONNECTIONS.min(max_files / 3 * 2),
             counts: Mutex::default(),
             none: Notify::new(),
         }

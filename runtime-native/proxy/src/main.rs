@@ -22,6 +22,7 @@ mod sockets;
 mod table;
 mod tls;
 mod upstream;
+mod workers;
 
 use crate::proxy::Proxy;
 use crate::sockets::{Role, Sockets};
@@ -30,8 +31,6 @@ use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-const MAX_THREADS: usize = 8;
 
 #[derive(Default)]
 struct Options {
@@ -79,18 +78,13 @@ fn run(options: Options) -> Result<(), Box<dyn Error>> {
     let control = UnixListener::bind(&options.control)
         .map_err(|error| format!("cannot listen on {}: {error}", options.control.display()))?;
     control.set_nonblocking(true)?;
-    let threads = std::thread::available_parallelism().map_or(1, |n| n.get().min(MAX_THREADS));
+    let threads = workers::count();
     let files = sandbox::raise_file_limit();
     sandbox::enter(&options.root).map_err(|error| format!("cannot give up root: {error}"))?;
-    let mut builder = match threads {
-        1 => tokio::runtime::Builder::new_current_thread(),
-        _ => tokio::runtime::Builder::new_multi_thread(),
-    };
-    let runtime = builder.worker_threads(threads).enable_all().build()?;
-    let proxy: &'static Proxy = Box::leak(Box::new(Proxy::new(sockets, files)?));
+    let runtime = workers::runtime()?;
+    let proxy: &'static Proxy = Box::leak(Box::new(Proxy::new(sockets, files, threads)?));
     let served = runtime.block_on(control::serve(proxy, control));
     proxy.access_log.flush();
-    runtime.shutdown_background();
     Ok(served?)
 }
 

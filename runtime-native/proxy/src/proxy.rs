@@ -8,6 +8,7 @@ use crate::lock;
 use crate::sockets::Sockets;
 use crate::table::Table;
 use crate::upstream::Upstream;
+use crate::workers::Workers;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
@@ -28,12 +29,13 @@ pub struct Proxy {
     /// Whether the process accepts no more connections, and ends with its last one.
     pub retired: watch::Sender<bool>,
     pub connections: Connections,
+    pub workers: Workers,
     pub passwords: Passwords,
     pub access_log: Arc<AccessLog>,
 }
 
 impl Proxy {
-    pub fn new(sockets: Sockets, max_files: usize) -> std::io::Result<Self> {
+    pub fn new(sockets: Sockets, max_files: usize, threads: usize) -> std::io::Result<Self> {
         Ok(Self {
             entries: Mutex::default(),
             table: RwLock::default(),
@@ -42,6 +44,7 @@ impl Proxy {
             sockets: Mutex::new(sockets),
             retired: watch::Sender::new(false),
             connections: Connections::new(max_files),
+            workers: Workers::start(threads)?,
             passwords: Passwords::default(),
             access_log: AccessLog::start()?,
         })

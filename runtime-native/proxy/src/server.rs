@@ -55,14 +55,19 @@ async fn accept(proxy: &'static Proxy, role: Role, listener: TcpListener) {
         };
         let address = address.ip().to_canonical();
         let trusted = proxy.table().trusted_proxies.contains(address);
-        if let Some(connection) = proxy.connections.admit(role, address, trusted) {
-            tokio::spawn(open(proxy, connection, stream));
+        if let (Some(connection), Ok(stream)) =
+            (proxy.connections.admit(role, address, trusted), stream.into_std())
+        {
+            proxy.workers.spawn(open(proxy, connection, stream));
         }
     }
 }
 
 /// The futures are boxed, so that an idle connection has only the memory of the step that it is in.
-async fn open(proxy: &'static Proxy, connection: Arc<Connection>, stream: TcpStream) {
+async fn open(proxy: &'static Proxy, connection: Arc<Connection>, stream: std::net::TcpStream) {
+    let Ok(stream) = TcpStream::from_std(stream) else {
+        return;
+    };
     let secured = match connection.role {
         Role::Http => return Box::pin(serve_http1(proxy, connection, stream)).await,
         Role::Https => Box::pin(timeout(HANDSHAKE_TIMEOUT, tls::accept(proxy, stream))).await,
@@ -111,7 +116,8 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let own = connection.clone();
-    let service = service_fn(move |request| request::answer(proxy, own.clone(), request));
+    // Boxed, as hyper moves it several times.
+    let service = service_fn(move |request| Box::pin(request::answer(proxy, own.clone(), request)));
     let is_peer = connection.role == Role::Peers;
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder

@@ -12,6 +12,7 @@ use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
 
 #[derive(Default)]
 pub struct Table {
@@ -32,8 +33,8 @@ pub struct Route {
     pub id: HeaderValue,
     pub config: Arc<config::Route>,
     pub targets: Vec<Target>,
-    /// Whether the service is to have tasks, so that a request may wait for one.
-    pub awaited: bool,
+    /// How long requests wait while there is no task; zero if the service is to have none.
+    pub hold: Duration,
     pub state: Arc<RouteState>,
 }
 
@@ -137,7 +138,7 @@ impl Table {
             id,
             config: config.clone(),
             targets,
-            awaited: backends.is_some_and(|backends| backends.awaited),
+            hold: Duration::from_secs(backends.map_or(0, |backends| backends.hold_seconds.into())),
             state,
         });
         self.hosts

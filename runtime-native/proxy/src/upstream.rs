@@ -3,6 +3,7 @@
 use crate::body::Upload;
 use crate::proxy::Proxy;
 use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, SHARED_WINDOW, STREAM_WINDOW};
+use crate::workers::{self, MAX_WORKERS};
 use crate::{lock, peer_tls, sockets};
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -11,7 +12,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -25,7 +26,7 @@ const IDLE: Duration = Duration::from_secs(15);
 /// A task may close an unused connection at any moment, and some do after two seconds. So a request that cannot be repeated takes
 /// none that is older than this.
 const FRESH: Duration = Duration::from_secs(1);
-const MAX_IDLE: usize = 512;
+const MAX_IDLE: usize = 256;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Place {
@@ -52,7 +53,8 @@ pub struct Upstream {
     withdrawn: AtomicBool,
     is_down: AtomicBool,
     error: Mutex<String>,
-    pool: Mutex<Pool>,
+    /// One for each thread.
+    pools: [Mutex<Pool>; MAX_WORKERS],
     /// When a node was last asked whether it is there, and whether it was lost.
     checked: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
@@ -82,7 +84,7 @@ impl Upstream {
             withdrawn: AtomicBool::new(false),
             is_down: AtomicBool::new(false),
             error: Mutex::default(),
-            pool: Mutex::default(),
+            pools: Default::default(),
             checked: tokio::sync::Mutex::default(),
         })
     }
@@ -104,7 +106,18 @@ impl Upstream {
 
     pub fn withdraw(&self) {
         self.withdrawn.store(true, SeqCst);
-        *lock(&self.pool) = Pool::default();
+        self.close_unused();
+    }
+
+    fn pool(&self) -> MutexGuard<'_, Pool> {
+        lock(&self.pools[workers::current()])
+    }
+
+    fn close_unused(&self) {
+        for pool in &self.pools {
+            let mut pool = lock(pool);
+            (pool.http1, pool.http2) = (Vec::new(), None);
+        }
     }
 
     pub fn has_requests_of(&self, task: &str) -> bool {
@@ -121,7 +134,7 @@ impl Upstream {
 
     /// An open connection that can take a request.
     pub fn reuse(&self, http2: bool, is_repeatable: bool) -> Option<Sender> {
-        let mut pool = lock(&self.pool);
+        let mut pool = self.pool();
         if http2 {
             let (sender, used) = pool.http2.as_mut().filter(|(sender, _)| !sender.is_closed())?;
             *used = Instant::now();
@@ -137,7 +150,7 @@ impl Upstream {
 
     /// Keeps a connection for further requests.
     pub fn keep(self: &Arc<Self>, sender: Sender) {
-        let mut pool = lock(&self.pool);
+        let mut pool = self.pool();
         match sender {
             _ if self.withdrawn.load(SeqCst) => return,
             Sender::Http1(sender) if sender.is_closed() => return,
@@ -154,7 +167,7 @@ impl Upstream {
 
     /// The next request by HTTP/2 opens a new connection.
     pub fn forget_http2(&self) {
-        lock(&self.pool).http2 = None;
+        self.pool().http2 = None;
     }
 
     /// Opens a connection. If that fails, the upstream gets no requests until it works again.
@@ -211,8 +224,7 @@ impl Upstream {
     fn mark_down(self: &Arc<Self>, proxy: &'static Proxy, error: &io::Error) {
         *lock(&self.error) = error.to_string();
         if !self.is_down.swap(true, SeqCst) {
-            lock(&self.pool).http1.clear();
-            self.forget_http2();
+            self.close_unused();
             tokio::spawn(await_return(proxy, self.clone()));
         }
     }
@@ -236,7 +248,7 @@ async fn prune(upstream: Weak<Upstream>) {
         let Some(upstream) = upstream.upgrade() else {
             return;
         };
-        let mut pool = lock(&upstream.pool);
+        let mut pool = upstream.pool();
         pool.http1
             .retain(|(sender, used)| !sender.is_closed() && used.elapsed() < IDLE);
         pool.http2.take_if(|(_, used)| used.elapsed() >= IDLE);

@@ -164,7 +164,10 @@ async function authorize(
   if (challenge.status !== "pending") return;
   await sleep(context.clock, BLIND_SPREAD_MS, context.signal);
   await awaitAnswer(attempt, { token, answer });
-  await client.post(account, challenge.url, {});
+  await client.post(account, challenge.url, {}).catch((error: unknown) => {
+    // the leader before may just have asked for it
+    if (!(error instanceof AcmeError && error.type === "malformed")) throw error;
+  });
 }
 
 async function awaitAnswer(

@@ -199,8 +199,8 @@ export interface ProxyBackends {
   serviceId: string;
   /** those that get requests */
   tasks: ProxyBackend[];
-  /** the service is to have tasks, so requests wait for one */
-  awaited: boolean;
+  /** how long requests wait while there is no task; 0: the service is to have none */
+  holdSeconds: number;
 }
 
 export interface ProxyBackend {
@@ -2471,7 +2471,7 @@ export const ProxyUser: MessageFns<ProxyUser> = {
 };
 
 function createBaseProxyBackends(): ProxyBackends {
-  return { serviceId: "", tasks: [], awaited: false };
+  return { serviceId: "", tasks: [], holdSeconds: 0 };
 }
 
 export const ProxyBackends: MessageFns<ProxyBackends> = {
@@ -2482,8 +2482,8 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     for (const v of message.tasks) {
       ProxyBackend.encode(v!, writer.uint32(18).fork()).join();
     }
-    if (message.awaited !== false) {
-      writer.uint32(24).bool(message.awaited);
+    if (message.holdSeconds !== 0) {
+      writer.uint32(24).uint32(message.holdSeconds);
     }
     return writer;
   },
@@ -2522,7 +2522,7 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
               break;
             }
 
-            message.awaited = reader.bool();
+            message.holdSeconds = reader.uint32();
             continue;
           }
         }
@@ -2545,7 +2545,11 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
         ? globalThis.String(object.service_id)
         : "",
       tasks: globalThis.Array.isArray(object?.tasks) ? object.tasks.map((e: any) => ProxyBackend.fromJSON(e)) : [],
-      awaited: isSet(object.awaited) ? globalThis.Boolean(object.awaited) : false,
+      holdSeconds: isSet(object.holdSeconds)
+        ? globalThis.Number(object.holdSeconds)
+        : isSet(object.hold_seconds)
+        ? globalThis.Number(object.hold_seconds)
+        : 0,
     };
   },
 
@@ -2557,8 +2561,8 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     if (message.tasks?.length) {
       obj.tasks = message.tasks.map((e) => ProxyBackend.toJSON(e));
     }
-    if (message.awaited !== false) {
-      obj.awaited = message.awaited;
+    if (message.holdSeconds !== 0) {
+      obj.holdSeconds = Math.round(message.holdSeconds);
     }
     return obj;
   },
@@ -2570,7 +2574,7 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     const message = createBaseProxyBackends();
     message.serviceId = object.serviceId ?? "";
     message.tasks = object.tasks?.map((e) => ProxyBackend.fromPartial(e)) || [];
-    message.awaited = object.awaited ?? false;
+    message.holdSeconds = object.holdSeconds ?? 0;
     return message;
   },
 };
