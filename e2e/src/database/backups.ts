@@ -55,8 +55,10 @@ export class FolderRepository {
 
 /** Keeps pgbench working on the ledger's database, as the service `bench`. */
 export async function startPgbench(lab: Lab): Promise<void> {
-  const pgbench = "pgbench -h db -U app";
-  const script = `until ${pgbench} -i -q postgres; do sleep 1; done; while :; do ${pgbench} -n -R 20 -c 2 -T 600 postgres; sleep 1; done`;
+  const init = ["exec", "ledger_db", "pgbench", "-h", "127.0.0.1", "-U", "app", "-i", "-q", "postgres"];
+  const { code, stderr } = await creel(lab).run(init, { timeout: 240_000 });
+  assert.equal(code, 0, stderr);
+  const script = "while :; do pgbench -h db -U app -n -R 20 -c 2 -T 600 postgres; sleep 1; done";
   const options = ["--name", "bench", "--network", "ledger_default", "--init"];
   await docker(lab).ok("service", "create", "-d", ...options, "programs:1", "sh", "-c", script);
   await until(

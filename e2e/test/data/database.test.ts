@@ -39,6 +39,8 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
 
   before(async () => {
     ledger = await Ledger.start(fixture.lab);
+    // a busy node that counts as down would end a move
+    await docker(fixture.lab).ok("swarm", "update", "--dispatcher-heartbeat", "4s");
     await ledger.verify();
     await startPgbench(fixture.lab);
     repository = new FolderRepository(fixture.lab);
@@ -161,11 +163,11 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
       for (const { name } of lab.nodes)
         assert.ok(!existsSync(ledger.dataOn(name)), "it has started with an empty volume");
     }
+    await ledger.verify();
     const token = () => creel(lab).ok("exec", "ledger_app.1", "cat", "/run/secrets/token");
     assert.equal(await until("the application runs", token, 120_000, 500), "first");
-    const down = (await docker(lab).ok("node", "ls", "--format", "{{.ID}} {{.Status}}")).match(
-      /^\w+(?= Down)/gm,
-    );
-    await ok("node", "rm", ...(down ?? []));
+    const list = () => docker(lab).ok("node", "ls", "--format", "{{.ID}} {{.Status}}");
+    const down = await until("the old worker is down", async () => /^\w+(?= Down)/m.exec(await list())?.[0], 120_000, 500);
+    await ok("node", "rm", down);
   });
 });
