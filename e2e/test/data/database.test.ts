@@ -167,7 +167,12 @@ describe("PostgreSQL under pgbench is backed up, restored and moved", function (
     const token = () => creel(lab).ok("exec", "ledger_app.1", "cat", "/run/secrets/token");
     assert.equal(await until("the application runs", token, 120_000, 500), "first");
     const list = () => docker(lab).ok("node", "ls", "--format", "{{.ID}} {{.Status}}");
-    const down = await until("the old worker is down", async () => /^\w+(?= Down)/m.exec(await list())?.[0], 120_000, 500);
+    const down = await until(
+      "the old worker is down",
+      async () => /^\w+(?= Down)/m.exec(await list())?.[0],
+      120_000,
+      500,
+    );
     await ok("node", "rm", down);
   });
 });

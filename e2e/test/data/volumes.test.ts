@@ -99,12 +99,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     await ok("up", "-f", file);
     const history = async () =>
       (await ok("job", "history", "often_tick")).match(/^\d+(?= .* succeeded)/gm) ?? [];
-    await until(
-      "two runs",
-      () => history().then((runs) => runs.length >= 2 && runs),
-      120_000,
-      1_000,
-    );
+    await until("two runs", () => history().then((runs) => runs.length >= 2 && runs), 120_000, 1_000);
     await ok("service", "update", "--label-add", "creel.schedule=0 0 29 2 *", "often_tick");
     const [last] = await history();
     assert.equal(await ok("job", "logs", "--run", last!, "often_tick"), "tick");
