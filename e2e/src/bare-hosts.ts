@@ -19,6 +19,9 @@ start() {
   while [ -e /run/hold ]; do touch /run/held; sleep 0.1; done
   touch /run/creeld.started
   until [ -s /run/creeld.pid ]; do sleep 0.1; done
+  # With systemd the socket is there from the start.
+  started=$(cat /run/creeld.pid)
+  while kill -0 $started 2>/dev/null && ! [ -S /run/creel/creel.sock ]; do sleep 0.1; done
 }
 case " $* " in
 *" restart "*)

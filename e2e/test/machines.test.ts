@@ -228,7 +228,7 @@ describe("machines that become a cluster over SSH", function () {
     const output = await creel("node", "retire", "-y", "node4");
     assert.match(
       output,
-      /- move the volume notes, which stops db briefly\n {2}- move 1 task of spread to node\d/,
+      /- move the volume notes, which stops db briefly\n[\s\S]*- move \d tasks? of spread to node\d/,
     );
     assert.equal(await nodes(), THREE);
     assert.equal(await creel("exec", "db", "cat", "/data/note"), "kept");

@@ -229,7 +229,7 @@ describe("ssh:// as the daemon's address", function () {
     await until(`the log line after ${deployed}`, async () =>
       client("service", "logs", "project_hello").includes(createHash("sha256").update(data).digest("hex")),
     );
-    assert.match(client("doctor", "--cluster"), /2 paths/);
+    assert.match(client("doctor", "--cluster"), /node2 +at 10\.213/);
     assert.match(client("cluster", "up"), /this is the client alone/);
     client("down");
   });

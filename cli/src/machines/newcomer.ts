@@ -71,7 +71,7 @@ async function examineOne(machine: Machine, o: NewcomerOptions, report: Report):
   const problem = unfitness(machine.name, facts);
   if (problem) throw invalid(problem);
   const newcomer: Newcomer = { machine, facts, candidates: [] };
-  if (facts.installed) newcomer.info = await settledInfo(machine, 10_000);
+  if (facts.installed) newcomer.info = await settledInfo(machine, 30_000);
   if (isMember(newcomer)) return { ...newcomer, candidates: [newcomer.info!.Swarm.NodeAddr] };
   const own = `127.0.0.1:${CLUSTER_PORT}`;
   if ((await probe(machine, [own])).get(own) === "open")

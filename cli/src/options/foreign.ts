@@ -71,7 +71,6 @@ const FOREIGN: Foreign[] = [
     why: "Creel has no CSI volumes",
     refused: true,
   },
-  { commands: ["volume ls"], flags: ["--cluster"], why: "Creel has no CSI volumes", refused: true },
 ];
 
 /** Adds those that a command does not define itself. */

@@ -1,17 +1,6 @@
 import { durationInNanos } from "@creel/shared/duration";
 import { sizeInBytes } from "@creel/shared/text";
-import { type Command, InvalidArgumentError, Option } from "commander";
-
-/** Lets boolean options be given a value, as docker does: `--detach=false`. */
-export function booleanOptions(command: Command, ...names: string[]): Command {
-  for (const name of names)
-    for (const value of [true, false]) {
-      const written = `${name}=${value}`;
-      command.addOption(new Option(`--${written}`).hideHelp());
-      command.on(`option:${written}`, () => command.setOptionValue(name, value));
-    }
-  return command;
-}
+import { InvalidArgumentError } from "commander";
 
 /** Collects the values of an option that may be given several times. */
 export function collect(value: string, before: string[] | undefined): string[] {

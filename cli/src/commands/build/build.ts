@@ -10,7 +10,6 @@ import { proxyVariables } from "../../config/proxies.ts";
 import type { Context } from "../../context.ts";
 import { keyValues } from "../../options/key-values.ts";
 import {
-  booleanOptions,
   collect,
   parseInteger,
   parseSize,
@@ -83,7 +82,7 @@ export function build(command: Command, bind: Bind): void {
     .option("--network <network>", "network of RUN commands: NAME, host or none")
     .option("--add-host <name:address>", "additional line in /etc/hosts of RUN commands", collect);
   limits(command);
-  booleanOptions(command, "pull", "quiet").action(bind(run));
+  command.action(bind(run));
   examples(
     command,
     "creel build -t app:1 .",

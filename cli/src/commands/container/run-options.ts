@@ -2,7 +2,6 @@ import { type Command, Option } from "commander";
 import { type HealthcheckOptions, healthcheckOptions } from "../../options/healthcheck.ts";
 import { collectExposedPorts, collectPorts, type PublishedPort } from "../../options/ports.ts";
 import {
-  booleanOptions,
   collect,
   parseCpus,
   parseInteger,
@@ -135,17 +134,6 @@ export function runOptions(command: Command): Command {
   confinement(command);
   limits(command);
   life(command);
-  booleanOptions(
-    command,
-    "init",
-    "interactive",
-    "tty",
-    "rm",
-    "quiet",
-    "read-only",
-    "privileged",
-    "publish-all",
-  );
   return command.helpOption("--help", "display help for command");
 }
 

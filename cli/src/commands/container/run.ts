@@ -6,7 +6,6 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
-import { booleanOptions } from "../../options/values.ts";
 import { pullImage } from "../image/pull.ts";
 import { createBody } from "./create-body.ts";
 import { exitForFailure, foreground } from "./foreground.ts";
@@ -14,7 +13,7 @@ import { type RunOptions, runOptions } from "./run-options.ts";
 
 /** `creel run` */
 export function run(command: Command, bind: Bind): void {
-  booleanOptions(runOptions(command), "detach", "sig-proxy")
+  runOptions(command)
     .option("-d, --detach", "run the container in the background and print its id")
     .option("--sig-proxy", "forward signals to the container unless it has a terminal (the default)")
     .action(

@@ -4,7 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import { Credentials, registryOf } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
-import { booleanOptions, collect } from "../../options/values.ts";
+import { collect } from "../../options/values.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { pushToNodes } from "./push-to-nodes.ts";
 
@@ -105,7 +105,7 @@ function transferOptions(command: Command): Command {
     .argument("<image>")
     .option("-q, --quiet", "print only the full name of the image")
     .option("--disable-content-trust", "ignored; accepted for compatibility with docker");
-  return booleanOptions(command, "all-tags", "quiet", "disable-content-trust");
+  return command;
 }
 
 /** Splits an image's name from its tag or digest; if it has both, the digest counts. */

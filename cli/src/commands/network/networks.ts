@@ -4,7 +4,7 @@ import { type Context, forEachName } from "../../context.ts";
 import type { DaemonError } from "../../error.ts";
 import { type AddressOptions, requestedAddresses } from "../../options/addresses.ts";
 import { keyValues } from "../../options/key-values.ts";
-import { booleanOptions, collect, parseInteger } from "../../options/values.ts";
+import { collect, parseInteger } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { definePrune } from "../prune.ts";
 
@@ -29,7 +29,7 @@ interface CreateOptions {
 }
 
 export function create(command: Command, bind: Bind): void {
-  booleanOptions(command, "ipv4", "ipv6")
+  command
     .argument("<name>")
     .option("-d, --driver <driver>", "bridge, macvlan or overlay", "bridge")
     .option("--subnet <cidr>", "subnet", collect)

@@ -3,7 +3,7 @@ import { isScheduled } from "@creel/shared/schedule";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { booleanOptions, parseDuration } from "../../options/values.ts";
+import { parseDuration } from "../../options/values.ts";
 import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { whyLines } from "../why/why.ts";
@@ -37,7 +37,7 @@ export function waitOptions(
     .option("--wait", "wait until the service has converged, and show progress (the default)")
     .option("--timeout <duration>", timeout, parseDuration)
     .option("-q, --quiet", "do not show the progress");
-  return booleanOptions(command, "detach", "quiet");
+  return command;
 }
 
 /**
