@@ -31,6 +31,8 @@ const BUILD_SUITES = "e2e/test/build/suites/*.test.ts";
 /** Folders of e2e/test with stages of their own. */
 const IMAGES = ["images", "build"];
 const RUNTIME = ["oci", "security"];
+const APPLICATIONS = ["stacks", "routes", "data"];
+const OPERATING = ["users", "plugins", "observe"];
 
 /** Of a stage's files that have timed out. Where more do, the cause is not a busy machine. */
 const MOST_REPEATED = 4;
@@ -78,7 +80,7 @@ const checks: Stage[] = [
 
 const containers = mocha(
   "e2e/test/*/**/*.test.ts",
-  ...["cluster", "faults", "services", ...IMAGES, ...RUNTIME].flatMap((folder) => [
+  ...["cluster", "faults", "services", ...IMAGES, ...RUNTIME, ...APPLICATIONS, ...OPERATING].flatMap((folder) => [
     "--ignore",
     `e2e/test/${folder}/**`,
   ]),
@@ -93,10 +95,12 @@ const lanes: Stage[][] = [
     ...checks,
     { name: "end to end: basics", command: mocha("e2e/test/*.test.ts", "--ignore", VM) },
     { name: "end to end: clusters", command: mocha("e2e/test/{cluster,faults}/**/*.test.ts") },
+    { name: "end to end: applications", command: mocha(`e2e/test/{${APPLICATIONS}}/**/*.test.ts`) },
   ],
   [
     { name: "end to end: services", command: mocha("e2e/test/services/**/*.test.ts") },
     { name: "end to end: containers", command: containers },
+    { name: "end to end: operating", command: mocha(`e2e/test/{${OPERATING}}/**/*.test.ts`) },
     {
       name: "end to end: images",
       command: mocha(`e2e/test/{${IMAGES}}/**/*.test.ts`, "--ignore", BUILD_SUITES),
