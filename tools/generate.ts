@@ -1,30 +1,38 @@
-// Generates shared/src/gen from proto/ (`--check`: fails when what is checked in is not fresh).
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+// Writes what is generated from other sources (`--check`: fails when what is checked in is not fresh).
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { errorCodesPage } from "./src/generate/error-codes.ts";
+import { openApiDocument } from "./src/generate/openapi.ts";
+import { root } from "./src/root.ts";
 
-const root = join(import.meta.dirname, "..");
-const gen = "shared/src/gen";
+const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
 
-/** Writes below `base` what belongs to shared/src/gen. */
-function generate(base: string): void {
-  rmSync(join(base, gen), { recursive: true, force: true });
-  const args = ["generate", "--output", join(base, "proto")];
-  execFileSync(join(root, "node_modules/.bin/buf"), args, { cwd: join(root, "proto"), stdio: "inherit" });
-}
+/** By the path of each file or folder: writes it to `path`, which is below `fresh`. */
+const GENERATORS: Record<string, (path: string) => void> = {
+  "shared/src/gen": () => {
+    const args = ["generate", "--output", join(fresh, "proto")];
+    execFileSync(join(root, "node_modules/.bin/buf"), args, { cwd: join(root, "proto"), stdio: "inherit" });
+  },
+  "docs/errors.md": (path) => writeFileSync(path, errorCodesPage()),
+  "docs/openapi.json": (path) => writeFileSync(path, openApiDocument(version)),
+};
 
-if (process.argv.includes("--check")) {
-  const fresh = mkdtempSync(join(tmpdir(), "creel-gen-"));
-  try {
-    generate(fresh);
-    execFileSync("diff", ["-r", join(root, gen), join(fresh, gen)], { stdio: "inherit" });
-  } catch {
-    console.error("shared/src/gen is not what proto/ says: run `npm run generate` and commit the result");
-    process.exitCode = 1;
-  } finally {
-    rmSync(fresh, { recursive: true, force: true });
+try {
+  mkdirSync(join(fresh, "docs"));
+  for (const [path, generate] of Object.entries(GENERATORS)) {
+    const [made, kept] = [join(fresh, path), join(root, path)];
+    generate(made);
+    if (!process.argv.includes("--check")) {
+      rmSync(kept, { recursive: true, force: true });
+      cpSync(made, kept, { recursive: true });
+    } else if (spawnSync("diff", ["-r", kept, made], { stdio: "inherit" }).status !== 0) {
+      console.error(`${path} is not fresh: run \`npm run generate\` and commit the result`);
+      process.exitCode = 1;
+    }
   }
-} else {
-  generate(root);
+} finally {
+  rmSync(fresh, { recursive: true, force: true });
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { CreelError } from "@creel/shared";
 import {
   type Call,
@@ -90,6 +91,19 @@ describe("the check of calls", () => {
   it("lets no route that changes something be read by viewers", () => {
     assert.deepEqual(
       api.routes.filter(({ needs, changes }) => needs === "read" && changes),
+      [],
+    );
+  });
+
+  it("has a row for each route of the OpenAPI document", () => {
+    const { paths } = JSON.parse(readFileSync(new URL("../../docs/openapi.json", import.meta.url), "utf8"));
+    const served = new Set(api.routes.map(({ key }) => key.replace(/[:*](\w+)/g, "{$1}")));
+    const documented = Object.entries<object>(paths).flatMap(([path, methods]) =>
+      Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
+    );
+    assert.ok(documented.length > 20);
+    assert.deepEqual(
+      documented.filter((key) => !served.has(key)),
       [],
     );
   });

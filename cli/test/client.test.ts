@@ -23,7 +23,7 @@ describe("the client's GET", () => {
   });
   const get = (text: string, path = "/things") => {
     answer = text;
-    return new Client({ socketPath }).get(path, { all: true, limit: undefined });
+    return new Client({ socketPath }).send({ method: "GET", path, query: { all: true, limit: undefined } });
   };
 
   it("returns JSON, and throws the daemon's errors", async () => {

@@ -39,8 +39,11 @@ interface Parts {
   signal?: AbortSignal;
 }
 
+/** A request with the values in its path. */
+export type ResolvedCall = Parts & { method: string; path: string };
+
 /** The method and path of a call, with its other parts. */
-export function resolveCall(key: RouteKey, request: unknown = {}): Parts & { method: string; path: string } {
+export function resolveCall(key: RouteKey, request: unknown = {}): ResolvedCall {
   const [method, pattern] = key.split(" ") as [string, string];
   const parts = request as Parts;
   const path = pattern.replace(/([:*])(\w+)/g, (_, kind: string, name: string) => {

@@ -6,8 +6,7 @@ import { API_VERSION } from "@creel/shared/api/system";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
 import { addressOf, type Host, unreachable } from "./address.ts";
-import { type CallArguments, type ResultOf, resolveCall } from "./calls.ts";
-import { apiPath } from "./path.ts";
+import { type CallArguments, type ResolvedCall, type ResultOf, resolveCall } from "./calls.ts";
 
 const API = `/v${API_VERSION}`;
 // An import statement reads all exports of node:http, which loads its WebSocket client: 40 ms at each start.
@@ -15,6 +14,8 @@ const builtin = process.getBuiltinModule;
 
 /** Query parameters; undefined values are left out. */
 export type Query = Record<string, string | string[] | number | boolean | undefined>;
+
+type Hijacked = { socket: Socket; raw: boolean; head: Buffer };
 
 /** A client of one daemon's REST API. Methods reject with {@link DaemonError}. */
 export class Client {
@@ -31,7 +32,8 @@ export class Client {
 
   /** A client of the node that runs a task, for requests about the task's container. */
   ofTask(id: string): Client {
-    const connect = async () => (await this.hijack(apiPath("creel/tasks", id, "connect"))).socket;
+    const connect = async () =>
+      (await this.upgrade("POST /creel/tasks/:id/connect", { params: { id } })).socket;
     return new Client(this.host, this.#headers, connect);
   }
 
@@ -40,48 +42,32 @@ export class Client {
     return new Client(this.host, { ...this.#headers, ...headers }, this.#connect);
   }
 
-  async get<T>(path: string, query?: Query): Promise<T> {
-    return JSON.parse(await readText(await this.stream("GET", path, query))) as T;
-  }
-  /** `signal` cancels the request: it rejects, and its connection is closed. */
-  async post<T>(path: string, query?: Query, body?: unknown, signal?: AbortSignal): Promise<T> {
-    const answer = await readText(await this.stream("POST", path, query, body, signal));
-    return (answer === "" ? undefined : JSON.parse(answer)) as T;
-  }
-  async delete<T>(path: string, query?: Query): Promise<T> {
-    const answer = await readText(await this.stream("DELETE", path, query));
-    return (answer === "" ? undefined : JSON.parse(answer)) as T;
-  }
-
   /** Calls a route of the contract, and returns its JSON. */
   call<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<ResultOf<K>> {
-    const { method, path, query, body, signal } = resolveCall(key, request);
-    if (method === "GET") return this.get(path, query);
-    return method === "DELETE" ? this.delete(path, query) : this.post(path, query, body, signal);
+    return this.send(resolveCall(key, request)) as Promise<ResultOf<K>>;
   }
   /** Calls a route of the contract, and returns its response as a stream. */
   open<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<IncomingMessage> {
-    const { method, path, query, body, signal } = resolveCall(key, request);
-    return this.stream(method, path, query, body, signal);
+    return this.#stream(resolveCall(key, request));
   }
   /** Calls a route of the contract that responds with lines of JSON. */
   async *lines<K extends RouteKey>(key: K, ...request: CallArguments<K>): AsyncGenerator<LineOf<K>> {
     yield* jsonLines<LineOf<K>>(await this.open(key, ...request));
   }
   /** Calls a route of the contract that takes over the connection. */
-  upgrade<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): ReturnType<Client["hijack"]> {
+  upgrade<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<Hijacked> {
     const { path, query, body } = resolveCall(key, request);
-    return this.hijack(path, query, body);
+    return this.#hijack(path, query, body);
+  }
+
+  /** Sends a request that is data, such as one of a plan, and returns its JSON. */
+  async send(request: ResolvedCall): Promise<unknown> {
+    const answer = await readText(await this.#stream(request));
+    return answer === "" && request.method !== "GET" ? undefined : JSON.parse(answer);
   }
 
   /** The response as a stream. `body`: an object, sent as JSON, or a stream of a tar archive. */
-  stream(
-    method: string,
-    path: string,
-    query?: Query,
-    body?: unknown,
-    signal?: AbortSignal,
-  ): Promise<IncomingMessage> {
+  #stream({ method, path, query, body, signal }: ResolvedCall): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       const readable = isReadable(body) ? body : undefined;
       const json = body === undefined || readable ? undefined : JSON.stringify(body);
@@ -115,11 +101,7 @@ export class Client {
    * Hijacks the connection, which then carries the container's input and output. `raw`: a terminal, so the output has
    * no frames.
    */
-  hijack(
-    path: string,
-    query?: Query,
-    body?: unknown,
-  ): Promise<{ socket: Socket; raw: boolean; head: Buffer }> {
+  #hijack(path: string, query?: Query, body?: unknown): Promise<Hijacked> {
     return new Promise((resolve, reject) => {
       const json = body === undefined ? undefined : JSON.stringify(body);
       const req = this.#request("POST", path, query, {

@@ -151,7 +151,7 @@ export interface ImageRoutes {
   "GET /images/search": { query: FilterQuery & { term: string; limit?: number }; response: SearchResult[] };
   "GET /distribution/*name/json": { query: { details?: boolean }; response: ResolvedImage };
   "POST /build": {
-    query: Record<string, string | string[] | boolean | undefined>;
+    query: Record<string, string | string[] | number | boolean | undefined>;
     upload: Tar;
     lines: ProgressLine;
   };

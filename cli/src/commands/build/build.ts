@@ -1,6 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGzip } from "node:zlib";
+import type { QueryOf } from "@creel/shared/api/routes";
 import { sourceLines } from "@creel/shared/source-lines";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -136,7 +137,7 @@ export async function sendBuild(
   const stopProgress = live && source.body ? showUpload(source) : () => {};
   const response = await client
     .with({ "x-registry-config": header })
-    .stream("POST", `/build?${buildQuery(o, source, addressOf(context.client.host))}`, undefined, source.body)
+    .open("POST /build", { query: buildQuery(o, source, addressOf(context.client.host)), body: source.body })
     .catch((error: Error) => {
       const line = Number(/\bon line (\d+)/.exec(error.message)?.[1]);
       if (source.source && line > 0) warn(sourceLines(source.source, { start: line, end: line }));
@@ -167,12 +168,10 @@ function isLive(progress: BuildOptions["progress"]): boolean {
   return Boolean(process.stdout.isTTY) && process.env.TERM !== "dumb";
 }
 
-function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): URLSearchParams {
-  const query = new URLSearchParams([
-    ...(o.tag ?? []).map((name) => ["t", name]),
-    ...(o.addHost ?? []).map((host) => ["extrahosts", host]),
-  ]);
+function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): QueryOf<"POST /build"> {
   const parameters = {
+    t: o.tag,
+    extrahosts: o.addHost,
     remote: source.remote,
     dockerfile: source.dockerfile,
     target: o.target,
@@ -194,9 +193,7 @@ function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): URLS
     cpusetmems: o.cpusetMems,
     cgroupparent: o.cgroupParent,
   };
-  for (const [name, value] of Object.entries(parameters))
-    if (value !== undefined && value !== "") query.set(name, String(value));
-  return query;
+  return Object.fromEntries(Object.entries(parameters).filter(([, value]) => value !== ""));
 }
 
 /** `NAME` alone takes the value of the environment variable; null stands for one that is not set. */

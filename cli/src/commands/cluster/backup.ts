@@ -13,7 +13,6 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { readTextFile } from "../../options/text-files.ts";
-import { readText } from "../../rest/client.ts";
 import { readKey } from "../swarm/lock.ts";
 
 interface RestoreOptions {
@@ -60,10 +59,8 @@ export function restore(command: Command, bind: Bind): void {
         const key: Record<string, string> = isLocked(path) ? { "x-unlock-key": await readKey() } : {};
         if (passwordFile !== undefined)
           key["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
-        const answer = await client
-          .with(key)
-          .stream("POST", "/creel/restore", { ...o }, createReadStream(path));
-        const { NodeID } = JSON.parse(await readText(answer)) as { NodeID: string };
+        const request = { query: o, body: createReadStream(path) };
+        const { NodeID } = await client.with(key).call("POST /creel/restore", request);
         print(`Cluster restored: this node (${NodeID}) is its only manager.`);
         print("Nodes that do not find it at a former manager's address have to leave and join again.");
       }),

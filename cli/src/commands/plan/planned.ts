@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import type { Bind, DefineCommand } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import type { ResolvedCall } from "../../rest/calls.ts";
 import { Client, type Query } from "../../rest/client.ts";
 import { planLines } from "./show.ts";
 
@@ -19,15 +20,15 @@ class PlanningClient extends Client {
   override with(): Client {
     return this;
   }
-  override async post<T>(path: string, query?: Query, body?: unknown): Promise<T> {
-    return this.#record({ Method: "POST", Path: path, Query: stringValues(query), Body: body }) as T;
-  }
-  override async delete<T>(path: string, query?: Query): Promise<T> {
-    return this.#record({ Method: "DELETE", Path: path, Query: stringValues(query) }) as T;
-  }
-
-  #record(request: PlannedRequest): unknown {
-    this.requests.push(request);
+  override async send(request: ResolvedCall): Promise<unknown> {
+    const { method: Method, path: Path, query, body: Body } = request;
+    if (Method === "GET") return super.send(request);
+    this.requests.push({
+      Method: Method as PlannedRequest["Method"],
+      Path,
+      Query: stringValues(query),
+      Body,
+    });
     return { ID: "", Id: "" };
   }
 }

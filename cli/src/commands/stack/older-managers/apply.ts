@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import type { PlannedRequest } from "@creel/shared/api/plan";
 import {
   type Change,
   type StackObjects,
@@ -112,13 +113,6 @@ const AS_SENT = { resolveImage: "never" };
 function withAuth(context: Context, change: Change): Context {
   if (change.kind !== "service" || change.action === "remove") return context;
   return { ...context, client: clientWithAuth(context, change.spec.TaskTemplate.ContainerSpec.Image ?? "") };
-}
-
-interface PlannedRequest {
-  Method: "POST" | "DELETE";
-  Path: string;
-  Query?: Record<string, string>;
-  Body?: unknown;
 }
 
 /** The request of a change, for a plan. Secrets and configs are left out, as they move no tasks. */
