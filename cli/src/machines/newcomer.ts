@@ -1,6 +1,7 @@
 // The steps that `cluster create` and `node add` share. Each can be repeated, and finds out from the machine what is left to do.
 
 import type { BlockList } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
 import type { Node, NodeCheck } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
 import { invalid } from "../invalid.ts";
@@ -17,7 +18,9 @@ import { loadPackages } from "./package-sources.ts";
 import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
 
 /** Overlay networks reach a new node within seconds. */
-const PATHS_MS = 30_000;
+const PATHS_MS = 15_000;
+/** A machine that has just left a cluster sends its tries from its old address, until its kernel has seen none for 30 s. */
+const FORGET_MS = 35_000;
 const JOIN_MS = 60_000;
 
 /** A machine that is to be a node. */
@@ -143,12 +146,7 @@ export async function join(cluster: Client, newcomer: Newcomer, report: Report):
   try {
     await waitForNode(cluster, id, machine.name);
     report("trying the paths to other nodes");
-    if (isNew)
-      await waitUntilWell(
-        PATHS_MS,
-        () => closedPath(cluster, id),
-        (problem) => `${machine.name} has not joined, because ${problem}`,
-      );
+    if (isNew) await tryPaths(cluster, id, machine.name);
   } catch (error) {
     if (!isNew || error instanceof SshError) throw error;
     await machine.client.call("POST /swarm/leave", { query: { force: true } });
@@ -184,6 +182,20 @@ async function requestJoin(cluster: Client, { machine, candidates }: Newcomer): 
     if (Swarm.LocalNodeState === "inactive") await machine.client.call("POST /swarm/join", { body: request });
   };
   await waitUntilWell(JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
+}
+
+async function tryPaths(cluster: Client, id: string, name: string): Promise<void> {
+  const attempt = (): Promise<void> =>
+    waitUntilWell(
+      PATHS_MS,
+      () => closedPath(cluster, id),
+      (problem) => `${name} has not joined, because ${problem}`,
+    );
+  await attempt().catch(async (error: Error) => {
+    if (error instanceof SshError) throw error;
+    await delay(FORGET_MS);
+    await attempt();
+  });
 }
 
 /** The first path between a node and the others that is closed. */
