@@ -18,6 +18,7 @@ import { fromBase64, fromSecretOrConfigBody } from "./map/secrets-and-configs.ts
 import { fromServiceBody } from "./map/service-spec.ts";
 import type { RecentLookups } from "./recent-lookups.ts";
 import { pinImage } from "./service-image.ts";
+import { nameGlobalDrivers } from "./service-volumes.ts";
 
 /** The objects and values in the body of a deployment, as the managers take them. */
 export async function readStack(
@@ -79,6 +80,7 @@ async function readService(
       `${withoutDigest(container.image)}@${digest}`;
   }
   const existing = view.services().find((each) => each.spec?.name === spec.name)?.spec;
+  await nameGlobalDrivers(context.engine, spec, existing);
   const lookup = lookups.of(container.image);
   const resolve = body.ImageID ? "changed" : "never";
   // else the update would count as forced, which resolves the tag again
