@@ -1,4 +1,4 @@
-import { findCycle, serviceMeant, volumesSource } from "./dependencies.ts";
+import { findCycle, serviceMeant, startedTogether, volumesSource } from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
@@ -29,6 +29,8 @@ export function checkModel(
       problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
       warn(`services.${name}.${key}`, "is ignored: a cluster has no means for it");
+    for (const other of startedTogether(service, model.services))
+      warn(`services.${name}.depends_on.${other}`, `is not waited for: ${other} in turn depends on ${name}`);
     for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
       if (Object.hasOwn(model.services, other) || required === false) continue;
       const cause = declared.includes(other)

@@ -32,8 +32,31 @@ export function joinedBy(
   });
 }
 
-/** What a service waits for: its `depends_on`, and the services that it links to, or whose volumes or namespaces it uses. */
+/** What a service waits for. */
 export function dependenciesOf(service: Service, services: Model["services"]): Map<string, Dependency> {
+  const found = namedBy(service, services);
+  for (const name of startedTogether(service, services)) found.delete(name);
+  return found;
+}
+
+/** Services that this one only wants to have started, and that in turn depend on it. Stack files for Swarm have such cycles. */
+export function startedTogether(service: Service, services: Model["services"]): string[] {
+  const leadsBack = (name: string) => {
+    const reached = new Set([name]);
+    for (const each of reached)
+      for (const other of namedBy(services[each]!, services).keys()) reached.add(other);
+    return [...reached].some((each) => services[each] === service);
+  };
+  return [...namedBy(service, services)]
+    .filter(
+      ([name, { condition = "service_started", restart }]) =>
+        condition === "service_started" && !restart && leadsBack(name),
+    )
+    .map(([name]) => name);
+}
+
+/** A service's `depends_on`, and the services that it links to, or whose volumes or namespaces it uses. */
+function namedBy(service: Service, services: Model["services"]): Map<string, Dependency> {
   const found = new Map<string, Dependency>();
   for (const link of service.links ?? []) found.set(link.split(":")[0]!, {});
   for (const entry of service.volumes_from ?? []) found.set(volumesSource(entry, services).service ?? "", {});
@@ -45,8 +68,7 @@ export function dependenciesOf(service: Service, services: Model["services"]): M
 /** These services, and all that they wait for. */
 export function withDependencies(names: string[], services: Model["services"]): Set<string> {
   const found = new Set(names);
-  for (const name of found)
-    for (const other of dependenciesOf(services[name]!, services).keys()) found.add(other);
+  for (const name of found) for (const other of namedBy(services[name]!, services).keys()) found.add(other);
   return found;
 }
 

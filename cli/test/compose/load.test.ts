@@ -30,6 +30,14 @@ describe("a compose file", () => {
     assert.deepEqual(web("tmpfs: /run").tmpfs, ["/run"]);
   });
 
+  it("may have services that only want each other started", () => {
+    const { warnings } = one("services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}");
+    assert.match(
+      warnings.join("\n"),
+      /:2: services\.a\.depends_on\.b is not waited for: b in turn depends on a/,
+    );
+  });
+
   it("keeps scalars as written, and takes file modes as octal", () => {
     const { environment, secrets } = one(
       `${service("environment: {VERSION: 1.10, ON: on, YES: true, NONE: , N: 0x10}\nsecrets: [{source: s, mode: 0440}, {source: s, target: t, mode: 0o400}]")}
@@ -235,7 +243,7 @@ describe("a compose file with mistakes", () => {
     ],
     [
       "a cycle",
-      "services:\n  a: {image: a, depends_on: [b]}\n  b: {image: a, links: [a]}",
+      "services:\n  a: {image: a, depends_on: {b: {condition: service_healthy}}}\n  b: {image: a, network_mode: 'service:a'}",
       /^a\.yaml:2:\d+: services\.a\.depends_on\.b: services wait for each other: a → b → a$/,
     ],
     [
