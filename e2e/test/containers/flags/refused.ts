@@ -25,7 +25,7 @@ export const REFUSED: [string, string[], RegExp][] = [
   ["--link to nobody", ["--link", "nobody"], /could not get container for nobody: No such container: nobody/],
   ["--ip6", ["--network", "mine", "--ip6", "fd00::7"], /the network mine has no IPv6 addresses/],
   ["--storage-opt", ["--storage-opt", "size=1G"], /supported only for overlay over xfs with 'pquota'/],
-  ["--volume-driver of no kind", ["--volume-driver", "none", "-v", "x:/x"], /plugin "none" not found/],
+  ["--volume-driver of no kind", ["--volume-driver", "none", "-v", "xy:/x"], /plugin "none" not found/],
   [
     "--platform of another machine",
     ["--platform", "linux/s390x", "--pull", "never"],
