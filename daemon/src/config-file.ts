@@ -46,6 +46,7 @@ const KEYS: Record<string, { option: string; kind: Kind }> = {
   "storage-driver": { option: "storageDriver", kind: "string" },
   "engine-socket": { option: "engineSocket", kind: "string" },
   "engine-binary": { option: "engineBinary", kind: "string" },
+  "cdi-spec-dirs": { option: "cdiSpecDir", kind: "strings" },
   "cgroup-parent": { option: "cgroupParent", kind: "string" },
   runtimes: { option: "addRuntime", kind: "programs" },
   bus: { option: "bus", kind: "string" },

@@ -1,4 +1,4 @@
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { type BusOptions, busOptions } from "@creel/bus/options";
 import { append, CreelError, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -28,6 +28,8 @@ export interface DaemonConfig {
   engineSocket: string;
   engineBinary: string;
   cgroupParent: string;
+  /** Where specs of devices are; undefined: the engine's default. */
+  cdiSpecDirs: string[] | undefined;
   /** Further OCI runtimes, each NAME=PATH. */
   runtimes: string[];
   defaultRuntime: string;
@@ -93,6 +95,11 @@ function command(version: string): Command {
     .option(
       "--bus-opt <name=value>",
       "option of --bus, such as creds=FILE, tlscacert=FILE or max-age=24h (can be repeated)",
+      collect,
+    )
+    .option(
+      "--cdi-spec-dir <dir>",
+      "directory with CDI specs of devices (default: /etc/cdi, /var/run/cdi; can be repeated)",
       collect,
     )
     .option("--cgroup-parent <path>", "parent cgroup of all containers")
@@ -289,6 +296,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     storageDriver: text("storageDriver", ""),
     engineSocket: text("engineSocket", `${execRoot}/engine.sock`),
     engineBinary: text("engineBinary", join(root, "build/native/creel-engine")),
+    cdiSpecDirs: (given.cdiSpecDir as string[] | undefined)?.map((dir) => resolve(dir)),
     cgroupParent: text("cgroupParent", "/creel"),
     runtimes: (given.addRuntime as string[] | undefined) ?? [],
     defaultRuntime: text("defaultRuntime", ""),

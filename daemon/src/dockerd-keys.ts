@@ -37,7 +37,6 @@ const REFUSED: Record<string, { fits: unknown[]; instead: string }> = {
   bip6: { fits: [""], instead: "create a network with --ipv6" },
   bridge: { fits: ["", "docker0"], instead: "create a network and name it with docker run --network" },
   "bridge-accept-fwmark": { fits: [""], instead: "write a rule in the chain DOCKER-USER" },
-  "cdi-spec-dirs": { fits: [[]], instead: "give containers their devices with --device" },
   "cpu-rt-period": { fits: [0], instead: "remove it: Creel assigns no real-time budget" },
   "cpu-rt-runtime": { fits: [0], instead: "remove it: Creel assigns no real-time budget" },
   "default-cgroupns-mode": { fits: ["", "private"], instead: "use docker run --cgroupns" },

@@ -35,6 +35,8 @@ export interface EngineOptions {
   dataRoot: string;
   execRoot: string;
   cgroupParent: string;
+  /** Where specs of devices are; undefined: the engine's default. */
+  cdiSpecDirs?: string[] | undefined;
   storageDriver: string;
   /** Further OCI runtimes, each NAME=PATH. */
   runtimes: string[];
@@ -176,6 +178,7 @@ export class EngineSupervisor {
       ...runtimes.map((runtime) => ["--add-runtime", runtime]),
       defaultRuntime === "" ? [] : ["--default-runtime", defaultRuntime],
       init ? ["--init"] : [],
+      this.#options.cdiSpecDirs ? ["--cdi-spec-dirs", this.#options.cdiSpecDirs.join(":")] : [],
       logDriver === "" ? [] : ["--log-driver", logDriver],
       ...logOpts.map((option) => ["--log-opt", option]),
       buildCacheSize === undefined ? [] : ["--build-cache-size", String(buildCacheSize)],

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Messages that are also saved on disk, as JSON.
-const STORED: [&str; 22] = [
+const STORED: [&str; 23] = [
     "Plugin",
     "PluginProcess",
     "Volume",
@@ -14,6 +14,7 @@ const STORED: [&str; 22] = [
     "Mount",
     "File",
     "Device",
+    "CdiRequest",
     "Resources",
     "Ulimit",
     "BlkioDevice",

@@ -59,6 +59,11 @@ const FEATURES: readonly Feature[] = [
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },
   { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },
+  {
+    what: "a CDI device in a service",
+    level: 2,
+    task: ({ container }) => container?.devices.some(({ hostPath }) => !hostPath.startsWith("/")),
+  },
   { what: "a PID or IPC mode", level: 0, task: ({ container: c }) => c?.pidMode || c?.ipcMode },
   { what: "a size of /dev/shm", level: 0, task: ({ container }) => container?.shmSize },
   { what: "sending files with a stack", level: 2, task: ({ container }) => container?.sent },

@@ -23,7 +23,8 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
   const count = (...states: string[]) =>
     listed.containers.filter((container) => states.includes(container.state!.status)).length;
   const ofKind = (kind: string) => pluginsOfKind(info.plugins, kind);
-  const warnings = [...info.warnings, ...context.warnings(), ...ofCluster];
+  const ofDevices = (info.cdi?.problems ?? []).map((text) => `WARNING: ${text}`);
+  const warnings = [...info.warnings, ...ofDevices, ...context.warnings(), ...ofCluster];
   const running = count("running", "restarting");
   const paused = count("paused");
   return {
@@ -86,7 +87,8 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
     RuncCommit: { ID: "" },
     InitCommit: { ID: "" },
     SecurityOptions: info.securityOptions,
-    CDISpecDirs: [],
+    CDISpecDirs: info.cdi?.specDirs ?? [],
+    DiscoveredDevices: info.cdi?.devices.map(({ kind, name }) => ({ Source: "cdi", ID: `${kind}=${name}` })),
     Warnings: warnings.length > 0 ? warnings : null,
   };
 }

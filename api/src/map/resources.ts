@@ -25,14 +25,6 @@ export function fromDevice({ hostPath, containerPath, permissions }: Device) {
 
 /** Converts Docker's `Resources`. */
 export function toResources(from: Static<typeof ResourcesSchema>): Resources {
-  const requests = from.DeviceRequests ?? [];
-  if (requests.length > 0) {
-    const [{ Driver, Capabilities }] = requests as [(typeof requests)[0]];
-    const wanted = (Capabilities ?? []).map((all) => `[${all.join(" ")}]`).join(" ");
-    throw new CreelError("invalid_parameter", {
-      message: `could not select device driver "${Driver ?? ""}" with capabilities: [${wanted}]`,
-    });
-  }
   for (const [limit, name] of [
     [from.IOMaximumBandwidth, "bandwidth"],
     [from.IOMaximumIOps, "IOPs"],

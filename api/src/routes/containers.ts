@@ -16,6 +16,7 @@ import { CONTAINER_FILTERS, containerTest, wantsAll } from "../map/container-fil
 import { toInspect, toListEntry } from "../map/container-json.ts";
 import { toContainerSpec } from "../map/container-spec.ts";
 import { createWarnings } from "../map/container-warnings.ts";
+import { requestedDevices } from "../map/device-requests.ts";
 import { logsRequest } from "../map/logs.ts";
 import { PRUNE_FILTERS, pruneTest } from "../map/prune-filter.ts";
 import { limitWarnings } from "../map/resources.ts";
@@ -52,6 +53,11 @@ export function containerRoutes(routes: RouteTable, context: ApiContext): void {
     const body = readCreate(request.body);
     const inherited = await inheritedMounts(context, body.HostConfig?.VolumesFrom ?? []);
     const spec = toContainerSpec(body, inherited);
+    const requests = body.HostConfig?.DeviceRequests ?? [];
+    if (requests.length > 0) {
+      const { cdi } = await context.engine.engine.info({});
+      spec.cdi = { devices: requestedDevices(requests, cdi?.devices ?? []) };
+    }
     await checkImagePlatform(context, spec.image, text(request.query, "platform"));
     const name = text(request.query, "name").replace(/^\//, "");
     const { id, warnings } = await withNetworkAttachments(context, spec.networks, () =>

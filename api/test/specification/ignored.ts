@@ -1,6 +1,5 @@
 const WINDOWS = "only for Windows";
 const MANIFESTS = "this node has one manifest of each image, which other fields describe";
-const DEVICES = "requests of devices are refused";
 const ATTACH = "tells other clients how to attach; inspect returns it";
 const DETACH = "whoever attaches sends the keys";
 
@@ -38,9 +37,7 @@ export const IGNORED: Record<string, string> = {
   ArgsEscaped: WINDOWS,
   "HostConfig.CpuCount": WINDOWS,
   "HostConfig.CpuPercent": WINDOWS,
-  "HostConfig.DeviceRequests[].Count": DEVICES,
-  "HostConfig.DeviceRequests[].DeviceIDs[]": DEVICES,
-  "HostConfig.DeviceRequests[].Options.*": DEVICES,
+  "HostConfig.DeviceRequests[].Options.*": "a device's CDI spec says what it needs",
   "HostConfig.ContainerIDFile": "the client writes that file; inspect returns its name",
   "HostConfig.Mounts[].Consistency": "only for Docker Desktop",
   "POST /containers/create OnBuild[]": "for builds on an image; inspect returns it",

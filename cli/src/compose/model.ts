@@ -44,6 +44,7 @@ export interface Service {
   ulimits?: Record<string, Ulimit>;
   credential_spec?: { config?: string; file?: string; registry?: string };
   devices?: string[];
+  gpus?: DeviceRequest[];
   privileged?: boolean;
   security_opt?: string[];
   shm_size?: string;
@@ -175,6 +176,14 @@ export interface Ulimit {
   hard: number;
 }
 
+/** Devices to reserve. A count of -1, or none, means all. */
+export interface DeviceRequest {
+  driver?: string;
+  count?: number;
+  device_ids?: string[];
+  capabilities?: string[];
+}
+
 export interface Deploy {
   mode?: string;
   replicas?: number;
@@ -189,6 +198,7 @@ export interface Deploy {
     reservations?: {
       cpus?: string;
       memory?: string;
+      devices?: DeviceRequest[];
       generic_resources?: { discrete_resource_spec?: { kind: string; value: number } }[];
     };
   };

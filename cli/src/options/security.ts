@@ -1,5 +1,6 @@
 import type { ItemOf } from "@creel/shared/api/common";
 import type { ContainerSpec } from "@creel/shared/api/services";
+import { isDeviceName } from "@creel/shared/devices";
 import { jsonOf } from "@creel/shared/text";
 import { invalid } from "../invalid.ts";
 import { readTextFile } from "./text-files.ts";
@@ -43,7 +44,7 @@ export function readSeccompProfile(path: string): string {
 
 /** Parses `HOST[:CONTAINER][:PERMISSIONS]`. */
 export function parseDevice(text: string): ItemOf<ContainerSpec["Devices"]> {
-  const [host = "", ...rest] = text.split(":");
+  const [host = "", ...rest] = isDeviceName(text) ? [text] : text.split(":");
   const isAccess = (word: string | undefined) => word !== undefined && /^[rwm]{1,3}$/.test(word);
   const access = isAccess(rest.at(-1)) ? rest.pop() : "rwm";
   if (host === "" || rest.length > 1) throw invalid(`invalid device "${text}": use HOST[:CONTAINER][:rwm]`);

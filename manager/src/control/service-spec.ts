@@ -1,3 +1,4 @@
+import { isDeviceName } from "@creel/shared/devices";
 import type {
   ContainerSpec,
   EndpointSpec,
@@ -124,7 +125,8 @@ function checkContainer(container: ContainerSpec | undefined): void {
       `ContainerSpec: unknown IPC mode ${container.ipcMode}: use private, shareable, none or host`,
     );
   for (const { hostPath } of container.devices)
-    if (!hostPath.startsWith("/")) throw invalid(`ContainerSpec: invalid device path: ${hostPath}`);
+    if (!hostPath.startsWith("/") && !isDeviceName(hostPath))
+      throw invalid(`ContainerSpec: invalid device path: ${hostPath}`);
   const { env, hostname, mounts } = container;
   for (const text of env) checkTemplate("env", text);
   checkTemplate("hostname", hostname);

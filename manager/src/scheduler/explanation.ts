@@ -24,7 +24,7 @@ export interface Shortage {
 
 /** The nodes rejected by one filter. */
 export interface Rejection {
-  /** The filter's name: `ready`, `plugin`, `encryption`, `ipv6`, `constraint`, `platform`, `volume`, `resources`, `host-port` or `max-replicas`. */
+  /** The filter's name: `ready`, `plugin`, `encryption`, `ipv6`, `constraint`, `platform`, `volume`, `devices`, `resources`, `host-port` or `max-replicas`. */
   filter: string;
   nodes: NodeName[];
   /** In Docker's format: "insufficient resources on 2 nodes". */

@@ -4,6 +4,7 @@ import { canEncrypt } from "@creel/shared/network-encryption";
 import { hasPlugin } from "@creel/shared/plugins";
 import { acceptsTasks } from "../store/mod.ts";
 import { meets } from "./constraints.ts";
+import { devicesText } from "./devices.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { fitsPlatform, platformsOf } from "./platform.ts";
 import { constraintsOf, type Requirements } from "./requirements.ts";
@@ -100,6 +101,15 @@ const resources: Filter = {
   detail: () => "not enough resources are free",
 };
 
+const devices: Filter = {
+  name: "devices",
+  stable: false,
+  passes: (requirements, info) => info.hasDevices(requirements),
+  short: onNodes("no free device"),
+  detail: (requirements) =>
+    `needs ${requirements.devices.map(devicesText).join(" and ")}, which the node lacks or other tasks have`,
+};
+
 const hostPort: Filter = {
   name: "host-port",
   stable: false,
@@ -130,6 +140,7 @@ export const filters: readonly Filter[] = [
   constraint,
   platform,
   volume,
+  devices,
   resources,
   hostPort,
   maxReplicas,

@@ -1,7 +1,9 @@
 import type { Millis } from "@creel/shared";
+import { isDeviceKind } from "@creel/shared/devices";
 import type { GenericResource, Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { couldNotStart, hasFailed, isWanted, occupiesNode, type TaskRecord } from "../store/mod.ts";
-import { type Requirements, type Reservation, reservationOf } from "./requirements.ts";
+import { amountOn } from "./devices.ts";
+import { type Requirements, type Reservation, type ResourceAmount, reservationOf } from "./requirements.ts";
 
 /**
  * A service avoids a node on which its tasks failed this often within the window. A task that the node could not start
@@ -65,7 +67,15 @@ export class NodeInfo {
   }
 
   hasResources(requirements: Requirements): boolean {
-    for (const { resource, count, names } of requirements.amounts) {
+    return this.has(requirements.amounts);
+  }
+
+  hasDevices({ devices }: Requirements): boolean {
+    return devices.length === 0 || this.has(devices.map((amount) => amountOn(this.node, amount)));
+  }
+
+  private has(amounts: ResourceAmount[]): boolean {
+    for (const { resource, count, names } of amounts) {
       if (count > this.free(resource)) return false;
       if (names?.some((name) => !this.freeNames(resource).includes(name))) return false;
     }
@@ -103,9 +113,11 @@ export class NodeInfo {
   }
 
   /** Selects generic resources for one more task, by name if the node names them. */
-  private pick({ amounts }: Requirements): GenericResource[] {
+  private pick({ amounts, devices }: Requirements): GenericResource[] {
     let assigned = NO_RESOURCES;
-    for (const { resource: kind, count, generic, names: wanted = [] } of amounts) {
+    const all =
+      devices.length === 0 ? amounts : [...amounts, ...devices.map((each) => amountOn(this.node, each))];
+    for (const { resource: kind, count, generic, names: wanted = [] } of all) {
       if (!generic) continue;
       const names = [...new Set([...wanted, ...this.freeNames(kind)])].slice(0, count);
       assigned = [...assigned, { kind, count, names }];
@@ -122,7 +134,12 @@ export class NodeInfo {
       this.hostPorts ??= new Map();
       add(this.hostPorts, port, sign);
     }
-    for (const { kind, names } of generic) for (const name of names) this.takeName(kind, name, sign);
+    for (const { kind, count, names } of generic) {
+      for (const name of names) this.takeName(kind, name, sign);
+      if (!isDeviceKind(kind)) continue;
+      this.taken ??= new Map();
+      add(this.taken, kind, sign * count);
+    }
   }
 
   private takeName(kind: string, name: string, sign: 1 | -1) {

@@ -1,3 +1,4 @@
+import { isDeviceKind } from "@creel/shared/devices";
 import { type Feature, featuresOfTask } from "@creel/shared/features";
 import type { PortConfig, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isIngress, type StoreView, type TaskGroup } from "../store/mod.ts";
@@ -16,6 +17,8 @@ export interface ResourceAmount {
 export interface Reservation {
   /** Reserved resources; amounts of 0 are left out. */
   amounts: ResourceAmount[];
+  /** Likewise devices, whose kind and number may depend on the node. */
+  devices: ResourceAmount[];
   /** Host-mode ports with a fixed number, such as `8080/tcp`. */
   hostPorts: string[];
 }
@@ -84,7 +87,13 @@ export function constraintsOf(spec: TaskSpec): Constraint[] | undefined {
 export function reservationOf(group: TaskTemplate): Reservation {
   let known = reservationCache.get(group);
   if (!known) {
-    known = { amounts: amountsOf(group.spec), hostPorts: hostPortsOf(group.ports) };
+    const all = amountsOf(group.spec);
+    const devices = all.filter(({ resource }) => isDeviceKind(resource));
+    known = {
+      amounts: all.filter((amount) => !devices.includes(amount)),
+      devices,
+      hostPorts: hostPortsOf(group.ports),
+    };
     reservationCache.set(group, known);
   }
   return known;

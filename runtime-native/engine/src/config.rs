@@ -32,6 +32,8 @@ pub struct Config {
     /// Path of creel-shim; by default beside the engine.
     pub shim: Option<PathBuf>,
     pub runtimes: Runtimes,
+    /// Where specs of devices are.
+    pub cdi_spec_dirs: Vec<PathBuf>,
     /// Whether containers get an init process by default.
     pub init: bool,
     /// The default log driver and options.
@@ -67,6 +69,7 @@ Usage: creel-engine [OPTIONS]
       --log-driver NAME       json-file (default), local, none, journald, syslog, fluentd or gelf
       --log-opt NAME=VALUE    an option of that driver (may be given several times)
       --build-cache-size N    the bytes that the build cache keeps, 0 for all (default: a tenth of the file system)
+      --cdi-spec-dirs DIRS    where specs of devices are, separated by colons (default /etc/cdi:/var/run/cdi)
       --shim PATH             the program creel-shim (default: the one beside creel-engine)
       --userns-remap USER     containers have users of their own: the subordinate ids of USER[:GROUP], or of default
       --version               print the version
@@ -95,6 +98,7 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
         pidfile: None,
         shim: None,
         runtimes: Runtimes::new(&[], "")?,
+        cdi_spec_dirs: crate::cdi::DEFAULT_DIRS.map(PathBuf::from).into(),
         init: false,
         log: Defaults {
             driver: "json-file".into(),
@@ -144,6 +148,11 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
                     config.userns_remap = Some(user_namespaces::parse(&user).map_err(lexopt::Error::from)?);
                 }
                 Long("build-cache-size") => config.build_cache_size = Some(arguments.value()?.parse()?),
+                Long("cdi-spec-dirs") => {
+                    let dirs = arguments.value()?;
+                    let dirs = std::env::split_paths(&dirs).filter(|dir| !dir.as_os_str().is_empty());
+                    config.cdi_spec_dirs = dirs.collect();
+                }
                 Long("init") => config.init = true,
                 Long("add-runtime") => added.push(arguments.value()?.parse::<String>()?),
                 Long("default-runtime") => default_runtime = arguments.value()?.parse()?,

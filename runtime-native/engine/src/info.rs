@@ -5,6 +5,7 @@ use std::path::Path;
 
 use creel_runtime::kernel_features::KernelFeatures;
 
+use crate::cdi;
 use crate::engine::Engine;
 use crate::logs::driver;
 use crate::proto::InfoReply;
@@ -36,7 +37,9 @@ pub fn info(engine: &Engine) -> InfoReply {
         format!("WARNING: the ingress network ({subnet}) overlaps this node's route to {route}, so tasks with published ports \
              cannot connect to hosts in that subnet: remove the network, and create it with --ingress and another --subnet")
     }));
+    let cdi_dirs = &engine.config.cdi_spec_dirs;
     InfoReply {
+        cdi: Some(cdi::Devices::read(cdi_dirs).info(cdi_dirs)),
         engine_version: env!("CARGO_PKG_VERSION").into(),
         storage_driver: engine.storage.name().into(),
         storage_status: engine.storage.status().into_iter().collect(),

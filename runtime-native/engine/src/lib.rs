@@ -5,6 +5,7 @@
 mod apparmor;
 mod blocking;
 mod build;
+mod cdi;
 mod client_socket;
 pub mod config;
 mod container;

@@ -72,6 +72,14 @@ const RestartPolicySchema = Type.Object({
 const Rates = maybe(Type.Array(Type.Object({ Path: Type.String(), Rate: Type.Integer({ minimum: 0 }) })));
 const Weights = maybe(Type.Array(Type.Object({ Path: Type.String(), Weight: Type.Integer({ minimum: 0 }) })));
 
+/** `--gpus`, or with the driver `cdi` devices by their full names. A count of -1 means all. */
+export const DeviceRequestSchema = Type.Object({
+  Driver: maybe(Type.String()),
+  Count: maybe(Type.Integer({ minimum: -1 })),
+  DeviceIDs: maybe(Strings),
+  Capabilities: maybe(Type.Array(Strings)),
+});
+
 export const ResourcesSchema = Type.Object({
   CpuShares: maybe(Type.Integer()),
   Memory: maybe(Type.Integer()),
@@ -96,9 +104,7 @@ export const ResourcesSchema = Type.Object({
   Ulimits: maybe(Type.Array(UlimitSchema)),
   Devices: maybe(Type.Array(DeviceSchema)),
   DeviceCgroupRules: maybe(Strings),
-  DeviceRequests: maybe(
-    Type.Array(Type.Object({ Driver: maybe(Type.String()), Capabilities: maybe(Type.Array(Strings)) })),
-  ),
+  DeviceRequests: maybe(Type.Array(DeviceRequestSchema)),
   CgroupParent: maybe(Type.String()),
   KernelMemory: Count(-1),
   KernelMemoryTCP: Count(-1),

@@ -40,6 +40,8 @@ export interface Info {
   Runtimes: Record<string, { path: string }>;
   DefaultRuntime: string;
   SecurityOptions: string[];
+  /** The devices in the node's CDI specs. */
+  DiscoveredDevices?: { Source: string; ID: string }[];
   KernelVersion: string;
   OperatingSystem: string;
   OSType: string;

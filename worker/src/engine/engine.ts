@@ -1,5 +1,6 @@
 import { X509Certificate } from "node:crypto";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { countedNames, type NamedDevice, namesByKind } from "@creel/shared/devices";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import {
   NodeDescription,
@@ -64,7 +65,11 @@ export function workerEngine(
       const description = NodeDescription.fromPartial({
         hostname: facts.hostname(),
         platform: { os: info.osType || "linux", architecture: info.architecture },
-        resources: { nanoCpus: info.cpus * 1e9, memoryBytes: info.memoryBytes, ...facts.genericResources },
+        resources: {
+          nanoCpus: info.cpus * 1e9,
+          memoryBytes: info.memoryBytes,
+          ...withDevices(facts.genericResources, info.cdi?.devices ?? []),
+        },
         engineVersion: facts.version,
         engineLabels: facts.labels,
         plugins: [
@@ -133,6 +138,18 @@ export function workerEngine(
       void watch(client, onChange, signal, onUnresponsive, clock, logger);
     },
   };
+}
+
+/** Adds the devices of the node's CDI specs. A kind that the node's configuration has stays as it is there. */
+function withDevices(
+  { generic, named }: NodeFacts["genericResources"],
+  found: NamedDevice[],
+): Partial<NodeResources> {
+  const counted = countedNames(
+    found.filter(({ kind }) => !generic[kind] && !named[kind]).slice(0, MAX_LISTED),
+  );
+  if (Object.keys(counted).length === 0) return { generic, named };
+  return { generic, named: { ...named, ...namesByKind(counted) }, devices: { counted } };
 }
 
 /**

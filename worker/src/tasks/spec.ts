@@ -1,3 +1,4 @@
+import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
@@ -13,6 +14,21 @@ function resourceEnv({ genericResources }: Task): string[] {
     const value = names.length > 0 ? names.join(",") : String(count);
     return `DOCKER_RESOURCE_${kind.toUpperCase()}=${value}`;
   });
+}
+
+/**
+ * The CDI devices that the task has reserved, and those that its service names. A reserved one is asked for even if its spec has
+ * gone meanwhile, so that the task fails and does not run without it.
+ */
+function cdiDevices({ task, node }: TemplateContext): string[] {
+  const isConfigured = (kind: string) =>
+    node.resources?.named[kind] !== undefined &&
+    !Object.keys(node.resources.devices?.counted ?? {}).some((name) => name.startsWith(`${kind}=`));
+  const reserved = task.genericResources.filter(({ kind }) => isDeviceKind(kind) && !isConfigured(kind));
+  return [
+    ...reserved.flatMap(({ kind, names }) => names.map((name) => `${kind}=${name}`)),
+    ...task.spec!.container!.devices.map(({ hostPath }) => hostPath).filter(isDeviceName),
+  ];
 }
 
 /** For tasks without a grace period of their own. */
@@ -38,6 +54,7 @@ export function containerSpec(
   const limits = task.spec?.limits;
   const options = container.runOptions;
   const networkMode = task.spec?.hostNetwork ? "host" : options?.noNetwork ? "none" : "";
+  const devices = cdiDevices(context);
   return ContainerSpec.fromPartial({
     image: container.image,
     entrypoint: container.command,
@@ -96,7 +113,8 @@ export function containerSpec(
       noMaskedPaths: container.unmaskPaths,
       noReadonlyPaths: container.unmaskPaths,
     },
-    devices: container.devices,
+    devices: container.devices.filter(({ hostPath }) => !isDeviceName(hostPath)),
+    cdi: devices.length > 0 ? { devices } : undefined,
     shmSize: container.shmSize,
     pidMode: container.pidMode,
     ipcMode: container.ipcMode,

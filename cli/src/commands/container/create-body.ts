@@ -1,9 +1,10 @@
 import { resolve } from "node:path";
-import type { ItemOf } from "@creel/shared/api/common";
 import type { CreateContainer, EndpointSchema, HostConfig } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
+import { isDeviceName } from "@creel/shared/devices";
 import { invalid } from "../../invalid.ts";
 import { type AddressOptions, type RequestedAddresses, requestedAddresses } from "../../options/addresses.ts";
+import { deviceRequests } from "../../options/devices.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
 import { environment, keyValues } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";
@@ -120,9 +121,9 @@ function limits(o: RunOptions): HostConfig {
     BlkioDeviceReadIOps: o.deviceReadIops?.map((text) => deviceLimit(text, "Rate", parseWholeNumber)),
     BlkioDeviceWriteIOps: o.deviceWriteIops?.map((text) => deviceLimit(text, "Rate", parseWholeNumber)),
     PidsLimit: o.pidsLimit,
-    Devices: o.device?.map(parseDevice),
+    Devices: o.device?.filter((text) => !isDeviceName(text)).map(parseDevice),
     DeviceCgroupRules: o.deviceCgroupRule,
-    DeviceRequests: o.gpus === undefined ? undefined : [gpus(o.gpus)],
+    DeviceRequests: deviceRequests(o.device ?? [], o.gpus),
   });
 }
 
@@ -222,14 +223,6 @@ function deviceLimit<Field extends "Weight" | "Rate">(
   const [, path, amount] = /^(\/dev\/[^:]+):(.+)$/.exec(text) ?? [];
   if (path === undefined) throw invalid(`invalid device limit "${text}": use /dev/NAME:NUMBER`);
   return { Path: path, [field]: value(amount!) } as { Path: string } & Record<Field, number>;
-}
-
-/** A number of GPUs, or all. */
-function gpus(text: string): ItemOf<HostConfig["DeviceRequests"]> & Record<string, unknown> {
-  const count = text === "all" ? -1 : Number(text);
-  if (!Number.isInteger(count))
-    throw invalid(`invalid argument "${text}" for "--gpus" flag: use a number or all`);
-  return { Driver: "", Count: count, DeviceIDs: null, Capabilities: [["gpu"]], Options: {} };
 }
 
 /** Makes a relative source absolute. */

@@ -189,9 +189,13 @@ function confinement(command: Command): void {
     .option("--security-opt <option>", "seccomp=…, apparmor=…, no-new-privileges", collect)
     .option("--sysctl <name=value>", "kernel parameter", collect)
     .option("--ulimit <name=soft[:hard]>", "ulimit", collect)
-    .option("--device <host[:container][:rwm]>", "add a device of the host", collect)
+    .option(
+      "--device <host[:container][:rwm]>",
+      "add a device of the host, or a CDI device: VENDOR/CLASS=NAME",
+      collect,
+    )
     .option("--device-cgroup-rule <rule>", "additional cgroup device rule, such as 'c 10:229 rwm'", collect)
-    .option("--gpus <gpus>", "not supported: use --device")
+    .option("--gpus <gpus>", "GPUs to add: all, a number, or device=ID[,ID]")
     .option("--pid <mode>", "PID namespace: host or container:NAME")
     .option("--ipc <mode>", "IPC namespace: none, private, shareable, host or container:NAME")
     .option("--uts <mode>", "UTS namespace: host")

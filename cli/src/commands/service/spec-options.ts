@@ -165,7 +165,11 @@ export function createOptions(command: Command): Command {
     .option("--group <group>", "additional group", collect)
     .option("--sysctl <name=value>", "kernel parameter", collect)
     .option("--ulimit <name=soft[:hard]>", "ulimit", collectUlimits)
-    .option("--generic-resource <kind=n>", "generic resources to reserve on the node", collect);
+    .option(
+      "--generic-resource <kind=n>",
+      "generic resources or CDI devices to reserve, such as nvidia.com/gpu=1",
+      collect,
+    );
 }
 
 /** Options of `service update` that change a value. They come after {@link specOptions}, some of which they negate. */

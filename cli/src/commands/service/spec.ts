@@ -5,6 +5,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/api/services";
+import { ALL_DEVICES, isDeviceKind } from "@creel/shared/devices";
 import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import type { PublishedPort } from "../../options/ports.ts";
@@ -125,6 +126,9 @@ function concurrent(mode: ServiceSpec["Mode"], most: number): ServiceSpec["Mode"
 function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericResource[] | undefined {
   const before = resources?.Reservations;
   const added = (o.genericResource ?? o.genericResourceAdd)?.map((text) => {
+    // a device's name may be a number, so one is reserved by its name only in compose files
+    if (text.endsWith(`=${ALL_DEVICES}`) && isDeviceKind(text))
+      return { NamedResourceSpec: { Kind: text.slice(0, text.lastIndexOf("=")), Value: ALL_DEVICES } };
     const [, Kind, n] = /^([^=]+)=(\d+)$/.exec(text) ?? [];
     if (Kind === undefined) throw invalid(`invalid generic resource "${text}": use KIND=NUMBER`);
     return { DiscreteResourceSpec: { Kind, Value: Number(n) } };
@@ -134,7 +138,9 @@ function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericRes
     before?.GenericResources,
     added,
     removed,
-    ({ DiscreteResourceSpec: any, NamedResourceSpec: one }) => any?.Kind ?? `${one?.Kind}=${one?.Value}`,
+    ({ DiscreteResourceSpec: any, NamedResourceSpec: one }) =>
+      any?.Kind ??
+      (isDeviceKind(one!.Kind) && one!.Value === ALL_DEVICES ? one!.Kind : `${one?.Kind}=${one?.Value}`),
   );
 }
 

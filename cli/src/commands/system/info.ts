@@ -45,6 +45,10 @@ function rows(daemon: Info): [number, string, string | number][] {
     [0, "CPUs", daemon.NCPU],
     [0, "Total Memory", binarySize(daemon.MemTotal)],
     [0, "Data Root", daemon.DockerRootDir],
+    ...listRow(
+      "Devices",
+      daemon.DiscoveredDevices?.map(({ ID }) => ID),
+    ),
     ...listRow("Labels", daemon.Labels),
     ...listRow("Registry Mirrors", daemon.RegistryConfig?.Mirrors),
     ...listRow("Insecure Registries", insecureRegistries(daemon)),

@@ -5,6 +5,7 @@ import type { Model } from "../model.ts";
 import type { Place } from "../paths.ts";
 import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
+import { reservedDevices } from "./devices.ts";
 import { conditionsOn, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { useKeysOfOneMachine } from "./one-machine.ts";
@@ -70,6 +71,7 @@ function mayOverlap(
     ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) || ContainerSpec.Devices;
   const isExclusive =
     writes ||
+    reservedDevices(model.services[key]!).length > 0 ||
     network_mode ||
     deploy?.placement?.max_replicas_per_node ||
     ports.some(({ mode }) => mode === "host");

@@ -2,6 +2,7 @@ import { withDefaultTag } from "@creel/shared/image-reference";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
+import { reservedDevices } from "./devices.ts";
 import { mountsOf } from "./mounts.ts";
 import { clusterName, imageName, type StackNames } from "./names.ts";
 import { type FileReference, IMAGE, type StackServiceSpec } from "./specs.ts";
@@ -171,7 +172,12 @@ function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_lim
 }
 
 function resourcesOf(service: Service): object | undefined {
-  const [limits, reservations] = [limitsOf(service), service.deploy?.resources?.reservations];
+  const devices = reservedDevices(service);
+  const limits = limitsOf(service);
+  const reservations = service.deploy?.resources?.reservations ?? (devices.length > 0 ? {} : undefined);
+  const generic = reservations?.generic_resources?.flatMap(({ discrete_resource_spec: resource }) =>
+    resource ? [{ DiscreteResourceSpec: { Kind: resource.kind, Value: resource.value } }] : [],
+  );
   const amounts = (of: { cpus?: string; memory?: string }) => ({
     NanoCPUs: of.cpus === undefined ? undefined : Math.round(Number(of.cpus) * 1e9),
     MemoryBytes: of.memory === undefined ? undefined : bytes(of.memory),
@@ -183,9 +189,7 @@ function resourcesOf(service: Service): object | undefined {
       reservations &&
       definedOnly({
         ...amounts(reservations),
-        GenericResources: reservations.generic_resources?.flatMap(({ discrete_resource_spec: resource }) =>
-          resource ? [{ DiscreteResourceSpec: { Kind: resource.kind, Value: resource.value } }] : [],
-        ),
+        GenericResources: devices.length > 0 ? [...(generic ?? []), ...devices] : generic,
       }),
   });
 }

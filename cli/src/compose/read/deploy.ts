@@ -1,4 +1,5 @@
 import type { Deploy, UpdateConfig } from "../model.ts";
+import { deviceRequests } from "./devices.ts";
 import { integer, keyValueMap, list, number, object, oneOf, type Reader, text } from "./schema.ts";
 import { cpuCount, duration, sizeText } from "./values.ts";
 
@@ -52,9 +53,11 @@ export const deploy: Reader<Deploy> = object<Deploy>({
   }),
   resources: object({
     limits: object({ cpus: cpuCount, memory: sizeText, pids: integer() }),
-    reservations: object(
-      { cpus: cpuCount, memory: sizeText, generic_resources: generic },
-      { refused: { devices: "reserve them as generic_resources, which nodes announce" } },
-    ),
+    reservations: object({
+      cpus: cpuCount,
+      memory: sizeText,
+      generic_resources: generic,
+      devices: deviceRequests,
+    }),
   }),
 });

@@ -3,6 +3,7 @@ import type { Dependency, EnvFile, FileUse, Healthcheck, NetworkUse, Service, Ul
 import type { Node } from "../yaml/node.ts";
 import { build } from "./build.ts";
 import { deploy } from "./deploy.ts";
+import { gpus } from "./devices.ts";
 import { mounts, tmpfs } from "./mounts.ts";
 import { ports } from "./ports.ts";
 import {
@@ -30,7 +31,6 @@ export const IGNORED = [
   "cpu_rt_period",
   "cpu_rt_runtime",
   "external_links",
-  "gpus",
   "mac_address",
   "post_start",
   "pre_start",
@@ -230,6 +230,7 @@ const KEYS: Keys = {
   extends: readExtends,
   environment: keyValueMap<string | null>(null),
   extra_hosts: extraHosts,
+  gpus,
   group_add: list(scalarText),
   healthcheck,
   hostname: text,

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use oci_spec::runtime::{LinuxDevice, LinuxDeviceType};
@@ -59,7 +60,7 @@ pub(super) fn enter(
     context(sys::propagate(kind | libc::MS_REC, c"/"), || {
         "change how mounts propagate".into()
     })?;
-    context(bind_root(&root, kind), || {
+    context(bind_root(plan, &root, kind), || {
         format!("mount the root {}", plan.rootfs.display())
     })?;
     let mut proc = None;
@@ -104,9 +105,16 @@ pub(super) fn enter(
     Ok(filesystem)
 }
 
-fn bind_root(root: &OwnedFd, propagation: libc::c_ulong) -> io::Result<()> {
+fn bind_root(plan: &Plan, root: &OwnedFd, propagation: libc::c_ulong) -> io::Result<()> {
     sys::set_attributes(root, 0, 0, propagation, true)?;
-    sys::attach_over_root(root)
+    let hooks = plan.spec.hooks().as_ref();
+    if hooks.is_none_or(|hooks| hooks.create_container().is_none()) {
+        return sys::attach_over_root(root);
+    }
+    // These hooks look for the container's mounts below the path that the spec gives for the root.
+    let mut options = File::options();
+    let place = options.read(true).custom_flags(libc::O_PATH).open(plan.rootfs)?;
+    sys::attach(root, &OwnedFd::from(place))
 }
 
 fn place(

@@ -267,7 +267,7 @@ impl Containers {
         let mut input = runtime_spec::build(&definition, &run, &self.volumes)?;
         input.apparmor_profile = apparmor_profile;
         let runtime = self.config.runtimes.program(&definition.spec.runtime)?;
-        let bundle = self.write_bundle(container, &paths, &input, runtime.is_none())?;
+        let bundle = self.write_bundle(container, &paths, input, runtime.is_none())?;
         let request = CreateRequest {
             protocol: PROTOCOL,
             bundle,

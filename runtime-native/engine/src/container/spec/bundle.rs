@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use creel_runtime::Bundle;
 use creel_runtime::spec::SpecInput;
 
+use crate::cdi;
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::errors::runtime_error;
@@ -36,9 +37,14 @@ impl Containers {
         &self,
         container: &Container,
         paths: &RuntimePaths,
-        input: &SpecInput,
+        mut input: SpecInput,
         own_runtime: bool,
     ) -> Result<Bundle> {
+        let hooks = match &container.definition().spec.cdi {
+            Some(cdi) => cdi::Devices::read(&self.config.cdi_spec_dirs).add_to(&mut input, &cdi.devices)?,
+            None => cdi::Hooks::new(),
+        };
+        let input = &input;
         let (spec, filter) = match own_runtime {
             true => (
                 input.build_without_policy(),
@@ -46,10 +52,15 @@ impl Containers {
             ),
             false => (input.build(), None),
         };
+        let mut spec = spec.map_err(runtime_error)?;
+        if !hooks.is_empty() {
+            let hooks = serde_json::from_value(serde_json::json!(hooks));
+            spec.set_hooks(hooks.map_err(|e| EngineError::internal(format!("hooks of a CDI spec: {e}")))?);
+        }
         let dir = &paths.state_dir;
         let failed = |e| EngineError::io(format_args!("prepare {}", dir.display()), e);
         fs::create_dir_all(dir).map_err(failed)?;
-        put_json(&dir.join("config.json"), &spec.map_err(runtime_error)?)?;
+        put_json(&dir.join("config.json"), &spec)?;
         // An exec is built from this, to have the same confinement.
         put_json(&dir.join(SPEC_INPUT), input)?;
         Ok(Bundle {

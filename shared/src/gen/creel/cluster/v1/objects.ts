@@ -727,6 +727,8 @@ export interface NodeResources {
   generic: { [key: string]: number };
   /** named resources: "gpu" -> uuid1, uuid2 */
   named: { [key: string]: ResourceNames };
+  /** those of `named` that come from CDI specs */
+  devices?: NodeDevices | undefined;
 }
 
 export interface NodeResources_GenericEntry {
@@ -737,6 +739,16 @@ export interface NodeResources_GenericEntry {
 export interface NodeResources_NamedEntry {
   key: string;
   value: ResourceNames | undefined;
+}
+
+export interface NodeDevices {
+  /** each name of a device ("nvidia.com/gpu=GPU-8f6a") -> its name in `named` ("0") */
+  counted: { [key: string]: string };
+}
+
+export interface NodeDevices_CountedEntry {
+  key: string;
+  value: string;
 }
 
 export interface ResourceNames {
@@ -5015,7 +5027,7 @@ export const Platform: MessageFns<Platform> = {
 };
 
 function createBaseNodeResources(): NodeResources {
-  return { nanoCpus: 0, memoryBytes: 0, generic: {}, named: {} };
+  return { nanoCpus: 0, memoryBytes: 0, generic: {}, named: {}, devices: undefined };
 }
 
 export const NodeResources: MessageFns<NodeResources> = {
@@ -5032,6 +5044,9 @@ export const NodeResources: MessageFns<NodeResources> = {
     globalThis.Object.entries(message.named).forEach(([key, value]: [string, ResourceNames]) => {
       NodeResources_NamedEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
     });
+    if (message.devices !== undefined) {
+      NodeDevices.encode(message.devices, writer.uint32(522).fork()).join();
+    }
     return writer;
   },
 
@@ -5086,6 +5101,14 @@ export const NodeResources: MessageFns<NodeResources> = {
             }
             continue;
           }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.devices = NodeDevices.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5138,6 +5161,7 @@ export const NodeResources: MessageFns<NodeResources> = {
           {},
         )
         : {},
+      devices: isSet(object.devices) ? NodeDevices.fromJSON(object.devices) : undefined,
     };
   },
 
@@ -5167,6 +5191,9 @@ export const NodeResources: MessageFns<NodeResources> = {
         });
       }
     }
+    if (message.devices !== undefined) {
+      obj.devices = NodeDevices.toJSON(message.devices);
+    }
     return obj;
   },
 
@@ -5195,6 +5222,9 @@ export const NodeResources: MessageFns<NodeResources> = {
       },
       {},
     );
+    message.devices = (object.devices !== undefined && object.devices !== null)
+      ? NodeDevices.fromPartial(object.devices)
+      : undefined;
     return message;
   },
 };
@@ -5367,6 +5397,190 @@ export const NodeResources_NamedEntry: MessageFns<NodeResources_NamedEntry> = {
     message.value = (object.value !== undefined && object.value !== null)
       ? ResourceNames.fromPartial(object.value)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeDevices(): NodeDevices {
+  return { counted: {} };
+}
+
+export const NodeDevices: MessageFns<NodeDevices> = {
+  encode(message: NodeDevices, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.counted).forEach(([key, value]: [string, string]) => {
+      NodeDevices_CountedEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeDevices {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeDevices();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = NodeDevices_CountedEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.counted[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NodeDevices {
+    return {
+      counted: isObject(object.counted)
+        ? (globalThis.Object.entries(object.counted) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+    };
+  },
+
+  toJSON(message: NodeDevices): unknown {
+    const obj: any = {};
+    if (message.counted) {
+      const entries = globalThis.Object.entries(message.counted) as [string, string][];
+      if (entries.length > 0) {
+        obj.counted = {};
+        entries.forEach(([k, v]) => {
+          obj.counted[k] = v;
+        });
+      }
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NodeDevices>): NodeDevices {
+    return NodeDevices.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeDevices>): NodeDevices {
+    const message = createBaseNodeDevices();
+    message.counted = (globalThis.Object.entries(object.counted ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseNodeDevices_CountedEntry(): NodeDevices_CountedEntry {
+  return { key: "", value: "" };
+}
+
+export const NodeDevices_CountedEntry: MessageFns<NodeDevices_CountedEntry> = {
+  encode(message: NodeDevices_CountedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeDevices_CountedEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeDevices_CountedEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NodeDevices_CountedEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: NodeDevices_CountedEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NodeDevices_CountedEntry>): NodeDevices_CountedEntry {
+    return NodeDevices_CountedEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeDevices_CountedEntry>): NodeDevices_CountedEntry {
+    const message = createBaseNodeDevices_CountedEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

@@ -146,6 +146,9 @@ export interface ContainerSpec {
   shmSize: number;
   sysctls: { [key: string]: string };
   devices: Device[];
+  cdi?:
+    | CdiRequest
+    | undefined;
   /** secrets and configs: in a tmpfs until the container has ended, never on disk */
   files: File[];
   publishAll: boolean;
@@ -239,6 +242,12 @@ export interface Device {
   containerPath: string;
   /** "rwm" */
   permissions: string;
+}
+
+/** Devices of the Container Device Interface. Their specs are read at each start. */
+export interface CdiRequest {
+  /** vendor/class=name */
+  devices: string[];
 }
 
 export interface Resources {
@@ -1053,6 +1062,7 @@ function createBaseContainerSpec(): ContainerSpec {
     shmSize: 0,
     sysctls: {},
     devices: [],
+    cdi: undefined,
     files: [],
     publishAll: false,
     consoleSize: undefined,
@@ -1190,6 +1200,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     });
     for (const v of message.devices) {
       Device.encode(v!, writer.uint32(338).fork()).join();
+    }
+    if (message.cdi !== undefined) {
+      CdiRequest.encode(message.cdi, writer.uint32(522).fork()).join();
     }
     for (const v of message.files) {
       File.encode(v!, writer.uint32(346).fork()).join();
@@ -1573,6 +1586,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.devices.push(Device.decode(reader, reader.uint32()));
             continue;
           }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.cdi = CdiRequest.decode(reader, reader.uint32());
+            continue;
+          }
           case 43: {
             if (tag !== 346) {
               break;
@@ -1806,6 +1827,7 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
       devices: globalThis.Array.isArray(object?.devices)
         ? object.devices.map((e: any) => Device.fromJSON(e))
         : [],
+      cdi: isSet(object.cdi) ? CdiRequest.fromJSON(object.cdi) : undefined,
       files: globalThis.Array.isArray(object?.files)
         ? object.files.map((e: any) => File.fromJSON(e))
         : [],
@@ -1984,6 +2006,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.devices?.length) {
       obj.devices = message.devices.map((e) => Device.toJSON(e));
     }
+    if (message.cdi !== undefined) {
+      obj.cdi = CdiRequest.toJSON(message.cdi);
+    }
     if (message.files?.length) {
       obj.files = message.files.map((e) => File.toJSON(e));
     }
@@ -2087,6 +2112,7 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
       {},
     );
     message.devices = object.devices?.map((e) => Device.fromPartial(e)) || [];
+    message.cdi = (object.cdi !== undefined && object.cdi !== null) ? CdiRequest.fromPartial(object.cdi) : undefined;
     message.files = object.files?.map((e) => File.fromPartial(e)) || [];
     message.publishAll = object.publishAll ?? false;
     message.consoleSize = (object.consoleSize !== undefined && object.consoleSize !== null)
@@ -3338,6 +3364,75 @@ export const Device: MessageFns<Device> = {
     message.hostPath = object.hostPath ?? "";
     message.containerPath = object.containerPath ?? "";
     message.permissions = object.permissions ?? "";
+    return message;
+  },
+};
+
+function createBaseCdiRequest(): CdiRequest {
+  return { devices: [] };
+}
+
+export const CdiRequest: MessageFns<CdiRequest> = {
+  encode(message: CdiRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.devices) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CdiRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCdiRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.devices.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CdiRequest {
+    return {
+      devices: globalThis.Array.isArray(object?.devices) ? object.devices.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: CdiRequest): unknown {
+    const obj: any = {};
+    if (message.devices?.length) {
+      obj.devices = message.devices;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CdiRequest>): CdiRequest {
+    return CdiRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CdiRequest>): CdiRequest {
+    const message = createBaseCdiRequest();
+    message.devices = object.devices?.map((e) => e) || [];
     return message;
   },
 };

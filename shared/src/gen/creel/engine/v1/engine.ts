@@ -81,6 +81,22 @@ export const protobufFileName = "creel/engine/v1/engine.proto";
  * the engine names a one-time UNIX socket, and the caller joins it to its own.
  */
 
+/** What the node's specs of the Container Device Interface have at this moment. */
+export interface CdiInfo {
+  specDirs: string[];
+  devices: CdiDevice[];
+  /** the files and devices that are left out, each with the cause */
+  problems: string[];
+}
+
+export interface CdiDevice {
+  /** vendor/class */
+  kind: string;
+  name: string;
+  /** its own device files on the node, sorted */
+  paths: string[];
+}
+
 export interface InfoRequest {
 }
 
@@ -108,6 +124,9 @@ export interface InfoReply {
   dataRoot: string;
   images: number;
   warnings: string[];
+  cdi?:
+    | CdiInfo
+    | undefined;
   /** new at each start of the engine */
   instanceId: string;
   /** of containers that name none */
@@ -634,6 +653,212 @@ export interface ListVolumesReply {
   warnings: string[];
 }
 
+function createBaseCdiInfo(): CdiInfo {
+  return { specDirs: [], devices: [], problems: [] };
+}
+
+export const CdiInfo: MessageFns<CdiInfo> = {
+  encode(message: CdiInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.specDirs) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.devices) {
+      CdiDevice.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.problems) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CdiInfo {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCdiInfo();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.specDirs.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.devices.push(CdiDevice.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.problems.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CdiInfo {
+    return {
+      specDirs: globalThis.Array.isArray(object?.specDirs)
+        ? object.specDirs.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.spec_dirs)
+        ? object.spec_dirs.map((e: any) => globalThis.String(e))
+        : [],
+      devices: globalThis.Array.isArray(object?.devices) ? object.devices.map((e: any) => CdiDevice.fromJSON(e)) : [],
+      problems: globalThis.Array.isArray(object?.problems) ? object.problems.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: CdiInfo): unknown {
+    const obj: any = {};
+    if (message.specDirs?.length) {
+      obj.specDirs = message.specDirs;
+    }
+    if (message.devices?.length) {
+      obj.devices = message.devices.map((e) => CdiDevice.toJSON(e));
+    }
+    if (message.problems?.length) {
+      obj.problems = message.problems;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CdiInfo>): CdiInfo {
+    return CdiInfo.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CdiInfo>): CdiInfo {
+    const message = createBaseCdiInfo();
+    message.specDirs = object.specDirs?.map((e) => e) || [];
+    message.devices = object.devices?.map((e) => CdiDevice.fromPartial(e)) || [];
+    message.problems = object.problems?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseCdiDevice(): CdiDevice {
+  return { kind: "", name: "", paths: [] };
+}
+
+export const CdiDevice: MessageFns<CdiDevice> = {
+  encode(message: CdiDevice, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    for (const v of message.paths) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CdiDevice {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCdiDevice();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.paths.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): CdiDevice {
+    return {
+      kind: isSet(object.kind) ? globalThis.String(object.kind) : "",
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      paths: globalThis.Array.isArray(object?.paths) ? object.paths.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: CdiDevice): unknown {
+    const obj: any = {};
+    if (message.kind !== "") {
+      obj.kind = message.kind;
+    }
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.paths?.length) {
+      obj.paths = message.paths;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<CdiDevice>): CdiDevice {
+    return CdiDevice.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CdiDevice>): CdiDevice {
+    const message = createBaseCdiDevice();
+    message.kind = object.kind ?? "";
+    message.name = object.name ?? "";
+    message.paths = object.paths?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseInfoRequest(): InfoRequest {
   return {};
 }
@@ -704,6 +929,7 @@ function createBaseInfoReply(): InfoReply {
     dataRoot: "",
     images: 0,
     warnings: [],
+    cdi: undefined,
     instanceId: "",
     logDriver: "",
     logDrivers: [],
@@ -763,6 +989,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     }
     for (const v of message.warnings) {
       writer.uint32(130).string(v!);
+    }
+    if (message.cdi !== undefined) {
+      CdiInfo.encode(message.cdi, writer.uint32(522).fork()).join();
     }
     if (message.instanceId !== "") {
       writer.uint32(138).string(message.instanceId);
@@ -932,6 +1161,14 @@ export const InfoReply: MessageFns<InfoReply> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.cdi = CdiInfo.decode(reader, reader.uint32());
+            continue;
+          }
           case 17: {
             if (tag !== 138) {
               break;
@@ -1088,6 +1325,7 @@ export const InfoReply: MessageFns<InfoReply> = {
       warnings: globalThis.Array.isArray(object?.warnings)
         ? object.warnings.map((e: any) => globalThis.String(e))
         : [],
+      cdi: isSet(object.cdi) ? CdiInfo.fromJSON(object.cdi) : undefined,
       instanceId: isSet(object.instanceId)
         ? globalThis.String(object.instanceId)
         : isSet(object.instance_id)
@@ -1176,6 +1414,9 @@ export const InfoReply: MessageFns<InfoReply> = {
     if (message.warnings?.length) {
       obj.warnings = message.warnings;
     }
+    if (message.cdi !== undefined) {
+      obj.cdi = CdiInfo.toJSON(message.cdi);
+    }
     if (message.instanceId !== "") {
       obj.instanceId = message.instanceId;
     }
@@ -1229,6 +1470,7 @@ export const InfoReply: MessageFns<InfoReply> = {
     message.dataRoot = object.dataRoot ?? "";
     message.images = object.images ?? 0;
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.cdi = (object.cdi !== undefined && object.cdi !== null) ? CdiInfo.fromPartial(object.cdi) : undefined;
     message.instanceId = object.instanceId ?? "";
     message.logDriver = object.logDriver ?? "";
     message.logDrivers = object.logDrivers?.map((e) => e) || [];
