@@ -56,6 +56,8 @@ export interface Caller {
   via: "local" | "tcp" | "task";
   /** The id of the container that a forwarded connection is for. */
   container?: string;
+  /** The client's certificate (PEM), if that is what identifies the caller. */
+  certificate?(): string | undefined;
   /** Finds out more, which for a local socket takes a moment. Never rejects. */
   origin?(): Promise<Origin>;
 }

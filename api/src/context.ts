@@ -36,6 +36,8 @@ export interface ApiContext {
   logger: Logger;
   /** What checks each call besides the caller's role, in this order. */
   guards?: readonly Guard[];
+  /** The names of the plugins among these. */
+  authorizationPlugins?(): string[];
   /** Checks the machine, as `creel doctor` does there. */
   examineMachine?(): Promise<Finding[]>;
   /** The current host name. */

@@ -8,6 +8,7 @@ export {
   type Route,
 } from "./access.ts";
 export { auditGuard } from "./audit.ts";
+export { authorizationGuard } from "./authorization.ts";
 export type {
   AuditBackend,
   AuditTopic,

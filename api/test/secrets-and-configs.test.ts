@@ -43,10 +43,6 @@ describe("secrets and configs", () => {
     for (const text of ["secret value", "aGVsbG8", "aGVs\nbG8="]) {
       assert.throws(() => fromBase64(text), { message: "invalid request: Data is not base64" });
     }
-    assert.throws(() => fromSecretOrConfigBody(read({ Name: "key", Driver: { Name: "vault" } })), {
-      code: "unsupported",
-      message: /secret driver vault is a plugin/,
-    });
   });
 
   it("keep a service's references unchanged", () => {

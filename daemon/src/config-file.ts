@@ -22,6 +22,7 @@ const KINDS: Record<Kind, string> = {
 /** The keys of the configuration file, each with its flag and kind. Keys inside of `proxies` follow a dot. */
 const KEYS: Record<string, { option: string; kind: Kind }> = {
   "allow-insecure-builds": { option: "allowInsecureBuilds", kind: "boolean" },
+  "authorization-plugins": { option: "authorizationPlugin", kind: "strings" },
   "build-cache-size": { option: "buildCacheSize", kind: "string" },
   bip: { option: "bip", kind: "string" },
   "default-address-pools": { option: "defaultAddressPool", kind: "pools" },

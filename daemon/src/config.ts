@@ -48,6 +48,8 @@ export interface DaemonConfig {
   tlscert: string;
   tlskey: string;
   insecureTcp: boolean;
+  /** The plugins that are asked about each request, in this order. */
+  authorizationPlugins: string[];
   allowInsecureBuilds: boolean;
   /** host:port that serves only /metrics; empty: disabled. */
   metricsAddr: string;
@@ -81,6 +83,11 @@ function command(version: string): Command {
     .option(
       "--add-runtime <name=path>",
       "additional OCI runtime; runc and crun are found on the PATH (can be repeated)",
+      collect,
+    )
+    .option(
+      "--authorization-plugin <name>",
+      "plugin that has to allow each request (can be repeated)",
       collect,
     )
     .option("--bip <address/length>", "address of the default bridge, such as 172.30.0.1/24")
@@ -311,6 +318,7 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
     tlscacert: text("tlscacert", "/etc/creel/tls/ca.pem"),
     tlscert: text("tlscert", "/etc/creel/tls/cert.pem"),
     tlskey: text("tlskey", "/etc/creel/tls/key.pem"),
+    authorizationPlugins: (given.authorizationPlugin as string[] | undefined) ?? [],
     insecureTcp: Boolean(given.insecureTcp),
     allowInsecureBuilds: Boolean(given.allowInsecureBuilds),
     metricsAddr: metricsAddress(text("metricsAddr", "")),

@@ -5,6 +5,7 @@ import {
   type ApiContext,
   type AuditBackend,
   auditGuard,
+  authorizationGuard,
   createApi,
   EventHub,
   ManagedPlugins,
@@ -63,6 +64,7 @@ const RELOADABLE = [
   "genericResources",
   "imageGc",
   "containerDefaults",
+  "authorizationPlugins",
 ] as const;
 
 type Reloadable = Pick<DaemonConfig, (typeof RELOADABLE)[number]>;
@@ -82,7 +84,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const facts = readFacts(config, random);
     const engine = connectEngine(config.engineSocket);
     cleanups.push(() => engine.close());
-    let { containerDefaults } = config;
+    let { containerDefaults, authorizationPlugins } = config;
     useDefaults(engine, () => containerDefaults);
     const engineOptions = { ...config, binary: config.engineBinary, socket: config.engineSocket };
     const engineSupervisor = new EngineSupervisor(engineOptions, engine, clock, logger);
@@ -149,7 +151,11 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       cluster,
       users: createUsers(cluster, { clock, random }, () => userPort.settled()),
       audit,
-      guards: [auditGuard({ audit, cluster, clock, hostname })],
+      guards: [
+        auditGuard({ audit, cluster, clock, hostname }),
+        authorizationGuard(engine, () => authorizationPlugins),
+      ],
+      authorizationPlugins: () => authorizationPlugins,
       events,
       examineMachine: machineExaminer(config.dataRoot, () => cluster.localState() === "active"),
       facts,
@@ -196,6 +202,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     const reload = async (changed: Reloadable) => {
       registryOptions = changed.registry;
       containerDefaults = changed.containerDefaults;
+      authorizationPlugins = changed.authorizationPlugins;
       const { labels, genericResources } = changed;
       Object.assign(facts, { labels, genericResources, debug: changed.logLevel === "debug" });
       useImageGc(changed.imageGc);

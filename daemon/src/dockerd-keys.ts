@@ -33,7 +33,6 @@ const WITHOUT_EFFECT: Record<string, string> = {
 const REFUSED: Record<string, { fits: unknown[]; instead: string }> = {
   "allow-direct-routing": { fits: [false], instead: "publish the containers' ports" },
   "allow-nondistributable-artifacts": { fits: [[]], instead: "remove it: such layers are never pushed" },
-  "authorization-plugins": { fits: [[]], instead: "restrict who can use the API's sockets" },
   bip6: { fits: [""], instead: "create a network with --ipv6" },
   bridge: { fits: ["", "docker0"], instead: "create a network and name it with docker run --network" },
   "bridge-accept-fwmark": { fits: [""], instead: "write a rule in the chain DOCKER-USER" },

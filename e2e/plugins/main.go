@@ -6,8 +6,10 @@ import (
 	"log"
 	"os"
 
+	"github.com/docker/go-plugins-helpers/authorization"
 	"github.com/docker/go-plugins-helpers/ipam"
 	"github.com/docker/go-plugins-helpers/network"
+	"github.com/docker/go-plugins-helpers/secrets"
 	"github.com/docker/go-plugins-helpers/volume"
 )
 
@@ -16,9 +18,11 @@ type server interface {
 }
 
 var kinds = map[string]func() server{
+	"authz":   func() server { return authorization.NewHandler(policy{}) },
 	"ipam":    func() server { return ipam.NewHandler(newIpam()) },
 	"log":     func() server { return newLogHandler() },
 	"network": func() server { return network.NewHandler(newNetworks()) },
+	"secret":  func() server { return secrets.NewHandler(vault{}) },
 	"volume":  func() server { return volume.NewHandler(newVolumes()) },
 }
 

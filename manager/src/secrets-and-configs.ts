@@ -56,7 +56,8 @@ export function isSameServiceSpec(a: ServiceSpec | undefined, b: ServiceSpec | u
 function asRequested(spec: ServiceSpec | undefined): unknown {
   const container = spec?.task?.container;
   if (!container) return spec;
-  const unpinned = <T extends SecretReference>(refs: T[]) => refs.map((ref) => ({ ...ref, revision: 0 }));
+  const unpinned = <T extends SecretReference>(refs: T[]) =>
+    refs.map((ref) => ({ ...ref, revision: 0, fromDriver: undefined }));
   const [secrets, configs] = [unpinned(container.secrets), unpinned(container.configs as SecretReference[])];
   return {
     ...withRequestedPorts(spec),

@@ -46,6 +46,13 @@ export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 /** Deployments that the managers carry through. */
 export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 
+/** Secrets whose value comes from a plugin. */
+export const SECRET_DRIVERS: Feature = {
+  what: "a secret with a driver",
+  level: 2,
+  task: ({ container }) => container?.secrets.some(({ fromDriver }) => fromDriver),
+};
+
 /** The features of specs. Add one with each field that changes how something runs. */
 const FEATURES: readonly Feature[] = [
   {
@@ -55,6 +62,7 @@ const FEATURES: readonly Feature[] = [
     service: ({ endpoint }) => endpoint?.ports.some(({ hostIp }) => hostIp !== ""),
   },
   SCHEDULES,
+  SECRET_DRIVERS,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
+import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
 import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
@@ -22,6 +23,8 @@ export interface WorkerOptions {
   /** Without it, tasks with sent files are rejected. */
   files?: FileWriter;
   proxy?: HttpProxy;
+  /** Has a manager ask a secret's plugin for the value of one task. */
+  driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   /** The IPv4 address at which VXLAN traffic reaches this node. */
   dataPathAddr: string;
   clock: Clock;
@@ -81,6 +84,7 @@ export function startWorker(options: WorkerOptions): Worker {
     networks,
     networksReady: (ids) => networks.ready(ids),
     secretsAndConfigs,
+    driverSecret: options.driverSecret,
     report: (taskId, status) => reporter.report(taskId, status),
     describeNode: () => refreshDescription(),
     signal: stop.signal,

@@ -39,7 +39,7 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
     Plugins: {
       Volume: ["local", ...ofKind("volumedriver")],
       Network: ["bridge", "host", "none", "overlay", ...ofKind("networkdriver")],
-      Authorization: null,
+      Authorization: context.authorizationPlugins?.().length ? context.authorizationPlugins() : null,
       Log: [...info.logDrivers, ...ofKind("logdriver")],
     },
     MemoryLimit: true,

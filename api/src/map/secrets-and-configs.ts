@@ -20,17 +20,13 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /** Splits the body of a secret or config into its spec and its data. */
 export function fromSecretOrConfigBody(body: DataBody): { spec: SecretSpec; data: Buffer } {
-  if (body.Driver?.Name) {
-    throw new CreelError("unsupported", {
-      message: `the secret driver ${body.Driver.Name} is a plugin, which Creel does not support: send the data itself`,
-    });
-  }
   const templating = body.Templating;
   return {
     spec: {
       name: body.Name ?? "",
       labels: body.Labels ?? {},
       templating: templating?.Name ? { name: templating.Name, options: templating.Options ?? {} } : undefined,
+      ...(body.Driver?.Name && { driver: { name: body.Driver.Name, options: body.Driver.Options ?? {} } }),
     },
     data: fromBase64(body.Data ?? ""),
   };
@@ -56,6 +52,7 @@ export function toSecretOrConfig(object: Secret, withData: boolean): SecretOrCon
       Name: spec?.name ?? "",
       Labels: spec?.labels ?? {},
       Data: withData ? currentRevision(object)?.data.toString("base64") : undefined,
+      Driver: spec?.driver && { Name: spec.driver.name, Options: spec.driver.options },
       Templating: spec?.templating && { Name: spec.templating.name, Options: spec.templating.options },
     },
   };

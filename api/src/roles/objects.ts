@@ -76,7 +76,8 @@ function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
   // clients do not name the revisions of secrets and configs
   const comparable = ({ task, labels, endpoint }: ServiceSpec) => {
     const copy = TaskSpec.fromPartial(task!);
-    for (const file of [...copy.container!.secrets, ...copy.container!.configs]) file.revision = 0;
+    for (const file of [...copy.container!.secrets, ...copy.container!.configs])
+      Object.assign(file, { revision: 0, fromDriver: undefined });
     const { labels: all, endpoint: ports } = ServiceSpec.fromPartial({ labels, endpoint });
     return [copy, all, ports?.ports ?? []];
   };
@@ -123,6 +124,9 @@ export function checkFileChange(scope: Scope, kind: FileKind, id: string, spec?:
         `change the ${kind} ${existing!.name}: the service ${user.name} uses it, which they may not change`,
       );
   }
+  // labels tell a plugin which of its values is meant
+  if ((existing as SecretSpec).driver)
+    throw scope.refuse(`change the ${kind} ${existing!.name}: it has a driver`);
   if (!spec) return;
   scope.checkOwns(`give another stack the ${kind}`, spec);
   const added = Object.entries(spec.labels).filter(([name, value]) => existing!.labels[name] !== value);

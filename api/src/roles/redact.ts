@@ -1,6 +1,7 @@
 import type {
   Cluster,
   Config,
+  Secret,
   Service,
   ServiceSpec,
   Task,
@@ -73,7 +74,7 @@ export function redactedView(scope: Scope): ClusterView {
     node: (id) => view.node(id),
     networks: () => view.networks(),
     network: (id) => view.network(id),
-    secrets: () => view.secrets(),
+    secrets: () => view.secrets().map(hideSecret),
     of: (kind) => view.of(kind),
     serviceByName: (name) => one(view.serviceByName(name), service),
     cluster: () => hideCluster(view.cluster()),
@@ -84,6 +85,13 @@ export function redactedView(scope: Scope): ClusterView {
     tasksOfService: (id) => view.tasksOfService(id).map(task),
     configs: () => view.configs().map(config),
   };
+}
+
+function hideSecret(secret: Secret): Secret {
+  const spec = secret.spec!;
+  return spec.driver
+    ? { ...secret, spec: { ...spec, driver: { ...spec.driver, options: hideValues(spec.driver.options) } } }
+    : secret;
 }
 
 function hideCluster(cluster: Cluster): Cluster {

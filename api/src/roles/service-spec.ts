@@ -202,7 +202,7 @@ function inMount(scope: Scope, mount: Mount): string[] {
   return unlisted(mount, {
     ...common,
     noCopy: true,
-    subpath: true,
+    subpath: (path) => (path.split("/").includes("..") ? [`the subpath ${path}`] : []),
     source: (name) => (ownsVolume(scope, name) ? [] : [`the volume ${name}`]),
     volumeDriver: only("the volume driver", /^local$/),
     volumeLabels: (labels) => unlistedLabels(scope, labels),

@@ -57,12 +57,6 @@ const FOREIGN: Foreign[] = [
     refused: true,
   },
   {
-    commands: ["secret create"],
-    flags: ["-d, --driver <plugin>"],
-    why: "Creel has no secret plugins",
-    refused: true,
-  },
-  {
     commands: ["volume create"],
     flags:
       "availability group limit-bytes required-bytes scope secret sharing topology-preferred topology-required type"

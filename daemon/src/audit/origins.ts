@@ -14,10 +14,8 @@ export function identifyAdmins(engine: EngineBackend): Identify {
   const callers = new WeakMap<Socket, Caller>();
   const callerOn = (socket: Socket): Caller => {
     const from = socket.remoteAddress;
-    const name =
-      socket instanceof TLSSocket && socket.authorized
-        ? `${socket.getPeerCertificate().subject.CN ?? ""}`
-        : "";
+    const verified = socket instanceof TLSSocket && socket.authorized ? socket : undefined;
+    const name = `${verified?.getPeerCertificate().subject.CN ?? ""}`;
     let origin: Promise<Origin> | undefined;
     // looked up only for connections that change something
     const find = async () =>
@@ -27,6 +25,7 @@ export function identifyAdmins(engine: EngineBackend): Identify {
       role: "admin",
       stacks: [],
       via: from === undefined ? "local" : "tcp",
+      certificate: () => verified?.getPeerX509Certificate()?.toString(),
       origin: () => (origin ??= find()),
     };
   };

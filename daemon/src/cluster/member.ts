@@ -31,6 +31,7 @@ import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
 import { serveNodePaths } from "./node-paths.ts";
 import { CertificateRenewal } from "./renewal.ts";
+import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
 import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
@@ -240,6 +241,7 @@ export class Member {
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
       proxy,
+      driverSecret: (request) => fetchDriverSecret(this.identity, this.state.managers, request),
       dataPathAddr: addresses.dataPath,
       clock,
       random,
@@ -269,6 +271,10 @@ export class Member {
       ),
       { logs: [NodeRole.NODE_ROLE_MANAGER], api: [NodeRole.NODE_ROLE_MANAGER] },
     );
+    serveSecretDrivers(this.#server, engine, async () => {
+      if (!this.#manager) throw new CreelError("worker_not_manager");
+      return await this.#manager.linearizableView();
+    });
     serveAudit(this.#server, this.#dependencies.auditLog);
     const { dataRoot } = this.#dependencies;
     const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });

@@ -61,6 +61,7 @@ export class UserSession {
     const server = api.server({
       identify: ({ socket }): Caller => ({
         ...{ name, role, stacks, via: "tcp" },
+        certificate: () => (socket as TLSSocket).getPeerX509Certificate()?.toString(),
         origin: async () => ({ user: name, via: "tls", from: socket.remoteAddress }),
       }),
     });

@@ -145,10 +145,6 @@ describe("secrets and configs", function () {
     const spec = { Name: "x", TaskTemplate: { ContainerSpec: { Image: "busybox", Secrets: [reference] } } };
     await assert.rejects(rest.post("/services/create", spec), /secret not found: gone/);
     await assert.rejects(rest.post("/configs/create", { Name: "empty", Data: "" }), /larger than 0/);
-    await assert.rejects(
-      rest.post("/secrets/create", { Name: "v", Driver: { Name: "vault" } }),
-      /secret driver vault is a plugin/,
-    );
     const plain = rest.post("/secrets/create", { Name: "plain", Data: value });
     await assert.rejects(
       plain,

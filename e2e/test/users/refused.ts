@@ -19,6 +19,7 @@ export const refusedInTasks = ({ secret, config }: Foreign): [string, Json][] =>
   ["the bind mount of /etc", mount({ Type: "bind", Source: "/etc" })],
   ["the bind mount of /etc", container({ mounts: [{ source: "/etc", target: "/x" }] })],
   ["the volume blog_data", volume("blog_data")],
+  ["subpath", volume("shop_data", { Subpath: "a/../../blog_data" })],
   ["the volume shop_eu_data", volume("shop_eu_data")],
   ["the volume shop_{{", volume('shop_{{"eu"}}_data')],
   [

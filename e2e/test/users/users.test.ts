@@ -450,7 +450,7 @@ secrets: {key: {file: ./key}}
       "ci tls service rm blog_web: refused may not remove the service blog_web: it is not of the stack shop",
     ]);
     const all = await read("--last", "10000");
-    assert.match(all, / socket volume create seen: ok \|node3$/m);
+    assert.match(all, /^root socket volume create seen: ok \|node3$/m);
     assert.match(all, / socket user add ci: ok deployer shop\|node1$/m);
     const stored = readFileSync(join(fixture.lab.dir, "node1/data/audit/cluster.log"), "utf8");
     assert.ok(!`${all}${stored}`.includes(CANARY));

@@ -67,7 +67,11 @@ function pin<R extends SecretReference>(kind: SecretOrConfigKind, ref: R, view: 
     throw new CreelError(`${kind.name}_not_found`, { name: ref.name });
   }
   const exists = object.revisions.some(({ number }) => number === ref.revision);
-  return { ...ref, revision: exists ? ref.revision : object.revision };
+  return {
+    ...ref,
+    revision: exists ? ref.revision : object.revision,
+    ...(object.spec.driver && { fromDriver: true }),
+  };
 }
 
 /** Refuses incomplete references, and invalid or conflicting target files. */

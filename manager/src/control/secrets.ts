@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, maxOf, newId } from "@creel/shared";
+import { requireFeatures, SECRET_DRIVERS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
   Revision,
@@ -35,7 +36,9 @@ export function createSecretOrConfig(
   if (driver !== "" && driver !== "golang") {
     throw invalid(`unknown template driver ${driver}: use golang or none`);
   }
-  checkValue(kind, spec, data);
+  if (!spec.driver || data.length > 0) checkValue(kind, spec, data);
+  else if (kind.name === "config") throw invalid("only secrets can have a driver");
+  else requireFeatures([SECRET_DRIVERS], view.nodes());
   if (kind.byName(view, spec.name)) throw new CreelError(`${kind.name}_name_taken`, { name: spec.name });
   const object = {
     id: newId(random),
@@ -61,9 +64,10 @@ export function updateSecretOrConfig(
   if (version !== existing.meta?.version) throw new CreelError("out_of_sequence");
   const { name, templating, labels } = existing.spec!;
   const driver = spec.templating?.name ?? "";
-  if (spec.name !== name || (driver !== "" && driver !== templating?.name)) {
+  const isOtherDriver = spec.driver !== undefined && spec.driver.name !== existing.spec!.driver?.name;
+  if (spec.name !== name || isOtherDriver || (driver !== "" && driver !== templating?.name)) {
     throw invalid(
-      `only the labels and the value of a ${kind.name} can be changed: for another name or template driver, create another ${kind.name}`,
+      `only the labels and the value of a ${kind.name} can be changed: for another name or driver, create another ${kind.name}`,
     );
   }
   const value = existing.revisions.find(({ number }) => number === existing.revision)!.data;
@@ -167,9 +171,13 @@ function findSecretOrConfig(kind: SecretOrConfigKind, id: string, view: StoreVie
 
 function checkValue(
   { name: kind, maxBytes }: SecretOrConfigKind,
-  { name, templating }: SecretSpec,
+  { name, templating, driver }: SecretSpec,
   data: Buffer,
 ): void {
+  if (driver)
+    throw invalid(
+      `${kind} ${name} gets its value from the plugin ${driver.name}, and takes none: tasks get a new one with docker service update --force`,
+    );
   if (data.length === 0 || data.length >= maxBytes) {
     throw invalid(`${kind} data must be larger than 0 and less than ${maxBytes} bytes`);
   }

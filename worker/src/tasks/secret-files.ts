@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError } from "@creel/shared";
+import { CreelError, messageOf } from "@creel/shared";
 import type { DataKey } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type {
   ConfigReference,
@@ -8,6 +8,7 @@ import type {
   SecretReference,
   Task,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
 import type { File } from "@creel/shared/gen/engine/v1/container.ts";
 import { sentParts } from "@creel/shared/stack";
 import { expandTemplate, type TemplateContext } from "@creel/shared/task-template";
@@ -39,8 +40,38 @@ export function withSentFiles(
   return files.length > 0 ? { id: task.id, spec, files, dataOf } : undefined;
 }
 
+/** Where the values of a task's secrets and configs are. */
+export type Values = Pick<SecretsAndConfigs, "get">;
+
+/** Adds to the node's values those that plugins have for this very task. */
+export async function withDriverSecrets(
+  task: Task,
+  values: Values,
+  fetch: ((request: DriverSecretRequest) => Promise<Buffer>) | undefined,
+): Promise<Values> {
+  const fetched = new Map<string, Buffer>();
+  for (const { id, name, fromDriver } of task.spec!.container!.secrets) {
+    if (!fromDriver || fetched.has(id)) continue;
+    if (!fetch) throw new CreelError("no_such_secret", { id: name });
+    const value = await fetch({ taskId: task.id, secretId: id }).catch((error: unknown) => {
+      throw CreelError.withText(
+        "no_such_secret",
+        `cannot get the secret ${name}: ${messageOf(error)}`,
+        error,
+      );
+    });
+    fetched.set(id, value);
+  }
+  return {
+    get(key) {
+      const value = values.get(key);
+      return value && { ...value, data: fetched.get(key.id) ?? value.data };
+    },
+  };
+}
+
 /** A task's secrets and configs as files of its container, with expanded templates. The node must have all values. */
-export function secretAndConfigFiles(context: TemplateContext, values: SecretsAndConfigs): File[] {
+export function secretAndConfigFiles(context: TemplateContext, values: Values): File[] {
   const { secrets, configs } = context.task.spec!.container!;
   const functions = templateFunctions(context, values);
   const file = (type: "secret" | "config", ref: SecretReference, target: FileTarget, base: string): File => {
@@ -69,7 +100,7 @@ export function secretAndConfigFiles(context: TemplateContext, values: SecretsAn
 }
 
 /** Functions for templates of secrets and configs, as in Docker: the task's environment, secrets and configs. */
-function templateFunctions(context: TemplateContext, values: SecretsAndConfigs) {
+function templateFunctions(context: TemplateContext, values: Values) {
   const { env, secrets, configs } = context.task.spec!.container!;
   const valueFrom = (type: string, refs: (SecretReference | ConfigReference)[]) => (target: unknown) => {
     const ref = refs.find(({ file }) => file?.name === target) ?? refs.find(({ name }) => name === target);

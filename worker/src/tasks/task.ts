@@ -5,6 +5,7 @@ import {
   TaskState,
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
@@ -14,7 +15,13 @@ import type { EngineCalls } from "./engine-calls.ts";
 import { joinedContainers, neighboursOf, withNeighbours } from "./neighbours.ts";
 import type { NetworkKinds } from "./networks.ts";
 import { readinessCheck } from "./readiness.ts";
-import { secretAndConfigFiles, secretAndConfigKeys, valueKeys, withSentFiles } from "./secret-files.ts";
+import {
+  secretAndConfigFiles,
+  secretAndConfigKeys,
+  valueKeys,
+  withDriverSecrets,
+  withSentFiles,
+} from "./secret-files.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
 import { containerSpec, graceSeconds, isLoadBalanced } from "./spec.ts";
 import { checkVolumes, hasEnded, type Intent, previousUserText } from "./volumes.ts";
@@ -44,6 +51,8 @@ export interface TaskEnvironment {
   /** Rejects with the cause if one of these networks does not work on this node. */
   networksReady?(ids: string[]): Promise<void>;
   secretsAndConfigs: SecretsAndConfigs;
+  /** Has a manager ask a secret's plugin for the value of one task. */
+  driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
   report(taskId: string, status: TaskStatus): void;
   /** Sends the node's description to the managers if it has changed. */
   describeNode(): Promise<void>;
@@ -207,7 +216,8 @@ export class TaskRunner {
   async #createContainer(neighbours: Map<string, string>): Promise<string> {
     const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
     const context = this.#env.context(this.#task);
-    const own = containerSpec(context, networks, secretAndConfigFiles(context, secretsAndConfigs));
+    const values = await withDriverSecrets(this.#task, secretsAndConfigs, this.#env.driverSecret);
+    const own = containerSpec(context, networks, secretAndConfigFiles(context, values));
     const spec = withNeighbours(own, this.#task.spec!.container!, neighbours);
     const sent = withSentFiles(this.#task, spec, secretsAndConfigs);
     if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });

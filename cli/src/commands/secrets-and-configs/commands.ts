@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
@@ -9,24 +10,29 @@ import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 interface CreateOptions {
   label?: string[];
   templateDriver?: string;
+  driver?: string;
 }
 
 export const create = (kind: SecretOrConfigKind) => (command: Command, bind: Bind) => {
+  if (kind === "secret")
+    command.option("-d, --driver <plugin>", "plugin that has the value, in place of a file");
   command
     .argument(`<new-${kind}>`, "name")
-    .argument("<file>", "file with the value; - for standard input")
+    .argument(kind === "secret" ? "[file]" : "<file>", "file with the value; - for standard input")
     .option("-l, --label <key=value>", "label", collect)
     .option(
       "--template-driver <driver>",
       "golang: evaluate the value as a template, such as {{.Service.Name}}",
     )
     .action(
-      bind(async ({ client, print }: Context, name: string, file: string, o: CreateOptions) => {
+      bind(async ({ client, print }: Context, name: string, file: string | undefined, o: CreateOptions) => {
+        if ((file === undefined) === (o.driver === undefined))
+          throw invalid("a secret needs either a file with its value (- for standard input) or --driver");
         const { ID } = await client.call(`POST /${kind}s/create`, {
           body: {
             Name: name,
             Labels: keyValues(o.label),
-            Data: await readValue(file),
+            ...(file === undefined ? { Driver: { Name: o.driver } } : { Data: await readValue(file) }),
             ...(o.templateDriver && { Templating: { Name: o.templateDriver } }),
           },
         });

@@ -17,7 +17,7 @@ const view: ListView<SecretOrConfig> = {
   fields: {
     ID: (object) => object.ID,
     Name: (object) => object.Spec.Name,
-    Driver: () => "",
+    Driver: (object) => object.Spec.Driver?.Name ?? "",
     CreatedAt: (object) => ago(object.CreatedAt),
     UpdatedAt: (object) => ago(object.UpdatedAt),
     ...labelFields<SecretOrConfig>((object) => object.Spec.Labels),

@@ -1275,7 +1275,11 @@ export interface SecretSpec {
   name: string;
   labels: { [key: string]: string };
   /** golang: workers expand the value as a template */
-  templating: DriverConfig | undefined;
+  templating:
+    | DriverConfig
+    | undefined;
+  /** the plugin that has the value; the only revision is empty */
+  driver?: DriverConfig | undefined;
 }
 
 export interface SecretSpec_LabelsEntry {
@@ -1329,7 +1333,11 @@ export interface SecretReference {
   name: string;
   /** control: the current revision when the service spec was accepted */
   revision: number;
-  file: FileTarget | undefined;
+  file:
+    | FileTarget
+    | undefined;
+  /** control: the task's node has a manager ask the secret's plugin */
+  fromDriver?: boolean | undefined;
 }
 
 export interface ConfigReference {
@@ -12713,7 +12721,7 @@ export const Secret: MessageFns<Secret> = {
 };
 
 function createBaseSecretSpec(): SecretSpec {
-  return { name: "", labels: {}, templating: undefined };
+  return { name: "", labels: {}, templating: undefined, driver: undefined };
 }
 
 export const SecretSpec: MessageFns<SecretSpec> = {
@@ -12726,6 +12734,9 @@ export const SecretSpec: MessageFns<SecretSpec> = {
     });
     if (message.templating !== undefined) {
       DriverConfig.encode(message.templating, writer.uint32(26).fork()).join();
+    }
+    if (message.driver !== undefined) {
+      DriverConfig.encode(message.driver, writer.uint32(522).fork()).join();
     }
     return writer;
   },
@@ -12770,6 +12781,14 @@ export const SecretSpec: MessageFns<SecretSpec> = {
             message.templating = DriverConfig.decode(reader, reader.uint32());
             continue;
           }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.driver = DriverConfig.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12800,6 +12819,7 @@ export const SecretSpec: MessageFns<SecretSpec> = {
         )
         : {},
       templating: isSet(object.templating) ? DriverConfig.fromJSON(object.templating) : undefined,
+      driver: isSet(object.driver) ? DriverConfig.fromJSON(object.driver) : undefined,
     };
   },
 
@@ -12819,6 +12839,9 @@ export const SecretSpec: MessageFns<SecretSpec> = {
     }
     if (message.templating !== undefined) {
       obj.templating = DriverConfig.toJSON(message.templating);
+    }
+    if (message.driver !== undefined) {
+      obj.driver = DriverConfig.toJSON(message.driver);
     }
     return obj;
   },
@@ -12840,6 +12863,9 @@ export const SecretSpec: MessageFns<SecretSpec> = {
     );
     message.templating = (object.templating !== undefined && object.templating !== null)
       ? DriverConfig.fromPartial(object.templating)
+      : undefined;
+    message.driver = (object.driver !== undefined && object.driver !== null)
+      ? DriverConfig.fromPartial(object.driver)
       : undefined;
     return message;
   },
@@ -13566,7 +13592,7 @@ export const Rotation: MessageFns<Rotation> = {
 };
 
 function createBaseSecretReference(): SecretReference {
-  return { id: "", name: "", revision: 0, file: undefined };
+  return { id: "", name: "", revision: 0, file: undefined, fromDriver: undefined };
 }
 
 export const SecretReference: MessageFns<SecretReference> = {
@@ -13582,6 +13608,9 @@ export const SecretReference: MessageFns<SecretReference> = {
     }
     if (message.file !== undefined) {
       FileTarget.encode(message.file, writer.uint32(34).fork()).join();
+    }
+    if (message.fromDriver !== undefined) {
+      writer.uint32(520).bool(message.fromDriver);
     }
     return writer;
   },
@@ -13631,6 +13660,14 @@ export const SecretReference: MessageFns<SecretReference> = {
             message.file = FileTarget.decode(reader, reader.uint32());
             continue;
           }
+          case 65: {
+            if (tag !== 520) {
+              break;
+            }
+
+            message.fromDriver = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13649,6 +13686,11 @@ export const SecretReference: MessageFns<SecretReference> = {
       name: isSet(object.name) ? globalThis.String(object.name) : "",
       revision: isSet(object.revision) ? globalThis.Number(object.revision) : 0,
       file: isSet(object.file) ? FileTarget.fromJSON(object.file) : undefined,
+      fromDriver: isSet(object.fromDriver)
+        ? globalThis.Boolean(object.fromDriver)
+        : isSet(object.from_driver)
+        ? globalThis.Boolean(object.from_driver)
+        : undefined,
     };
   },
 
@@ -13666,6 +13708,9 @@ export const SecretReference: MessageFns<SecretReference> = {
     if (message.file !== undefined) {
       obj.file = FileTarget.toJSON(message.file);
     }
+    if (message.fromDriver !== undefined) {
+      obj.fromDriver = message.fromDriver;
+    }
     return obj;
   },
 
@@ -13680,6 +13725,7 @@ export const SecretReference: MessageFns<SecretReference> = {
     message.file = (object.file !== undefined && object.file !== null)
       ? FileTarget.fromPartial(object.file)
       : undefined;
+    message.fromDriver = object.fromDriver ?? undefined;
     return message;
   },
 };

@@ -1,0 +1,85 @@
+import { CreelError, messageOf } from "@creel/shared";
+import { callPlugin } from "@creel/shared/plugins";
+import type { Call, Guard } from "./access.ts";
+import type { EngineBackend } from "./backend.ts";
+
+const TIMEOUT_MS = 10_000;
+/** Plugins get a larger response without its body. A request's body is never left out. */
+const MAX_RESPONSE_BODY = 1 << 20;
+const CREDENTIALS = /^(authorization|x-registry-auth|x-registry-config|x-unlock-key)$/;
+
+/**
+ * Asks Docker's authorization plugins about each call, in the order of `plugins`, and about its response. Any answer but a yes
+ * refuses it.
+ */
+export function authorizationGuard(engine: EngineBackend, plugins: () => readonly string[]): Guard {
+  /** The calls that were allowed, and whose response the plugins have not seen yet. */
+  const open = new WeakSet<Call>();
+  async function ask(method: "AuthZReq" | "AuthZRes", body: object): Promise<void> {
+    for (const name of plugins()) {
+      const call = {
+        name,
+        kind: "authz",
+        method: `AuthZPlugin.${method}`,
+        body,
+        timeoutMs: TIMEOUT_MS,
+      } as const;
+      const answer = (await callPlugin(engine.plugins, call).catch((error: unknown) => {
+        throw new CreelError(
+          "authorization_denied",
+          { plugin: name, message: messageOf(error) },
+          { cause: error },
+        );
+      })) as { Allow?: unknown; Msg?: unknown } | null;
+      if (answer?.Allow !== true)
+        throw new CreelError("authorization_denied", {
+          plugin: name,
+          message: `${answer?.Msg || "it gives no reason"}`,
+        });
+    }
+  }
+  return {
+    async request(call) {
+      // they have seen a plan's requests in its body, and it changes nothing
+      if (plugins().length === 0 || call.planned) return;
+      await ask("AuthZReq", requestOf(call));
+      open.add(call);
+    },
+    async response(call, body, status) {
+      if (!open.delete(call)) return body;
+      const json = Buffer.from(JSON.stringify(body));
+      await ask("AuthZRes", {
+        ...requestOf(call),
+        ResponseStatusCode: status,
+        ResponseHeaders: { "Content-Type": "application/json" },
+        ResponseBody: json.length <= MAX_RESPONSE_BODY ? json.toString("base64") : undefined,
+      });
+      return body;
+    },
+    finished(call, status) {
+      // an empty response, an error or a stream is sent already: plugins that keep track of objects still learn of it
+      if (open.delete(call))
+        ask("AuthZRes", { ...requestOf(call), ResponseStatusCode: status }).catch(() => {});
+    },
+  };
+}
+
+function requestOf({ caller, route, url, headers, body }: Call): object {
+  // Any body that a route reads as JSON is sent as such, whatever type the client has given it.
+  const hasBody = body !== undefined && route.key !== "POST /auth";
+  const shown = Object.entries({ ...headers, ...(hasBody && { "content-type": "application/json" }) })
+    .filter(([name]) => !CREDENTIALS.test(name))
+    .map(([name, value]) => [name.replace(/\b[a-z]/g, (letter) => letter.toUpperCase()), `${value}`]);
+  const certificate = caller.certificate?.();
+  return {
+    ...(certificate !== undefined && {
+      User: caller.name,
+      UserAuthNMethod: "TLS",
+      RequestPeerCertificates: [Buffer.from(certificate).toString("base64")],
+    }),
+    RequestMethod: route.method,
+    RequestUri: url,
+    RequestHeaders: Object.fromEntries(shown),
+    RequestBody: hasBody ? Buffer.from(JSON.stringify(body)).toString("base64") : undefined,
+  };
+}
