@@ -58,7 +58,7 @@ describe("users and roles", function () {
     command: [sh, -c, "echo written by blog; sleep 1000", ${CANARY}]
     environment: {PASSWORD: ${CANARY}}
     healthcheck: {test: [CMD, "true", ${CANARY}], interval: 1s}
-    labels: {creel.backup.dump: echo ${CANARY}}
+    labels: {creel.backup.dump: echo ${CANARY}, creel.backup.restore: echo ${CANARY}}
     secrets: [password]
     configs: [settings]
     volumes: [data:/data]
@@ -127,6 +127,7 @@ configs: {settings: {file: ${write("blog/settings", CANARY)}}}
       ..."creel/status creel/alerts creel/stats creel/deployments creel/jobs creel/volumes creel/backups creel/operations".split(
         " ",
       ),
+      ..."creel/routes creel/routes/settings plugins creel/plugins".split(" "),
       ..."swarm info metrics images/json containers/json creel/why?service=blog_web".split(" "),
       `containers/${container}/json`,
       `events?since=1&until=${Math.ceil(Date.now() / 1000)}`,
