@@ -18,7 +18,7 @@ describe("plugins for authorization and secrets", function () {
   const dir = mkdtempSync(join(tmpdir(), "ce-authz-"));
   const configFile = join(dir, "daemon.json");
   before(() => writeFileSync(configFile, "{}"));
-  const fixture = useLab({ nodes: 2, flags: ["--config-file", configFile] });
+  const fixture = useLab({ nodes: 2, managers: 1, flags: ["--config-file", configFile] });
   before(() => loadTestImages(fixture.lab));
   after(() => rmSync(dir, { recursive: true, force: true }));
   const on = (node = "node1") => docker(fixture.lab, node);
