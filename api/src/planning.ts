@@ -53,7 +53,7 @@ export class PlanningApi {
   }
 }
 
-/** The engine, limited to listing networks and resolving images. */
+/** The engine, limited to listing networks, inspecting volumes and resolving images. */
 function readOnly(engine: EngineBackend): EngineBackend {
   const refused = new Proxy(
     {},
@@ -67,5 +67,8 @@ function readOnly(engine: EngineBackend): EngineBackend {
     list: (...args) => engine.networks.list(...args),
   });
   const images = override(refused as EngineBackend["images"], { resolve: engine.images.resolve });
-  return { ...(none as unknown as EngineBackend), networks, images };
+  const volumes = override(refused as EngineBackend["volumes"], {
+    inspect: (...args) => engine.volumes.inspect(...args),
+  });
+  return { ...(none as unknown as EngineBackend), networks, images, volumes };
 }

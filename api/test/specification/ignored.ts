@@ -37,6 +37,7 @@ export const IGNORED: Record<string, string> = {
   ArgsEscaped: WINDOWS,
   "HostConfig.CpuCount": WINDOWS,
   "HostConfig.CpuPercent": WINDOWS,
+  "HostConfig.DeviceRequests[].DeviceIDs[]": "a request without a driver or a capability is refused before",
   "HostConfig.DeviceRequests[].Options.*": "a device's CDI spec says what it needs",
   "HostConfig.ContainerIDFile": "the client writes that file; inspect returns its name",
   "HostConfig.Mounts[].Consistency": "only for Docker Desktop",
