@@ -123,7 +123,13 @@ const ANSWERS: Record<string, unknown> = {
   "containers.list": { containers: [container] },
   "containers.execInspect": { id: "x", spec: {}, pid: 0, exitCode: 0, running: false },
   "containers.stats": ContainerStats.fromPartial({ id: "x", running: true, timeNanos: "1" }),
-  "images.inspect": Image.fromPartial({ id: "x", os: "linux", architecture: "amd64", createdNanos: "1" }),
+  "images.inspect": Image.fromPartial({
+    id: "x",
+    os: "linux",
+    architecture: "amd64",
+    createdNanos: "1",
+    configJson: Buffer.from("{}"),
+  }),
   "networks.list": { networks: [local] },
 };
 
