@@ -96,6 +96,7 @@ function rollbackStatus(tx: Transaction, what: string, { message }: Rotation): U
     startedAt: tx.time,
     completedAt: 0,
     message: `rotation of ${what} undone: ${message}`,
+    failure: undefined,
   };
 }
 
