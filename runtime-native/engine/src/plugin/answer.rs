@@ -8,8 +8,8 @@ pub struct Answer(pub Value);
 
 impl Answer {
     pub fn field(&self, name: &str) -> Self {
-        let fields = self.0.as_object().into_iter().flatten();
-        let found = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name)).last();
+        let mut fields = self.0.as_object().into_iter().flatten();
+        let found = fields.rfind(|(key, _)| key.eq_ignore_ascii_case(name));
         Self(found.map(|(_, value)| value.clone()).unwrap_or_default())
     }
 

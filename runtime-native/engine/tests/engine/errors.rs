@@ -75,7 +75,7 @@ async fn a_failed_creation_leaves_nothing_behind() {
     assert!(
         engine
             .volumes()
-            .list(proto::ListVolumesRequest { sizes: false })
+            .list(proto::ListVolumesRequest::default())
             .await
             .unwrap()
             .into_inner()

@@ -184,7 +184,7 @@ async fn anonymous_volumes_are_removed_with_their_container() {
     let listed = || async {
         engine
             .volumes()
-            .list(proto::ListVolumesRequest { sizes: false })
+            .list(proto::ListVolumesRequest::default())
             .await
             .unwrap()
             .into_inner()
