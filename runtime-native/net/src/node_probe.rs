@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
@@ -48,6 +49,13 @@ pub(crate) fn start(
     .context(what)
 }
 
+/// An identifier for echo requests. With one that was used lately, conntrack would give them the node's ingress address of
+/// that time, also after the node has left and joined again.
+fn new_id() -> u16 {
+    static COUNT: AtomicU16 = AtomicU16::new(0);
+    (std::process::id() as u16).wrapping_add(COUNT.fetch_add(1, Ordering::Relaxed))
+}
+
 #[derive(Default)]
 struct Node {
     has_answered: bool,
@@ -61,7 +69,7 @@ fn run(
     nodes: impl Fn() -> BTreeSet<Ipv4Addr>,
     changed: impl Fn(&BTreeSet<Ipv4Addr>) -> Result<()>,
 ) {
-    let id = std::process::id() as u16;
+    let mut id = new_id();
     let mut probed: BTreeMap<Ipv4Addr, Node> = BTreeMap::new();
     let mut silent = BTreeSet::new();
     loop {
@@ -88,7 +96,9 @@ fn run(
                 }
             }
         }
-        if !wanted.is_empty() {
+        if wanted.is_empty() {
+            id = new_id();
+        } else {
             bind(socket);
         }
         for address in wanted {
@@ -121,7 +131,7 @@ pub(crate) fn try_paths(
         .run(open_socket)?
         .context(|| "try the paths to other nodes".into())?;
     bind(&socket);
-    let id = !(std::process::id() as u16);
+    let id = new_id();
     let path = |node: &Ipv4Addr| NodePath {
         node: *node,
         mtu,

@@ -41,7 +41,7 @@ function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boole
 
 function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec): boolean {
   return (
-    isDeepStrictEqual(withoutPlacement(spec), withoutPlacement(requested.task!)) &&
+    isDeepStrictEqual(whatRuns(spec), whatRuns(requested.task!)) &&
     isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
   );
 }
@@ -53,6 +53,8 @@ function withCredentialsOf(requested: ServiceSpec, { container }: TaskSpec): Ser
   return { ...requested, task: { ...task, container: { ...task.container, registryAuth } } };
 }
 
-function withoutPlacement(spec: TaskSpec): TaskSpec {
-  return { ...spec, placement: undefined };
+/** The order of mounts has no effect, and docker's client changes it with any update. */
+function whatRuns({ container, ...spec }: TaskSpec): TaskSpec {
+  const mounts = container?.mounts.toSorted((a, b) => (a.target < b.target ? -1 : 1)) ?? [];
+  return { ...spec, placement: undefined, container: container && { ...container, mounts } };
 }
