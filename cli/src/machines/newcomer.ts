@@ -19,7 +19,7 @@ import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
 
 /** Overlay networks reach a new node within seconds. */
 const PATHS_MS = 15_000;
-/** A machine that has just left a cluster sends its tries from its old address, until its kernel has seen none for 30 s. */
+/** With an older release, a machine that has just left a cluster sends its tries from its old address, until it has sent none for 30 s. */
 const FORGET_MS = 35_000;
 const JOIN_MS = 60_000;
 

@@ -14,6 +14,7 @@ import {
   NodeProxyService,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
+import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource } from "@creel/shared/tls";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
@@ -114,7 +115,7 @@ export class RouteQueries {
       }
     };
     const nodes = claimsOf(this.#view).served.size === 0 ? [] : this.#view.nodes();
-    const named = nodes.map((node) => ({ node, name: node.description?.hostname || node.id }));
+    const named = nodes.map((node) => ({ node, name: hostnameOf(node) }));
     named.sort((a, b) => (a.name < b.name ? -1 : 1));
     return Promise.all(named.map(async (each) => ({ ...each, ...(await turns.run(() => ask(each.node))) })));
   }

@@ -208,6 +208,20 @@ describe("updater", () => {
     assert.equal(updateStatus, undefined);
   });
 
+  it("replaces no task for another order of its mounts", () => {
+    const sim = running(config());
+    const deploy = (...targets: string[]) => {
+      const mounts = targets.map((target) => ({ type: "tmpfs", target }));
+      sim.service("web", {
+        ...spec("v1", config()),
+        task: aTaskSpec({ container: { image: "v1", mounts } }),
+      });
+      sim.run(60_000);
+      return sim.live("web").map((t) => t.id);
+    };
+    assert.deepEqual(deploy("/z", "/a"), deploy("/a", "/z"));
+  });
+
   it("moves only tasks whose node no longer matches the placement", () => {
     const sim = running(config());
     const kept = sim.live("web").filter((t) => t.nodeId !== "n3");
