@@ -80,10 +80,9 @@ const checks: Stage[] = [
 
 const containers = mocha(
   "e2e/test/*/**/*.test.ts",
-  ...["cluster", "faults", "services", ...IMAGES, ...RUNTIME, ...APPLICATIONS, ...OPERATING].flatMap((folder) => [
-    "--ignore",
-    `e2e/test/${folder}/**`,
-  ]),
+  ...["cluster", "faults", "services", ...IMAGES, ...RUNTIME, ...APPLICATIONS, ...OPERATING].flatMap(
+    (folder) => ["--ignore", `e2e/test/${folder}/**`],
+  ),
 );
 
 /** With a lower priority, as it keeps a core busy while the other tests mostly wait. */

@@ -36,7 +36,8 @@ export function timedOutFiles(output: string, read: (file: string) => string): s
   for (const failure of list.split(/^ {2}\d+\) /m).slice(1)) {
     const file = /\/(?!\/)[^\s:()]+\.test\.ts\b/.exec(failure)?.[0];
     if (!file || !TIME_OUT.test(failure) || AFTER_HOOK.test(failure)) return [];
-    if (!/\/e2e\/test\/(?!security\/|users\/)/.test(file) || read(file).includes("CREEL_TEST_SEED")) return [];
+    if (!/\/e2e\/test\/(?!security\/|users\/)/.test(file) || read(file).includes("CREEL_TEST_SEED"))
+      return [];
     files.add(file);
   }
   return [...files];
