@@ -1,4 +1,4 @@
-import { type Logger as Pino, pino } from "pino";
+import { type DestinationStream, type Logger as Pino, pino } from "pino";
 
 /** A structured logger. */
 export type Logger = Pino;
@@ -57,6 +57,16 @@ function throttle(): (message: string) => number | undefined {
   };
 }
 
+/** Drops the lines that cannot be written, as on a full disk. pino's own destination would throw, or keep them all in memory. */
+function standardError(): DestinationStream {
+  const open = (): DestinationStream =>
+    pino.destination({ dest: 2, sync: true }).on("error", () => {
+      current = open();
+    });
+  let current = open();
+  return { write: (line) => current.write(line) };
+}
+
 const thresholds = new WeakMap<Logger, (level: string) => void>();
 
 /**
@@ -87,7 +97,7 @@ export function createLogger(level: string, fields: Record<string, unknown> = {}
         streamWrite: redactSecrets,
       },
     },
-    pino.destination({ dest: 2, sync: true }),
+    standardError(),
   );
   thresholds.set(logger, (next) => {
     lowest = pino.levels.values[next] ?? lowest;

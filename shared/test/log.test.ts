@@ -19,6 +19,22 @@ function logged(script: string): Record<string, unknown>[] {
 describe("the logger", function () {
   this.timeout(20_000);
 
+  it("loses the lines that a full disk does not take, and goes on", () => {
+    const lines = logged(`
+      import fs from "node:fs";
+      const logger = createLogger("info");
+      const { writeSync } = fs;
+      const full = fs.openSync("/dev/full", "w");
+      fs.writeSync = (_, ...rest) => writeSync(full, ...rest);
+      for (let i = 0; i < 3; i++) logger.info("lost");
+      fs.writeSync = writeSync;
+      logger.info("kept");`);
+    assert.deepEqual(
+      lines.map(({ msg }) => msg),
+      ["kept"],
+    );
+  });
+
   it("writes a repeated attempt 20 times, and then once a minute with the number left out", () => {
     const lines = logged(`
       let now = 0;
