@@ -125,7 +125,15 @@ describe("plugins in a cluster", function () {
       "both lines",
       async () => (await inTask("node2", "app_writer", "cat", "/notes/file")) === "written\nwritten",
     );
-    assert.doesNotMatch(lab.exec("node1", ["cat", "/proc/mounts"]).stdout, /propagated-mount\/app_notes/);
+    assert.equal(
+      await cli.ok("ps", "-q", "--filter", "name=app_writer"),
+      "",
+      "the old task has stopped first",
+    );
+    await until(
+      "the volume is unmounted",
+      async () => !lab.exec("node1", ["cat", "/proc/mounts"]).stdout.includes("propagated-mount/app_notes"),
+    );
   });
 
   it("a volume of global scope ties no task to a node, and new settings wait until the plugin is idle", async () => {

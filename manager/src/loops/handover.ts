@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { isFinished, isReplicated, isUnavailable, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { dataMounts } from "../volumes/mod.ts";
 import { byAge, type SlotFinder } from "./slots.ts";
@@ -23,8 +24,13 @@ export interface Handover {
 }
 
 /** The desired state of a new replacement: READY if the old task has to stop before it starts, as with a local volume. */
-export function replacementState(service: Service): TaskState {
-  const stopFirst = service.spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(service.spec).length > 0;
+export function replacementState({ spec }: Service): TaskState {
+  // a plugin's volume may be a disk that only one node can have at a time
+  const writesToPlugin = spec?.task?.container?.mounts.some(
+    (mount) => isNamedVolume(mount) && !mount.readOnly && !["", "local"].includes(mount.volumeDriver),
+  );
+  const stopFirst =
+    spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(spec).length > 0 || writesToPlugin;
   return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
 }
 
