@@ -25,6 +25,22 @@ describe("tasks of services", function () {
   const container = (name: string) =>
     cli.ok("ps", "-q", "--filter", `label=com.docker.swarm.service.name=${name}`);
 
+  it("are found by their service's name, although a container's id begins with it", async () => {
+    const sleeper = ["--stop-signal", "KILL", "busybox", "sh", "-c", "echo $WHO; exec sleep 1000"];
+    const id = await cli.ok("run", "-d", "-e", "WHO=container", ...sleeper);
+    const name = id.slice(0, 8);
+    const own = creel(fixture.lab);
+    try {
+      assert.equal(await own.ok("exec", name, "sh", "-c", "echo $WHO"), "container");
+      await own.ok("service", "create", "-q", "--name", name, "-e", "WHO=service", ...sleeper);
+      assert.equal(await own.ok("exec", name, "sh", "-c", "echo $WHO"), "service");
+      await until("the service's log", async () => /service$/.test(await own.ok("logs", name)));
+    } finally {
+      await removeServices(fixture.lab);
+      await cli.ok("rm", "-f", id);
+    }
+  });
+
   describe("with a health check", () => {
     const inside = async (script: string) => cli.ok("exec", await container("checked"), "sh", "-c", script);
     beforeEach(() =>

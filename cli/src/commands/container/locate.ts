@@ -1,3 +1,4 @@
+import type { ResponseOf } from "@creel/shared/api/routes";
 import type { Task } from "@creel/shared/api/tasks";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
@@ -12,7 +13,7 @@ export async function locateContainer(
   name: string,
 ): Promise<{ client: Client; container: string }> {
   try {
-    await client.call("GET /containers/:id/json", { params: { id: name } });
+    await inspectContainer(client, name);
     return { client, container: name };
   } catch (error) {
     if (!(error instanceof DaemonError) || error.status !== 404) throw error;
@@ -21,6 +22,21 @@ export async function locateContainer(
     if (!task || !container) throw error;
     return { client: client.ofTask(task.ID), container };
   }
+}
+
+/** A container of this node, or status 404. The name of a service, such as `db`, does not mean the containers whose ids begin so. */
+export async function inspectContainer(
+  client: Client,
+  name: string,
+): Promise<ResponseOf<"GET /containers/:id/json">> {
+  const params = { id: name };
+  const inspecting = client.call("GET /containers/:id/json", { params });
+  if (!/^[0-9a-f]{1,63}$/.test(name)) return await inspecting;
+  const found = await inspecting.catch(() => undefined);
+  if (found?.Name === `/${name}`) return found;
+  const service = await client.call("GET /services/:id", { params }).catch(() => undefined);
+  if (service?.Spec.Name === name) throw new DaemonError(404, `service ${name} has no running task`);
+  return await inspecting;
 }
 
 async function findTask(client: Client, name: string): Promise<Task | undefined> {

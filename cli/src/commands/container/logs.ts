@@ -6,6 +6,7 @@ import { invalid } from "../../invalid.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
+import { inspectContainer } from "./locate.ts";
 
 export function logs(command: Command, bind: Bind): void {
   busFlags(logOptions(command.argument("<container>", "container, or a service")))
@@ -14,15 +15,13 @@ export function logs(command: Command, bind: Bind): void {
       bind(async (context: Context, name: string, o: LogOptions & BusFlags) => {
         if (o.bus !== undefined) return (await import("../../bus/logs.ts")).printLogs(name, o);
         const { client } = context;
-        const found = await client
-          .call("GET /containers/:id/json", { params: { id: name } })
-          .catch(async (error: unknown) => {
-            const isMissing = error instanceof DaemonError && error.status === 404;
-            const service =
-              isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
-            if (!service) throw error;
-            if (o.until) throw invalid(`${name} is a service, whose logs have no --until`);
-          });
+        const found = await inspectContainer(client, name).catch(async (error: unknown) => {
+          const isMissing = error instanceof DaemonError && error.status === 404;
+          const service =
+            isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
+          if (!service) throw error;
+          if (o.until) throw invalid(`${name} is a service, whose logs have no --until`);
+        });
         if (!found)
           return (await import("../service/logs.ts")).printLogs(context, name, {
             ...o,
