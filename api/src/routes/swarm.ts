@@ -7,9 +7,9 @@ import {
 } from "@creel/shared/api/swarm";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ApiContext } from "../context.ts";
-import { changeNewRoot } from "../first-root.ts";
 import { flag, integer } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
+import { rotateToGivenRoot } from "../initial-root-ca.ts";
 import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
 import { bodyOf } from "../schema/body.ts";
 
@@ -46,7 +46,7 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
     });
     const { SigningCACert, SigningCAKey } = body.Spec?.CAConfig ?? {};
     if ((SigningCACert || SigningCAKey) && !body.ForceNewCluster)
-      await changeNewRoot(context, SigningCACert ?? "", SigningCAKey ?? "");
+      await rotateToGivenRoot(context, SigningCACert ?? "", SigningCAKey ?? "");
     // Fastify sends a string as it is
     reply.type("application/json");
     return JSON.stringify(id);

@@ -1,4 +1,4 @@
-import { findCycle, serviceMeant, startedTogether, volumesSource } from "./dependencies.ts";
+import { findCycle, referencedService, startedTogether, volumesSource } from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
@@ -65,7 +65,7 @@ function checkNeighbours(path: string, service: Service, { services }: Model, fa
   };
   for (const key of ["network_mode", "pid", "ipc"] as const)
     if (/^(service|container):/.test(service[key] ?? ""))
-      check(key, service[key]!, serviceMeant(service[key], services));
+      check(key, service[key]!, referencedService(service[key], services));
   for (const [i, entry] of (service.volumes_from ?? []).entries())
     check(`volumes_from[${i}]`, entry, volumesSource(entry, services).service);
   for (const [i, link] of (service.links ?? []).entries()) {

@@ -1,7 +1,10 @@
 import type { Dependency, Model, Service } from "./model.ts";
 
 /** The service of the stack that `service:NAME` or `container:NAME` means; undefined for other values. */
-export function serviceMeant(value: string | undefined, services: Model["services"]): string | undefined {
+export function referencedService(
+  value: string | undefined,
+  services: Model["services"],
+): string | undefined {
   const [, kind, name] = /^(service|container):(.+)$/.exec(value ?? "") ?? [];
   if (kind === "service") return name;
   if (name === undefined) return undefined;
@@ -16,7 +19,7 @@ export function volumesSource(
 ): { service: string | undefined; readOnly: boolean } {
   const name = entry.replace(/:r[ow]$/, "");
   return {
-    service: serviceMeant(name.includes(":") ? name : `service:${name}`, services),
+    service: referencedService(name.includes(":") ? name : `service:${name}`, services),
     readOnly: entry.endsWith(":ro"),
   };
 }
@@ -27,14 +30,14 @@ export function joinedBy(
   services: Model["services"],
 ): [key: "network_mode" | "pid" | "ipc", service: string][] {
   return (["network_mode", "pid", "ipc"] as const).flatMap((key) => {
-    const other = serviceMeant(service[key], services);
+    const other = referencedService(service[key], services);
     return other === undefined ? [] : [[key, other] as [typeof key, string]];
   });
 }
 
 /** What a service waits for. */
 export function dependenciesOf(service: Service, services: Model["services"]): Map<string, Dependency> {
-  const found = namedBy(service, services);
+  const found = declaredDependencies(service, services);
   for (const name of startedTogether(service, services)) found.delete(name);
   return found;
 }
@@ -44,10 +47,10 @@ export function startedTogether(service: Service, services: Model["services"]): 
   const leadsBack = (name: string) => {
     const reached = new Set([name]);
     for (const each of reached)
-      for (const other of namedBy(services[each]!, services).keys()) reached.add(other);
+      for (const other of declaredDependencies(services[each]!, services).keys()) reached.add(other);
     return [...reached].some((each) => services[each] === service);
   };
-  return [...namedBy(service, services)]
+  return [...declaredDependencies(service, services)]
     .filter(
       ([name, { condition = "service_started", restart }]) =>
         condition === "service_started" && !restart && leadsBack(name),
@@ -56,7 +59,7 @@ export function startedTogether(service: Service, services: Model["services"]): 
 }
 
 /** A service's `depends_on`, and the services that it links to, or whose volumes or namespaces it uses. */
-function namedBy(service: Service, services: Model["services"]): Map<string, Dependency> {
+function declaredDependencies(service: Service, services: Model["services"]): Map<string, Dependency> {
   const found = new Map<string, Dependency>();
   for (const link of service.links ?? []) found.set(link.split(":")[0]!, {});
   for (const entry of service.volumes_from ?? []) found.set(volumesSource(entry, services).service ?? "", {});
@@ -68,7 +71,8 @@ function namedBy(service: Service, services: Model["services"]): Map<string, Dep
 /** These services, and all that they wait for. */
 export function withDependencies(names: string[], services: Model["services"]): Set<string> {
   const found = new Set(names);
-  for (const name of found) for (const other of namedBy(services[name]!, services).keys()) found.add(other);
+  for (const name of found)
+    for (const other of declaredDependencies(services[name]!, services).keys()) found.add(other);
   return found;
 }
 

@@ -7,9 +7,9 @@ const POLL_MS = 50;
 
 /**
  * Rotates a cluster that was just created to the user's root certificate, and waits for that, as it changes the join tokens. If the
- * root is refused, the cluster is ended again.
+ * root is refused, the node leaves the new cluster.
  */
-export async function changeNewRoot(
+export async function rotateToGivenRoot(
   { cluster, clock }: ApiContext,
   certificate: string,
   key: string,
