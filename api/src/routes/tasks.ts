@@ -39,6 +39,7 @@ export function taskRoutes(routes: RouteTable, context: ApiContext): void {
     return candidates
       .filter(
         (task) =>
+          isListed(view, task) &&
           (nodes === undefined || nodes.includes(task.nodeId)) &&
           anyOf(filters, "id", (id) => task.id.startsWith(id)) &&
           anyOf(filters, "name", (name) => taskName(task).startsWith(name)) &&
@@ -54,6 +55,15 @@ export function taskRoutes(routes: RouteTable, context: ApiContext): void {
     const view = await cluster.view({ linearizable: true });
     return toTask(findTask(view, request.params.id), (id) => view.network(id));
   });
+}
+
+/**
+ * A removed service's tasks are listed only until they have ended. `docker stack rm --detach=false` adds up the responses that have a
+ * finished task, and never ends once the sum is above the number of tasks.
+ */
+function isListed(view: ClusterView, { serviceId, status }: Task): boolean {
+  const hasEnded = (status?.state ?? 0) > TaskState.TASK_STATE_RUNNING;
+  return !hasEnded || view.service(serviceId) !== undefined;
 }
 
 /** The ids of the objects that match one of `references`: a name, an id or its prefix. */

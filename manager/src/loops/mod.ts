@@ -44,7 +44,7 @@ export function createLoops(): NamedLoop[] {
     { name: "volume holds", run: volumeHolds },
     { name: "scheduler", run: scheduler() },
     { name: "secret rotation", run: secretRotation },
-    { name: "reaper", run: reaper() },
+    { name: "reaper", run: reaper },
     { name: "CA rotation", run: caRotation },
   ];
 }

@@ -1,4 +1,4 @@
-import { append, maxOf } from "@creel/shared";
+import { append } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { inBatches, isFinished, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
@@ -10,49 +10,23 @@ import { slotsOf } from "../slots.ts";
 
 const DEFAULT_HISTORY = 5;
 
-/**
- * How long the finished tasks of a removed service are kept after the last change of any of its tasks. `docker stack rm
- * --detach=false` never ends if the number of tasks falls while it counts those in a final state.
- */
-const REMOVED_SERVICE_RETENTION_MS = 250;
-
 /** Removes finished tasks that are marked for removal or exceed the task history. */
-export function reaper(): Loop {
-  const retained = new Set<string>();
-  return (view, changed, { now }) => {
-    const serviceIds = servicesToReconcile(view, changed);
-    if (changed.full) for (const task of view.records()) serviceIds.add(task.serviceId);
-    for (const id of retained) serviceIds.add(id);
-    retained.clear();
-    const remove: string[] = [];
-    const mark: string[] = [];
-    let wakeAt = Number.POSITIVE_INFINITY;
-    for (const id of serviceIds) {
-      const service = view.service(id);
-      const retention = service === undefined ? retainedUntil(view.recordsOfService(id), now) : 0;
-      for (const task of view.recordsOfService(id)) {
-        const until = isFinished(task) ? retention : 0;
-        if (until > now) {
-          retained.add(id);
-          wakeAt = Math.min(wakeAt, until);
-        } else if (isRemovable(task, service === undefined)) remove.push(task.id);
-        else if (!service && task.desiredState < TaskState.TASK_STATE_REMOVE) mark.push(task.id);
-      }
-      if (service) append(remove, beyondHistory(view, service));
+export const reaper: Loop = (view, changed) => {
+  const serviceIds = servicesToReconcile(view, changed);
+  if (changed.full) for (const task of view.records()) serviceIds.add(task.serviceId);
+  const remove: string[] = [];
+  const mark: string[] = [];
+  for (const id of serviceIds) {
+    const service = view.service(id);
+    for (const task of view.recordsOfService(id)) {
+      if (isRemovable(task, service === undefined)) remove.push(task.id);
+      else if (!service && task.desiredState < TaskState.TASK_STATE_REMOVE) mark.push(task.id);
     }
-    const cause = newCause(CauseKind.CAUSE_SERVICE_REMOVED);
-    const actions = [...setDesiredState(mark, TaskState.TASK_STATE_REMOVE, cause), ...removeTasks(remove)];
-    return retained.size > 0 ? { actions, wakeAt } : { actions };
-  };
-}
-
-function retainedUntil(tasks: TaskRecord[], now: number): number {
-  // Tasks that are not marked yet change with this round's actions.
-  const isUnmarked = (task: TaskRecord) =>
-    !isFinished(task) && task.desiredState < TaskState.TASK_STATE_REMOVE;
-  const changedAt = tasks.some(isUnmarked) ? now : maxOf(tasks.map((task) => task.updatedAt));
-  return changedAt + REMOVED_SERVICE_RETENTION_MS;
-}
+    if (service) append(remove, beyondHistory(view, service));
+  }
+  const cause = newCause(CauseKind.CAUSE_SERVICE_REMOVED);
+  return { actions: [...setDesiredState(mark, TaskState.TASK_STATE_REMOVE, cause), ...removeTasks(remove)] };
+};
 
 function isRemovable(task: TaskRecord, serviceRemoved: boolean): boolean {
   const neverRan = task.state < TaskState.TASK_STATE_ASSIGNED;

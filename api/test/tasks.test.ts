@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { Service, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ClusterView } from "../src/backend.ts";
+import { noCluster, startApi } from "./support.ts";
+
+describe("the list of tasks", () => {
+  it("has a removed service's tasks only until they have ended", async () => {
+    const task = (id: string, serviceId: string, state: TaskState) =>
+      Task.fromPartial({ id, serviceId, spec: { container: {} }, status: { state } });
+    const view = {
+      tasks: () => [
+        task("history", "web", TaskState.TASK_STATE_FAILED),
+        task("stopping", "removed", TaskState.TASK_STATE_RUNNING),
+        task("completed", "removed", TaskState.TASK_STATE_COMPLETE),
+        task("stopped", "removed", TaskState.TASK_STATE_SHUTDOWN),
+      ],
+      service: (id: string) => (id === "web" ? Service.fromPartial({ id }) : undefined),
+    } as ClusterView;
+    const api = await startApi(undefined, undefined, { ...noCluster, view: async () => view });
+    const { text } = await api.call("GET", "/tasks").finally(() => api.close());
+    assert.deepEqual(
+      JSON.parse(text).map(({ ID }: { ID: string }) => ID),
+      ["history", "stopping"],
+    );
+  });
+});
