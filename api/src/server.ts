@@ -8,6 +8,7 @@ import { answerClientError } from "./http/client-error.ts";
 import { findDockerRoute } from "./http/docker-routes.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { adaptOldVersions } from "./http/old-versions.ts";
+import { lingerOnClose } from "./http/request-body.ts";
 import {
   errorText,
   newRequestId,
@@ -84,6 +85,7 @@ export async function createApi(context: ApiContext): Promise<Api> {
       const listener: RequestListener = (request, response) => {
         identifiers.set(request, identify);
         pending.add(response);
+        lingerOnClose(request);
         correctContentType(request);
         app.routing(request, response);
       };

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { connect } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import { seededRandom } from "@creel/shared";
 import { dockerRoutes } from "../src/http/docker-routes.ts";
 import { startApi, type TestApi } from "./support.ts";
@@ -48,6 +51,18 @@ describe("the HTTP API", function () {
     assert.equal((await api.call("PUT", "/v1.45/volumes/x", archive)).status, 501);
     assert.equal((await api.call("PUT", "/containers/x/archive?path=/", archive)).status, 503);
     assert.equal((await api.call("POST", "/nowhere", archive)).status, 404);
+  });
+
+  it("lets a client that is refused go on sending until it has read the response", async () => {
+    const socket = connect({ path: api.socket, allowHalfOpen: true });
+    const send = promisify((data: string, done: (error?: Error | null) => void) => socket.write(data, done));
+    socket.on("error", () => {});
+    await send("POST /nowhere HTTP/1.1\r\nHost: d\r\nConnection: close\r\nContent-Length: 999999\r\n\r\n");
+    assert.match(String(await once(socket, "data")), /^HTTP\/1.1 404/);
+    await once(socket, "end");
+    await delay(50);
+    await send("x".repeat(999_999));
+    socket.destroy();
   });
 
   it("handles every route of Docker's API", async () => {

@@ -1,9 +1,27 @@
 import type { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
 import { PassThrough, type Readable } from "node:stream";
 import { CreelError } from "@creel/shared";
 
 /** How much of a body that nothing uses is read before the response is sent anyway. */
 const MAX_DISCARDED = 256 << 20;
+/** How long a client may go on sending a body after its last response. */
+const LINGER_MS = 5_000;
+
+/**
+ * Node closes a connection as soon as its last response is sent. A client that is still sending the request's body would then get a
+ * broken pipe instead of the response, so that connection is only half closed at first.
+ */
+export function lingerOnClose(request: IncomingMessage): void {
+  const { socket } = request;
+  socket.destroySoon = () => {
+    if (request.complete) return Socket.prototype.destroySoon.call(socket);
+    const timer = setTimeout(() => socket.destroy(), LINGER_MS).unref();
+    socket.once("close", () => clearTimeout(timer));
+    request.resume();
+    socket.end();
+  };
+}
 
 /**
  * A request's body as a stream that can be closed early, for example at the end of an archive that is padded. The client's
