@@ -12,7 +12,6 @@ import {
   nodeState,
   note,
   pidOf,
-  prepare,
   processIds,
   runningTasks,
   seconds,
@@ -20,6 +19,7 @@ import {
   timed,
 } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
+import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
 
 const PORT = 8080;
@@ -42,7 +42,8 @@ describe("killed programs on a node", function () {
     await until("four tasks run", async () => (await runningTasks(fixture.lab, "node1", "web")).length === 4);
   };
 
-  before(() => prepare(fixture.lab));
+  // With the default heartbeat: a node whose programs start again is not to be declared down.
+  before(() => loadTestImages(fixture.lab));
   // Each test needs `web` with tasks on both nodes.
   beforeEach(async () => {
     const { lab } = fixture;
@@ -129,6 +130,7 @@ describe("killed programs on a node", function () {
 
   it("a suspended creel-engine: its node is down until it responds again", async () => {
     const { lab } = fixture;
+    await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "1s");
     const engine = String(pidOf(lab, "node2", "engine"));
     const begun = performance.now();
     const since = () => seconds(performance.now() - begun);
@@ -146,6 +148,7 @@ describe("killed programs on a node", function () {
       note(`its tasks run elsewhere after ${since()}`);
     } finally {
       lab.exec("node2", ["kill", "-CONT", engine]);
+      await docker(lab).ok("swarm", "update", "--dispatcher-heartbeat", "5s");
     }
     await nodeState(lab, "node1", "node2", "ready");
     await until("surplus tasks are gone", async () => {

@@ -175,7 +175,8 @@ secrets: {password: {file: ${write("shop/password", "of shop")}}}
     );
     assert.match(await ci.docker.ok("service", "logs", "shop_web"), /written by shop/);
     await ci.docker.ok("service", "update", "-d", "--env-add", "SIZE=2", "shop_web");
-    await until("the update", async () => /COLOUR=blue.*SIZE=2/s.test(await exec("env")), WAIT_MS);
+    // docker sends the variables in any order
+    await until("the update", async () => /(?=.*COLOUR=blue)(?=.*SIZE=2)/s.test(await exec("env")), WAIT_MS);
     await ci.docker.ok("service", "rollback", "-d", "shop_web");
     await until("the rollback", async () => /^(?!.*SIZE).*COLOUR/s.test(await exec("env")), WAIT_MS);
     await fails(ci.creel.fails("exec", "--privileged", "shop_web", "true"), /privileged commands/);
