@@ -42,7 +42,10 @@ describe("IPv6 in a cluster", function () {
       );
     const removed = await on("node1").run(["network", "rm", "ingress"], { input: "y\n" });
     assert.equal(removed.code, 0, removed.stderr);
-    await run("network create -d overlay --ingress --ipv6 ingress");
+    // The nodes reach another machine by their default route, and the ingress network has its subnet.
+    shell("node3", "ip address add fd78::99/128 dev eth0 nodad");
+    shell("node1", "ip route add default via fd77::3");
+    await run("network create -d overlay --ingress --ipv6 --subnet fd78::/64 ingress");
   });
   afterEach(async () => {
     await run("rm -f client");
@@ -108,6 +111,12 @@ describe("IPv6 in a cluster", function () {
       await udp(`fd77::${n}`, 8080);
       for (const loopback of ["[::1]", "127.0.0.1"]) await curl(`node${n}`, `${loopback}:8080`);
     }
+    assert.match(shell("node1", "ip -6 route get fd78::99"), /via fd77::3 dev eth0/);
+    assert.doesNotMatch(shell("node1", "ip -6 address; ip -6 route"), /fd78/);
+    assert.match(
+      shell("node3", "curl -gsSm10 --interface fd78::99 http://[fd77::1]:8080/"),
+      /^client: \[fd78::99\]:/m,
+    );
     assert.equal(shell("node3", "curl -gsSm20 http://[fd77::1]:8080/bytes/300000").length, 300_000);
     await run("network create --ipv6 local");
     await run("run -d --name client --network local busybox sleep 1000");

@@ -76,6 +76,12 @@ impl Prefix {
         Self { first, mask }
     }
 
+    pub(crate) fn contains(&self, address: IpAddr) -> bool {
+        let address = octets(address);
+        let network = address.iter().zip(&self.mask).map(|(a, m)| a & m);
+        address.len() == self.mask.len() && network.eq(self.first.iter().copied())
+    }
+
     /// The first address after the subnet, if there is one.
     pub(crate) fn end(&self) -> Option<Vec<u8>> {
         let mut last: Vec<u8> = self.first.iter().zip(&self.mask).map(|(a, m)| a | !m).collect();

@@ -1,5 +1,6 @@
 //! Adapts the tracked connections that an earlier release has routed to the ingress network by the main table.
 
+use crate::address::{Family, Prefix};
 use crate::conntrack::{
     DELETE, GET, IP_DESTINATION, IP_SOURCE, STATUS, TUPLE_ORIGINAL, TUPLE_REPLY, address, protocol,
 };
@@ -8,12 +9,10 @@ use crate::ingress_routes::{HostIngress, MARK};
 use crate::netlink::{Attributes, Message, Socket};
 use crate::netns::Netns;
 use crate::nft::ct;
-use std::net::IpAddr;
 
 const CHANGE: u16 = 1 << 8;
 const CT_MARK: u16 = 8;
 const CT_MARK_MASK: u16 = 21;
-const IPV4: [u8; 4] = [libc::AF_INET as u8, 0, 0, 0];
 
 /// Whether there are connections that were masqueraded with the node's ingress address.
 pub(crate) enum Masqueraded {
@@ -27,13 +26,17 @@ pub(crate) fn mark_ingress_connections(host: &Netns, interface: &HostIngress) ->
     let mut socket = host
         .run(|| Socket::open(libc::NETLINK_NETFILTER))?
         .context(what)?;
-    let node = Some(IpAddr::V4(interface.address));
+    let (node, subnet) = (
+        Some(interface.address),
+        Prefix::new(interface.network, interface.prefix),
+    );
+    let family = [Family::of(interface.address).number(), 0, 0, 0];
     let (mut changes, mut masqueraded) = (Vec::new(), Masqueraded::None);
     let mut change_of = |payload: &[u8]| {
         let entry = Attributes::parse(payload.get(4..)?);
         let (original, reply) = (entry.get(TUPLE_ORIGINAL)?, entry.get(TUPLE_REPLY)?);
         let about = |kind| {
-            let mut m = Message::new(kind, 0, &IPV4);
+            let mut m = Message::new(kind, 0, &family);
             m.nested(TUPLE_REPLY, |m| {
                 m.raw(reply);
             });
@@ -43,7 +46,7 @@ pub(crate) fn mark_ingress_connections(host: &Netns, interface: &HostIngress) ->
             return (address(original, IP_DESTINATION) == node).then(|| about(DELETE));
         }
         let status = u32::from_be_bytes(entry.get(STATUS)?.try_into().ok()?);
-        let to_task = matches!(address(reply, IP_SOURCE)?, IpAddr::V4(a) if interface.subnet.contains(a));
+        let to_task = subnet.contains(address(reply, IP_SOURCE)?);
         if status & ct::DNAT == 0 || !to_task {
             return None;
         }
@@ -55,7 +58,7 @@ pub(crate) fn mark_ingress_connections(host: &Netns, interface: &HostIngress) ->
         Some(m)
     };
     socket
-        .query_each(Message::new(GET, 0, &IPV4), true, |_, payload| {
+        .query_each(Message::new(GET, 0, &family), true, |_, payload| {
             changes.extend(change_of(payload))
         })
         .context(what)?;

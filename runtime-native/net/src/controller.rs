@@ -1,5 +1,6 @@
 //! The controller of a node's networks and sandboxes. One lock protects all of its state.
 
+use crate::address::Family;
 use crate::conntrack::ConntrackFlusher;
 use crate::dns::Dns;
 use crate::error::{Error, Kind, Result};
@@ -18,7 +19,7 @@ use crate::sandbox::{PreparedNetns, Sandbox};
 use crate::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 const VXLAN_PORT: u16 = 4789;
@@ -38,7 +39,7 @@ pub(crate) struct Controller {
     /// The MTU of bridges without their own; none: that of the uplink.
     pub(crate) default_mtu: Option<u32>,
     /// The node's IPv4 addresses, when they were last read.
-    pub(crate) node_addresses: BTreeSet<Ipv4Addr>,
+    pub(crate) node_addresses: BTreeSet<IpAddr>,
     pub(crate) tunnel: Tunnel,
     pub(crate) networks: BTreeMap<String, Network>,
     pub(crate) sandboxes: BTreeMap<String, Sandbox>,
@@ -78,7 +79,7 @@ impl Controller {
         };
         controller.restore()?;
         controller.rebuild_host_table()?;
-        for interface in controller.host_ingress() {
+        for interface in Family::ALL.map(|family| controller.host_ingress(family)).concat() {
             if let Err(error) =
                 ingress_routes::remove_address(&controller.netns, &mut controller.links, &interface)
             {

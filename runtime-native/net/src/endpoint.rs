@@ -175,7 +175,7 @@ impl Controller {
             None => self.create_link(endpoint)?,
         }
         self.guard_network(&endpoint.network_id)?;
-        if self.node_addresses.contains(&endpoint.address) {
+        if self.node_addresses.contains(&endpoint.address.into()) {
             self.route_ingress();
         }
         self.conntrack.keep(endpoint.addresses().collect());

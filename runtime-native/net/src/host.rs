@@ -1,5 +1,6 @@
 //! The API of this crate: one node's networks, sandboxes and endpoints.
 
+use crate::address::Family;
 use crate::background::BackgroundThread;
 use crate::conntrack_limit;
 use crate::controller::Controller;
@@ -240,7 +241,7 @@ impl Host {
     /// Called when the process ends and that of an earlier release follows, which needs the node's ingress address on its interface.
     pub fn prepare_downgrade(&self) -> Result<()> {
         let mut controller = self.controller();
-        let interfaces = controller.host_ingress();
+        let interfaces = Family::ALL.map(|family| controller.host_ingress(family)).concat();
         interfaces
             .iter()
             .try_for_each(|i| ingress_routes::restore_address(&self.netns, &mut controller.links, i))

@@ -22,12 +22,8 @@ const INGRESS: BalancerSets = BalancerSets {
             modulus: n as u32,
             into: 0,
         }];
-        let mark = match family {
-            Family::V4 => ingress_rules::mark_connection(),
-            Family::V6 => Vec::new(),
-        };
         [
-            &mark[..],
+            &ingress_rules::mark_connection()[..],
             &slot,
             &rules::protocol_and_port(1),
             &rules::translate_by(family, "slots"),
@@ -40,7 +36,7 @@ const INGRESS: BalancerSets = BalancerSets {
 pub(crate) struct FamilyRules {
     pub(crate) family: Family,
     pub(crate) interfaces: Vec<HostInterface>,
-    /// Those of them that are on an ingress network; for IPv4 only.
+    /// Those of them that are on an ingress network.
     pub(crate) ingress: Vec<HostIngress>,
     /// Whether forwarded packets are dropped unless they are from or to these interfaces.
     pub(crate) restrict_forwarding: bool,

@@ -1,14 +1,14 @@
 //! How the node reaches the ingress network without having its subnet: the node's own network may use the same addresses.
 //! The node has no address there, and the route is in a table of its own, which only marked packets and probes use.
 
-use crate::address::Subnet;
-use crate::conntrack_upgrade;
+use crate::address::{Family, Subnet};
+use crate::conntrack_upgrade::{self, Masqueraded};
 use crate::error::{Context, Result};
 use crate::link::Links;
 use crate::netlink::{Attributes, Message};
 use crate::netns::Netns;
 use crate::sysctl;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The bit in the marks of connections to published ports of the cluster, and of their packets.
 pub(crate) const MARK: u32 = 0x1000;
@@ -33,13 +33,17 @@ const FRA_TABLE: u16 = 15;
 const FRA_FWMASK: u16 = 16;
 const FRA_PROTOCOL: u16 = 21;
 
-/// The node's interface on the ingress network.
+/// The node's interface on the ingress network, for one version of IP.
 #[derive(Clone)]
 pub(crate) struct HostIngress {
     pub(crate) name: String,
     /// The address by which tasks and other nodes know this node.
-    pub(crate) address: Ipv4Addr,
-    pub(crate) subnet: Subnet,
+    pub(crate) address: IpAddr,
+    /// The subnet.
+    pub(crate) network: IpAddr,
+    pub(crate) prefix: u8,
+    /// The IPv4 subnet, which limits the number of addresses.
+    pub(crate) pool: Subnet,
 }
 
 /// The kinds of policy rules, in the order in which they can be deleted.
@@ -64,17 +68,18 @@ struct Rule {
 
 /// Sets the node's policy rules and routes for these interfaces, and removes those of others. `is_shared`: a task or node on the
 /// ingress network has an address that this node has too.
-pub(crate) fn update(links: &mut Links, interfaces: &[HostIngress], is_shared: bool) -> Result<()> {
-    for HostIngress { name, subnet, .. } in interfaces {
-        let index = links.index(name)?;
-        links.add_route(
-            Some((subnet.network.into(), subnet.prefix)),
-            None,
-            index,
-            Some(TABLE),
-        )?;
+pub(crate) fn update(
+    links: &mut Links,
+    family: Family,
+    interfaces: &[HostIngress],
+    is_shared: bool,
+) -> Result<()> {
+    for interface in interfaces {
+        let index = links.index(&interface.name)?;
+        let subnet = (interface.network, interface.prefix);
+        links.add_route(Some(subnet), None, index, Some(TABLE))?;
     }
-    let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links)?
+    let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links, family)?
         .into_iter()
         .partition(|rule| rule.kind == Kind::Foreign);
     // Right before those of other programs, such as a VPN, which may take all packets. A rule that is added without a priority
@@ -94,7 +99,8 @@ pub(crate) fn update(links: &mut Links, interfaces: &[HostIngress], is_shared: b
                 .iter()
                 .map(|i| rule(Kind::SkipFrom(i.name.clone()), last - 2)),
         );
-        wanted.extend([Kind::Marked, Kind::Probes].map(|kind| rule(kind, last - 1)));
+        wanted.push(rule(Kind::Marked, last - 1));
+        wanted.extend((family == Family::V4).then(|| rule(Kind::Probes, last - 1)));
     }
     if present.iter().any(|rule| rule.kind == Kind::Local) {
         wanted.push(rule(Kind::Local, if is_shared { last } else { 0 }));
@@ -106,11 +112,11 @@ pub(crate) fn update(links: &mut Links, interfaces: &[HostIngress], is_shared: b
             .context(|| "change the routing rules of the ingress network".into())
     };
     for rule in wanted.iter().filter(|rule| !present.contains(rule)) {
-        send(rule.message(libc::RTM_NEWRULE, libc::NLM_F_CREATE))?;
+        send(rule.message(family, libc::RTM_NEWRULE, libc::NLM_F_CREATE))?;
     }
     present.sort();
     for rule in present.iter().filter(|rule| !wanted.contains(rule)) {
-        send(rule.message(libc::RTM_DELRULE, 0))?;
+        send(rule.message(family, libc::RTM_DELRULE, 0))?;
     }
     Ok(())
 }
@@ -118,36 +124,47 @@ pub(crate) fn update(links: &mut Links, interfaces: &[HostIngress], is_shared: b
 /// Earlier releases gave the interface the node's address and a route in the main table. Removes them, once the packet rules and
 /// [`update`] are in place, and keeps open connections.
 pub(crate) fn remove_address(host: &Netns, links: &mut Links, interface: &HostIngress) -> Result<()> {
-    let (index, prefix) = (links.index(&interface.name)?, interface.subnet.prefix);
-    if !links.addresses()?.contains(&(index, interface.address, prefix)) {
+    let (index, address, prefix) = (links.index(&interface.name)?, interface.address, interface.prefix);
+    if !has_address(links, interface)? {
         return Ok(());
     }
-    // With the last address of a link, the kernel would delete all of its routes and neighbours.
-    links.add_address(index, PROBE_ADDRESS.into(), 32)?;
-    match conntrack_upgrade::mark_ingress_connections(host, interface)? {
+    if address.is_ipv4() {
+        // With the last address of a link, the kernel would delete all of its routes and neighbours.
+        links.add_address(index, PROBE_ADDRESS.into(), 32)?;
+    }
+    match (
+        conntrack_upgrade::mark_ingress_connections(host, interface)?,
+        address,
+    ) {
+        (Masqueraded::None, _) => links.delete_address(index, address, prefix),
         // The kernel would end these with the address. Without its routes it hides nothing; a later start removes it.
-        conntrack_upgrade::Masqueraded::Some => links.delete_kernel_routes(index),
-        conntrack_upgrade::Masqueraded::None => links.delete_address(index, interface.address, prefix),
+        (Masqueraded::Some, IpAddr::V4(_)) => links.delete_kernel_routes(index),
+        (Masqueraded::Some, IpAddr::V6(address)) => links.delete_prefix_route(index, address, prefix),
     }
 }
 
 /// Undoes [`remove_address`]. The policy rules stay for the connections that are open.
 pub(crate) fn restore_address(host: &Netns, links: &mut Links, interface: &HostIngress) -> Result<()> {
-    let (index, prefix) = (links.index(&interface.name)?, interface.subnet.prefix);
-    if links.addresses()?.contains(&(index, interface.address, prefix)) {
+    let (index, prefix) = (links.index(&interface.name)?, interface.prefix);
+    if has_address(links, interface)? {
         links.delete_address(index, interface.address, prefix)?;
     }
     sysctl::write(
         host,
         &[(sysctl::interface_setting(&interface.name, "arp_ignore"), "0")],
     )?;
-    links.add_address(index, interface.address.into(), prefix)
+    links.add_address(index, interface.address, prefix)
+}
+
+fn has_address(links: &mut Links, interface: &HostIngress) -> Result<bool> {
+    let own = (links.index(&interface.name)?, interface.address, interface.prefix);
+    Ok(links.addresses_of(Family::of(interface.address))?.contains(&own))
 }
 
 impl Rule {
-    fn message(&self, kind: u16, flags: i32) -> Message {
+    fn message(&self, family: Family, kind: u16, flags: i32) -> Message {
         let mut fixed = [0; 12];
-        fixed[0] = libc::AF_INET as u8;
+        fixed[0] = family.number();
         fixed[2] = if self.kind == Kind::Probes { 32 } else { 0 };
         fixed[7] = match self.kind {
             Kind::SkipFrom(_) => GOTO,
@@ -193,9 +210,9 @@ impl Rule {
     }
 }
 
-fn rules(links: &mut Links) -> Result<Vec<Rule>> {
+fn rules(links: &mut Links, family: Family) -> Result<Vec<Rule>> {
     let mut fixed = [0; 12];
-    fixed[0] = libc::AF_INET as u8;
+    fixed[0] = family.number();
     let found = links
         .socket
         .query(Message::new(libc::RTM_GETRULE, 0, &fixed), true);

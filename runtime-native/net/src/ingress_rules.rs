@@ -1,11 +1,10 @@
-//! The node's IPv4 rules for its interface on the ingress network, where it has no address (see [`crate::ingress_routes`]).
+//! The node's rules for its interface on the ingress network, where it has no address (see [`crate::ingress_routes`]).
 
-use crate::address::Family;
+use crate::address::{Family, octets};
 use crate::ingress_routes::{HostIngress, MARK, PROBE_ADDRESS};
 use crate::nft::{Batch, Expr, Hook, Map, Verdict, ct, meta, rules};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
-const V4: Family = Family::V4;
 /// Another bit, which only serves to change a packet's mark.
 const ROUTE_AGAIN: u32 = MARK << 1;
 
@@ -48,16 +47,17 @@ fn equals(load: Expr, value: &[u8]) -> [Expr; 2] {
     [load, compare]
 }
 
-fn address(address: Ipv4Addr) -> Expr {
+fn address(address: IpAddr) -> Expr {
     Expr::Value {
         into: 0,
-        value: address.octets().to_vec(),
+        value: octets(address),
     }
 }
 
 /// Adds chains of its own, and the first rules of `prerouting`, `forward` and `postrouting`.
 pub(crate) fn write(batch: &mut Batch, interfaces: &[HostIngress]) {
     let Some(first) = interfaces.first() else { return };
+    let family = batch.ip_family();
     let marked = rules::any_of(ct::MARK, MARK);
     let direction = Expr::Ct {
         key: ct::DIRECTION,
@@ -86,20 +86,24 @@ pub(crate) fn write(batch: &mut Batch, interfaces: &[HostIngress]) {
         );
         batch.rule(chain, rule);
     }
-    batch.set("same-address", 8, Map::for_addresses_of(first.subnet));
+    batch.set(
+        "same-address",
+        2 * family.bytes(),
+        Map::for_addresses_of(first.pool),
+    );
     // nf_tables cannot compare two registers, so the destination is added to a set as a pair, and the real pair is looked up.
     let to_itself = [
-        rules::destination(V4, 0),
-        rules::destination(V4, 1),
+        rules::destination(family, 0),
+        rules::destination(family, family.bytes() / 4),
         Expr::AddTo {
             set: "same-address",
             key: 0,
         },
-        rules::source(V4, 0),
+        rules::source(family, 0),
         rules::is_in("same-address"),
     ];
-    let from_loopback = rules::masked(rules::source(V4, 0), &V4.loopback(), true);
-    let from_container = [rules::source(V4, 0), rules::is_in("subnets")];
+    let from_loopback = rules::masked(rules::source(family, 0), &family.loopback(), true);
+    let from_container = [rules::source(family, 0), rules::is_in("subnets")];
     for interface in interfaces {
         let [arrives, leaves] =
             [meta::IIFNAME, meta::OIFNAME].map(|key| rules::interface_is(key, &interface.name));
@@ -107,16 +111,18 @@ pub(crate) fn write(batch: &mut Batch, interfaces: &[HostIngress]) {
         let probe = [
             &arrives[..],
             &rules::protocol_is(libc::IPPROTO_ICMP as u8),
-            &equals(rules::destination(V4, 0), &interface.address.octets()),
+            &equals(rules::destination(family, 0), &octets(interface.address)),
             &[
-                address(PROBE_ADDRESS),
+                address(PROBE_ADDRESS.into()),
                 Expr::Dnat {
                     address: 0,
                     port: None,
                 },
             ],
         ];
-        batch.rule("prerouting", probe.concat());
+        if family == Family::V4 {
+            batch.rule("prerouting", probe.concat());
+        }
         batch.rule(
             "forward",
             [&marked[..], &leaves, &[Expr::Verdict(Verdict::Accept)]].concat(),

@@ -204,15 +204,26 @@ impl Network {
     }
 
     /// The same, if this is the ingress network.
-    pub(crate) fn host_ingress(&self) -> Option<HostIngress> {
-        match &self.record.spec {
-            Spec::Overlay(o) if o.ingress => Some(HostIngress {
-                name: crate::overlay::host_interface_name(o),
-                address: o.node_address?,
-                subnet: o.subnet,
-            }),
-            _ => None,
-        }
+    pub(crate) fn host_ingress(&self, family: Family) -> Option<HostIngress> {
+        let Spec::Overlay(o) = &self.record.spec else {
+            return None;
+        };
+        let own = o.node_address.filter(|_| o.ingress)?;
+        let (address, network, prefix) = match family {
+            Family::V4 => (own.into(), o.subnet.network.into(), o.subnet.prefix),
+            Family::V6 => (
+                o.address6(own)?.into(),
+                o.address6(o.subnet.network)?.into(),
+                o.ipv6?.prefix,
+            ),
+        };
+        Some(HostIngress {
+            name: crate::overlay::host_interface_name(o),
+            address,
+            network,
+            prefix,
+            pool: o.subnet,
+        })
     }
 
     /// The MTU of a new endpoint; `default` gives that of bridges without their own.

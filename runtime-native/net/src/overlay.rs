@@ -154,8 +154,8 @@ impl Overlay {
         Ok(())
     }
 
-    /// Gives the node an interface on the ingress network. It has no IPv4 address and takes no part in ARP, because the node's
-    /// own addresses may be those of tasks.
+    /// Gives the node an interface on the ingress network. It has no address of that network and takes no part in ARP, because the
+    /// node's own addresses may be those of tasks.
     fn connect_host(mut self, host: &Netns, host_links: &mut Links) -> Result<Self> {
         if !self.spec.ingress {
             return Ok(self);
@@ -170,8 +170,7 @@ impl Overlay {
         if self.links.get(HOST_SIDE)?.is_none() {
             self.add_host_interface(&interface, address, host, host_links)?;
         }
-        self.links
-            .set_neighbour(self.vxlan, address.into(), Mac::derived(address))?;
+        self.set_neighbours(self.vxlan, address, Some(Mac::derived(address)))?;
         let settings = [
             ("route_localnet", "1"),
             ("arp_ignore", "8"),
@@ -204,9 +203,8 @@ impl Overlay {
         sysctl::disable_ipv6(host, interface)?;
         self.links.attach(inside, self.bridge)?;
         host_links.set_up(index)?;
-        if let Some((address6, ipv6)) = self.spec.address6(address).zip(self.spec.ipv6) {
+        if self.spec.ipv6.is_some() {
             sysctl::enable_ipv6(host, interface)?;
-            host_links.add_address(index, address6.into(), ipv6.prefix)?;
             host_links.accept_ipv6_loopback(index)?;
         }
         Ok(())
@@ -256,10 +254,8 @@ impl Overlay {
 
     /// Sets or deletes the hardware address to which the bridge and the node route packets: neither has an address for ARP.
     fn route_to(&mut self, address: Ipv4Addr, mac: Option<Mac>) -> Result<()> {
-        match (&mut self.host_side, mac) {
-            (Some((links, index)), Some(mac)) => links.set_neighbour(*index, address.into(), mac)?,
-            (Some((links, index)), None) => links.delete_neighbour(*index, address.into())?,
-            (None, _) => {}
+        if let Some((links, index)) = &mut self.host_side {
+            set_neighbours(links, &self.spec, *index, address, mac)?;
         }
         match self.shares_balancer() {
             true => self.set_neighbours(self.bridge, address, mac),
@@ -267,16 +263,8 @@ impl Overlay {
         }
     }
 
-    /// Sets or deletes a link's neighbour entries for an address, and for its IPv6 address.
     fn set_neighbours(&mut self, link: u32, address: Ipv4Addr, mac: Option<Mac>) -> Result<()> {
-        let address6 = self.spec.address6(address).map(IpAddr::V6);
-        address6
-            .into_iter()
-            .chain([address.into()])
-            .try_for_each(|address| match mac {
-                Some(mac) => self.links.set_neighbour(link, address, mac),
-                None => self.links.delete_neighbour(link, address),
-            })
+        set_neighbours(&mut self.links, &self.spec, link, address, mac)
     }
 
     /// Sets the hardware addresses of this node's containers, to which translated packets are routed.
@@ -353,6 +341,24 @@ impl Overlay {
         }
         Ok(())
     }
+}
+
+/// Sets or deletes a link's neighbour entries for an address, and for its IPv6 address.
+fn set_neighbours(
+    links: &mut Links,
+    spec: &OverlaySpec,
+    link: u32,
+    address: Ipv4Addr,
+    mac: Option<Mac>,
+) -> Result<()> {
+    let address6 = spec.address6(address).map(IpAddr::V6);
+    address6
+        .into_iter()
+        .chain([address.into()])
+        .try_for_each(|address| match mac {
+            Some(mac) => links.set_neighbour(link, address, mac),
+            None => links.delete_neighbour(link, address),
+        })
 }
 
 /// Creates a VXLAN device in the sender's namespace, from which its packets are sent, and moves it to the overlay's bridge.

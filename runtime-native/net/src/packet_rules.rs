@@ -38,32 +38,48 @@ impl Controller {
             .try_for_each(|rules| forwarding::enable(&self.netns, rules.family))
     }
 
-    pub(crate) fn host_ingress(&self) -> Vec<HostIngress> {
-        self.networks.values().filter_map(Network::host_ingress).collect()
+    pub(crate) fn host_ingress(&self, family: Family) -> Vec<HostIngress> {
+        self.networks
+            .values()
+            .filter_map(|n| n.host_ingress(family))
+            .collect()
     }
 
     /// Keeps the routes to the ingress network in line with it, the node's addresses and its other rules. A failure does not stop the
     /// other networks; this is called again every few seconds.
     pub(crate) fn route_ingress(&mut self) {
-        let interfaces = self.host_ingress();
-        let routed = self.links.addresses().and_then(|addresses| {
-            self.node_addresses = addresses.into_iter().map(|(_, address, _)| address).collect();
-            let is_shared = self.ingress().any(|network| {
-                let own = network.host_ingress().map(|interface| interface.address);
-                let mut local = self
-                    .sandboxes
-                    .values()
-                    .filter_map(|s| s.endpoint(network.record.spec.id()));
-                let is_peer =
-                    |address| Some(address) != own.as_ref() && network.record.peers.contains_key(address);
-                self.node_addresses.iter().any(is_peer)
-                    || local.any(|e| self.node_addresses.contains(&e.address))
+        for family in Family::ALL {
+            let interfaces = self.host_ingress(family);
+            let routed = self.links.addresses_of(family).and_then(|addresses| {
+                let addresses = addresses.into_iter().map(|(_, address, _)| address).collect();
+                let is_shared = self.is_any_on_ingress(family, &addresses);
+                if family == Family::V4 {
+                    self.node_addresses = addresses;
+                }
+                ingress_routes::update(&mut self.links, family, &interfaces, is_shared)
             });
-            ingress_routes::update(&mut self.links, &interfaces, is_shared)
-        });
-        if let Err(error) = routed {
-            tracing::warn!(%error, "cannot route packets to the ingress network");
+            // The kernel may have no IPv6.
+            if let Some(error) = routed.err().filter(|_| !interfaces.is_empty()) {
+                tracing::warn!(%error, "cannot route packets to the ingress network");
+            }
         }
+    }
+
+    /// Whether a task or another node has one of these addresses on the ingress network.
+    fn is_any_on_ingress(&self, family: Family, addresses: &BTreeSet<IpAddr>) -> bool {
+        self.ingress().any(|network| {
+            let (spec, own) = (&network.record.spec, network.host_ingress(family));
+            let local = self.sandboxes.values().filter_map(|s| s.endpoint(spec.id()));
+            let members = network
+                .record
+                .peers
+                .keys()
+                .copied()
+                .chain(local.map(|e| e.address));
+            members
+                .filter_map(|member| spec.address(family, member))
+                .any(|a| addresses.contains(&a) && own.as_ref().is_none_or(|own| own.address != a))
+        })
     }
 
     fn vxlan_filter(&self) -> VxlanFilter {
@@ -97,11 +113,7 @@ impl Controller {
             all.push(FamilyRules {
                 family,
                 interfaces,
-                ingress: if family == Family::V4 {
-                    self.host_ingress()
-                } else {
-                    Vec::new()
-                },
+                ingress: self.host_ingress(family),
                 restrict_forwarding: !forwarding::is_enabled_by_others(&self.netns, family)?,
                 blocked: blocked.filter_map(|e| e.address_of(family)).collect(),
             });

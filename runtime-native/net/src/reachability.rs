@@ -1,5 +1,6 @@
 //! Load balancing without the nodes that do not answer.
 
+use crate::address::Family;
 use crate::controller::Controller;
 use crate::error::Result;
 use crate::model::Peer;
@@ -10,11 +11,11 @@ impl Controller {
     /// The other nodes' ingress and data-path addresses, and the MTU of the ingress network.
     pub(crate) fn paths_to_try(&self) -> (BTreeMap<Ipv4Addr, Ipv4Addr>, u32) {
         let others = self.ingress().flat_map(|n| {
-            let own = n.host_ingress().map(|interface| interface.address);
+            let own = n.host_ingress(Family::V4).map(|interface| interface.address);
             n.record
                 .peers
                 .values()
-                .filter(move |peer| peer.node && Some(peer.address) != own)
+                .filter(move |peer| peer.node && Some(peer.address.into()) != own)
         });
         let mtu = self.ingress().next().map_or(0, |n| n.mtu(|| 0));
         (others.map(|peer| (peer.address, peer.vtep)).collect(), mtu)

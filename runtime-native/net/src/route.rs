@@ -1,6 +1,6 @@
 //! Addresses, routes, policy rules and neighbours of a namespace.
 
-use crate::address::{Family, Mac, Subnet, octets};
+use crate::address::{Family, Mac, Prefix, Subnet, octets};
 use crate::error::{Context, Result};
 use crate::link::Links;
 use crate::netlink::{Attributes, Message};
@@ -69,10 +69,10 @@ impl Links {
     }
 
     /// Deletes an address of a link.
-    pub(crate) fn delete_address(&mut self, index: u32, address: Ipv4Addr, prefix: u8) -> Result<()> {
-        let fixed = [[Family::V4.number(), prefix, 0, 0], index.to_ne_bytes()].concat();
+    pub(crate) fn delete_address(&mut self, index: u32, address: IpAddr, prefix: u8) -> Result<()> {
+        let fixed = [[family(address), prefix, 0, 0], index.to_ne_bytes()].concat();
         let mut m = Message::new(libc::RTM_DELADDR, 0, &fixed);
-        m.attribute(IFA_LOCAL, &address.octets());
+        m.attribute(IFA_LOCAL, &octets(address));
         self.socket
             .request(m)
             .context(|| format!("delete the address {address} of link {index}"))
@@ -121,6 +121,19 @@ impl Links {
         self.socket
             .request(m)
             .context(|| format!("add a route by link {index}"))
+    }
+
+    /// Deletes the main table's route to the subnet of a link's IPv6 address; a missing one is no error.
+    pub(crate) fn delete_prefix_route(&mut self, index: u32, address: Ipv6Addr, prefix: u8) -> Result<()> {
+        let mut fixed = [0; 12];
+        (fixed[0], fixed[1], fixed[4]) = (Family::V6.number(), prefix, libc::RT_TABLE_MAIN);
+        let mut m = Message::new(libc::RTM_DELROUTE, 0, &fixed);
+        m.attribute(RTA_DST, &Prefix::new(address, prefix).first)
+            .u32(RTA_OIF, index);
+        match self.socket.request(m) {
+            Err(e) if e.raw_os_error() == Some(libc::ESRCH) => Ok(()),
+            done => done.context(|| format!("delete a route of link {index}")),
+        }
     }
 
     /// Delivers packets from a link whose destination was translated back to `::1`, like `route_localnet` of IPv4. The kernel still
@@ -215,7 +228,18 @@ impl Links {
 
     /// The IPv4 addresses of the namespace: link index, address, prefix length.
     pub fn addresses(&mut self) -> Result<Vec<(u32, Ipv4Addr, u8)>> {
-        let m = Message::new(libc::RTM_GETADDR, 0, &[libc::AF_INET as u8, 0, 0, 0, 0, 0, 0, 0]);
+        let all = self.addresses_of(Family::V4)?.into_iter();
+        Ok(all
+            .filter_map(|(index, address, prefix)| match address {
+                IpAddr::V4(address) => Some((index, address, prefix)),
+                IpAddr::V6(_) => None,
+            })
+            .collect())
+    }
+
+    /// The same for either family.
+    pub(crate) fn addresses_of(&mut self, family: Family) -> Result<Vec<(u32, IpAddr, u8)>> {
+        let m = Message::new(libc::RTM_GETADDR, 0, &[family.number(), 0, 0, 0, 0, 0, 0, 0]);
         let found = self
             .socket
             .query(m, true)
@@ -224,8 +248,13 @@ impl Links {
             .iter()
             .filter_map(|(_, p)| {
                 let index = u32::from_ne_bytes(p.get(4..8)?.try_into().ok()?);
-                let bytes: [u8; 4] = Attributes::parse(p.get(8..)?).get(IFA_LOCAL)?.try_into().ok()?;
-                Some((index, Ipv4Addr::from(bytes), p[1]))
+                let attributes = Attributes::parse(p.get(8..)?);
+                let bytes = attributes.get(IFA_LOCAL).or(attributes.get(IFA_ADDRESS))?;
+                let address = match family {
+                    Family::V4 => <[u8; 4]>::try_from(bytes).ok()?.into(),
+                    Family::V6 => <[u8; 16]>::try_from(bytes).ok()?.into(),
+                };
+                Some((index, address, p[1]))
             })
             .collect())
     }

@@ -16,7 +16,7 @@ impl Controller {
         if update
             .set_peers
             .iter()
-            .any(|peer| self.node_addresses.contains(&peer.address))
+            .any(|peer| self.node_addresses.contains(&peer.address.into()))
         {
             self.route_ingress();
         }
