@@ -120,11 +120,13 @@ describe("nodes in two clouds, each behind one-to-one NAT", function () {
     );
     assert.ok(found.includes("ok 2 paths: pass connections and full packets"), found.join("\n"));
     onGateway("node2", "iptables -A FORWARD -p udp -m length --length 1360: -j DROP");
+    onGateway("node2", "iptables -A FORWARD -d 10.0.1.10 -p tcp --dport 2387 -j DROP");
     assert.deepEqual(await problems(), [
+      `poor node1 → node2: no connection to ${second}:2387/tcp`,
       "missing node1 → node2: packets of 1400 bytes are lost, those of 1300 pass",
       "missing node2 → node1: packets of 1400 bytes are lost, those of 1300 pass",
     ]);
-    onGateway("node2", "iptables -A FORWARD -p udp --dport 4789 -j DROP");
+    onGateway("node2", "iptables -F FORWARD; iptables -A FORWARD -p udp --dport 4789 -j DROP");
     onGateway("node2", `iptables -A FORWARD -d ${first} -p tcp --syn -j REJECT`);
     assert.deepEqual(await problems(), [
       `missing node1 → node2: no answer from ${second}:4789/udp`,

@@ -5,7 +5,8 @@ import {
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isReachable, type NodeServer } from "@creel/shared/tls";
+import { proxyAddress } from "@creel/shared/kinds/routes";
+import { isReachable, type NodeServer, tryPort } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
 import { isLocal } from "./addresses.ts";
 
@@ -20,13 +21,15 @@ export function serveNodePaths(
   clock: Clock,
 ): void {
   async function tryPaths(addrs: string[]): Promise<TryPathsReply> {
-    const [{ paths }, reached] = await Promise.all([
+    const [{ paths }, reached, proxies] = await Promise.all([
       engine.networks.tryPaths({}, { timeoutMs: ENGINE_TIMEOUT_MS }),
       Promise.all(addrs.map((addr) => isReachable(addr, CONNECT_TIMEOUT_MS))),
+      Promise.all(addrs.map((addr) => tryPort(proxyAddress(addr), CONNECT_TIMEOUT_MS))),
     ]);
     return {
       overlay: paths,
       unreachable: addrs.filter((_, i) => !reached[i]),
+      proxyBlocked: addrs.filter((_, i) => reached[i] && proxies[i] === "blocked"),
       behindNat: !isLocal(dataPath),
     };
   }

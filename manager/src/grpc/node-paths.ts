@@ -13,6 +13,7 @@ import {
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
@@ -76,11 +77,12 @@ export async function tryPaths(
   return await Promise.all(nodes.map(check));
 }
 
-function pathTo(node: Node, { overlay, unreachable }: TryPathsReply): PathCheck {
+function pathTo(node: Node, { overlay, unreachable, proxyBlocked }: TryPathsReply): PathCheck {
   const path = overlay.find(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr);
   return {
     To: node.id,
     Connects: !unreachable.includes(nodeAddress(node)),
+    ...(proxyBlocked.includes(nodeAddress(node)) && { BlockedProxy: proxyAddress(nodeAddress(node)) }),
     ...(path && { Overlay: { MTU: path.mtu, Passed: path.passed } }),
   };
 }

@@ -39,6 +39,8 @@ export interface PathCheck {
   To: string;
   /** Whether its port accepts TCP connections. */
   Connects: boolean;
+  /** The address of its proxy, if a firewall is in front of that. */
+  BlockedProxy?: string;
   /** The MTU of the ingress network, and the largest packet that came back (0: none). Undefined: the node does not know the other there. */
   Overlay?: { MTU: number; Passed: number };
 }

@@ -30,3 +30,8 @@ export function httpSettings(view: { of<T extends Stored>(kind: Kind<T>): Object
 export function proxyPort(clusterPort: number): number {
   return clusterPort > 65_525 ? clusterPort - 10 : clusterPort + 10;
 }
+
+/** The same for a node's `HOST:PORT`. */
+export function proxyAddress(addr: string): string {
+  return addr.replace(/\d+$/, (port) => String(proxyPort(Number(port))));
+}

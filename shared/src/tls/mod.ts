@@ -13,7 +13,7 @@ export {
 } from "./identity.ts";
 export { callLeader, isRetryable, type LeaderCallOptions } from "./leader.ts";
 export { type NodeConnection, type NodeConnector, tlsNodeConnector } from "./node-connector.ts";
-export { isReachable } from "./reachable.ts";
+export { isReachable, tryPort } from "./reachable.ts";
 export {
   type AuthenticatedCall,
   type Caller,

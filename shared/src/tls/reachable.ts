@@ -5,18 +5,25 @@ import { connect } from "node:net";
  * even if the process is busy. Check before a longer attempt: a connection started during a network failure waits for
  * the kernel's next retransmission, up to a minute after the network has recovered.
  */
-export function isReachable(addr: string, ms: number): Promise<boolean> {
+export async function isReachable(addr: string, ms: number): Promise<boolean> {
+  return (await tryPort(addr, ms)) === "open";
+}
+
+/** A port is `closed` if its machine answers that nothing listens there, and `blocked` without such an answer. */
+export function tryPort(addr: string, ms: number): Promise<"open" | "closed" | "blocked"> {
   const at = addr.lastIndexOf(":");
   const host = addr.slice(0, at).replace(/^\[(.*)\]$/, "$1");
   return new Promise((resolve) => {
     const socket = connect({ host, port: Number(addr.slice(at + 1)) });
-    const finish = (reachable: boolean) => {
+    const finish = (state: "open" | "closed" | "blocked") => {
       clearTimeout(timer);
       socket.destroy();
-      resolve(reachable);
+      resolve(state);
     };
-    const timer = setTimeout(finish, ms, false);
-    socket.once("connect", () => finish(true));
-    socket.once("error", () => finish(false));
+    const timer = setTimeout(finish, ms, "blocked");
+    socket.once("connect", () => finish("open"));
+    socket.once("error", ({ code }: NodeJS.ErrnoException) =>
+      finish(code === "ECONNREFUSED" ? "closed" : "blocked"),
+    );
   });
 }

@@ -55,11 +55,17 @@ function checkNode({
   return finding("nodes", name, error === undefined, found, "missing", means);
 }
 
-function checkPath(from: NodeCheck, to: NodeCheck, { Connects, Overlay }: PathCheck): Finding[] {
+function checkPath(
+  from: NodeCheck,
+  to: NodeCheck,
+  { Connects, BlockedProxy, Overlay }: PathCheck,
+): Finding[] {
   const problems: Finding[] = [];
   const add = (status: Finding["status"], found: string, means: string) =>
     problems.push({ area: "paths", name: `${from.Hostname} → ${to.Hostname}`, status, found, means });
   if (!Connects) add("missing", `no connection to ${to.Addr}/tcp`, "open this port to all nodes");
+  if (BlockedProxy)
+    add("poor", `no connection to ${BlockedProxy}/tcp`, "routes need it: open this port to all nodes");
   if (Overlay === undefined)
     add(
       "unknown",

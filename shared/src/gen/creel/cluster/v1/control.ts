@@ -207,6 +207,8 @@ export interface TryPathsReply {
   overlay: OverlayPath[];
   /** no interface of the node has its data-path address */
   behindNat: boolean;
+  /** of `addrs`: a firewall is in front of the port of their proxy */
+  proxyBlocked: string[];
 }
 
 export interface TaskLogsRequest {
@@ -2639,7 +2641,7 @@ export const TryPathsRequest: MessageFns<TryPathsRequest> = {
 };
 
 function createBaseTryPathsReply(): TryPathsReply {
-  return { unreachable: [], overlay: [], behindNat: false };
+  return { unreachable: [], overlay: [], behindNat: false, proxyBlocked: [] };
 }
 
 export const TryPathsReply: MessageFns<TryPathsReply> = {
@@ -2652,6 +2654,9 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     }
     if (message.behindNat !== false) {
       writer.uint32(24).bool(message.behindNat);
+    }
+    for (const v of message.proxyBlocked) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -2693,6 +2698,14 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
             message.behindNat = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.proxyBlocked.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2716,6 +2729,11 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
         : isSet(object.behind_nat)
         ? globalThis.Boolean(object.behind_nat)
         : false,
+      proxyBlocked: globalThis.Array.isArray(object?.proxyBlocked)
+        ? object.proxyBlocked.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.proxy_blocked)
+        ? object.proxy_blocked.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -2730,6 +2748,9 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     if (message.behindNat !== false) {
       obj.behindNat = message.behindNat;
     }
+    if (message.proxyBlocked?.length) {
+      obj.proxyBlocked = message.proxyBlocked;
+    }
     return obj;
   },
 
@@ -2741,6 +2762,7 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     message.unreachable = object.unreachable?.map((e) => e) || [];
     message.overlay = object.overlay?.map((e) => OverlayPath.fromPartial(e)) || [];
     message.behindNat = object.behindNat ?? false;
+    message.proxyBlocked = object.proxyBlocked?.map((e) => e) || [];
     return message;
   },
 };
