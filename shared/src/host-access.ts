@@ -28,14 +28,26 @@ const OF_RUN_OPTIONS = {
   Runtime: { flag: "runtime", composeKey: "runtime" },
 } satisfies { [Name in keyof RunOptions]?: Option };
 
+const OF_HOOK = { Privileged: { flag: "privileged hook", composeKey: "privileged of a hook" } };
+
 /** The options of a stored container that give root on its node, with their values: `pid=host`, `device /dev/sda`. */
 export function hostAccessOf(container: ContainerSpec | undefined): string[] {
-  return [...inStored(OF_CONTAINER, container), ...inStored(OF_RUN_OPTIONS, container?.runOptions)];
+  const { postStart = [], preStop = [] } = container?.runOptions ?? {};
+  return [
+    ...inStored(OF_CONTAINER, container),
+    ...inStored(OF_RUN_OPTIONS, container?.runOptions),
+    ...[...postStart, ...preStop].flatMap((hook) => inStored(OF_HOOK, hook)),
+  ];
 }
 
 /** Removes the options that give root from a container in the API's format. Returns their keys in compose files. */
-export function removeHostAccess(container: { RunOptions?: object }): string[] {
-  return [...removeFrom(OF_CONTAINER, container), ...removeFrom(OF_RUN_OPTIONS, container.RunOptions ?? {})];
+export function removeHostAccess(container: { RunOptions?: RunOptions }): string[] {
+  const { PostStart = [], PreStop = [] } = container.RunOptions ?? {};
+  return [
+    ...removeFrom(OF_CONTAINER, container),
+    ...removeFrom(OF_RUN_OPTIONS, container.RunOptions ?? {}),
+    ...[...PostStart, ...PreStop].flatMap((hook) => removeFrom(OF_HOOK, hook)),
+  ];
 }
 
 function givesRoot({ only }: Option, value: unknown): boolean {

@@ -1,7 +1,7 @@
 import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
-import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import type { Hook, SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
@@ -27,6 +27,8 @@ export interface Engine {
   waitContainer(id: string): Promise<{ exitCode: number; error: string }>;
   /** Whether the container listens on all of these TCP ports, or on any port if the list is empty. */
   isListening(id: string, ports: number[]): Promise<boolean>;
+  /** Runs a command in a running container, and returns the end of its output. It goes on if `signal` aborts. */
+  exec(id: string, hook: Hook, signal: AbortSignal): Promise<{ exitCode: number; output: string }>;
   /** When the volume was created, in seconds since the epoch; undefined if it does not exist. */
   volumeCreatedAt(name: string): Promise<number | undefined>;
   networks(): Promise<Network[]>;

@@ -85,6 +85,10 @@ export class SimulatedEngine implements Engine {
   async isListening(_: string, ports: number[]) {
     return ports.length === 0 ? this.listening.size > 0 : ports.every((port) => this.listening.has(port));
   }
+  exec: Engine["exec"] = async (_, { command }) => {
+    this.#call(`exec ${command.join(" ")}`);
+    return { exitCode: Number(command[0] === "false"), output: "first\nlast\n" };
+  };
   async volumeCreatedAt(name: string) {
     return this.volumes.get(name);
   }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { CreelError, createLogger, systemClock } from "@creel/shared";
 import {
   type DeepPartial,
@@ -63,6 +64,37 @@ describe("tasks", () => {
       reports.map((each) => each.state),
       [256, 320, 384, 448, 512, 704],
     );
+  });
+
+  const withHooks = (postStart: string, preStop: string) => {
+    const runOptions = { postStart: [{ command: [postStart] }], preStop: [{ command: [preStop] }] };
+    return { spec: { container: { image: "app:1", runOptions, stopGracePeriod: 1000 } } };
+  };
+
+  it("runs after its hook, and is stopped although the hook for that hangs", async () => {
+    const { engine, tasks, reached } = setUp();
+    tasks.set(task(withHooks("prepare", "hang")));
+    await reached(TaskState.TASK_STATE_RUNNING);
+    assert.deepEqual(
+      engine.calls.filter((call) => call.startsWith("exec")),
+      ["exec prepare"],
+    );
+    let hasWaited = false;
+    engine.exec = async (_id, _hook, signal) => {
+      await once(signal, "abort");
+      hasWaited = true;
+      throw signal.reason;
+    };
+    tasks.set(task({ ...withHooks("prepare", "hang"), desiredState: TaskState.TASK_STATE_SHUTDOWN }));
+    await reached(TaskState.TASK_STATE_SHUTDOWN);
+    assert.ok(hasWaited);
+  }).timeout(20_000);
+
+  it("fails with its hook, and has never run then", async () => {
+    const { tasks, reached, reports } = setUp();
+    tasks.set(task(withHooks("false", "true")));
+    assert.match((await reached(TaskState.TASK_STATE_FAILED)).err, /: post_start failed with exit 1: last$/);
+    assert.ok(!reports.some(({ state }) => state === TaskState.TASK_STATE_RUNNING));
   });
 
   it("is complete when its process ends with 0", async () => {

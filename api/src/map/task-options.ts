@@ -1,12 +1,18 @@
 import type { RunOptions as RunOptionsJson, SentFiles } from "@creel/shared/api/task-options";
 import { RunOptions, type SentFileList } from "@creel/shared/gen/cluster/v1/task_options.ts";
 
-/** The fields that have a value, with the first letter of each name changed. */
+/** The fields that have a value, with the first letter of each name changed, also in lists. */
 function renamed(fields: object, change: (letter: string) => string): Record<string, unknown> {
   const given = Object.entries(fields).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : value || value === 0,
   );
-  return Object.fromEntries(given.map(([name, value]) => [change(name[0]!) + name.slice(1), value]));
+  const inList = (item: unknown) => (typeof item === "object" ? renamed(item!, change) : item);
+  return Object.fromEntries(
+    given.map(([name, value]) => [
+      change(name[0]!) + name.slice(1),
+      Array.isArray(value) ? value.map(inList) : value,
+    ]),
+  );
 }
 
 /** Undefined if no option is set. */

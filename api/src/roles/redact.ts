@@ -7,6 +7,7 @@ import type {
   Task,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import {
   Container,
   ContainerSpec,
@@ -25,6 +26,8 @@ const hideEnv = (env: string[]) => env.map((entry) => `${entry.split("=", 1)[0]}
 /** Compose files put passwords into commands as often as into variables. */
 const hideWords = (words: string[]) => (words.length > 0 ? [HIDDEN] : []);
 const hideCheck = (check: Healthcheck | undefined) => check && { ...check, test: hideWords(check.test) };
+const hideHooks = (hooks: Hook[]) =>
+  hooks.map((hook) => ({ ...hook, command: hideWords(hook.command), env: hideEnv(hook.env) }));
 const hideMounts = (mounts: Mount[]) =>
   mounts.map((mount) => ({ ...mount, volumeOptions: hideValues(mount.volumeOptions) }));
 
@@ -121,6 +124,7 @@ function hideCluster(cluster: Cluster): Cluster {
 function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
   const container = { ...spec.container!, registryAuth: undefined };
   if (isOwn) return { ...spec, container };
+  const { runOptions } = container;
   return {
     ...spec,
     logDriver: spec.logDriver && { ...spec.logDriver, options: hideValues(spec.logDriver.options) },
@@ -132,6 +136,11 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
       args: hideWords(container.args),
       healthcheck: hideCheck(container.healthcheck),
       mounts: hideMounts(container.mounts),
+      runOptions: runOptions && {
+        ...runOptions,
+        postStart: hideHooks(runOptions.postStart),
+        preStop: hideHooks(runOptions.preStop),
+      },
     },
   };
 }

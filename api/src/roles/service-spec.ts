@@ -7,7 +7,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import type { Hook, RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
@@ -165,7 +165,12 @@ function inRunOptions(scope: Scope, options: RunOptions): string[] {
       ? []
       : [`the namespaces of ${name}`];
   };
+  const hooks = (all: Hook[]) =>
+    all.flatMap((hook) => unlisted(hook, { command: true, env: true, user: true, workingDir: true }));
   return unlisted(options, {
+    links: true,
+    postStart: hooks,
+    preStop: hooks,
     cpuShares: true,
     cpusetCpus: true,
     memoryReservation: true,

@@ -46,6 +46,7 @@ export function simulatedEngine(number: number): Engine {
     },
     waitContainer: (id) => new Promise((resolve) => ended.set(id, resolve)),
     isListening: async () => true,
+    exec: async () => ({ exitCode: 0, output: "" }),
     volumeCreatedAt: async () => undefined,
     networks: async () => [],
     createNetwork: async () => {},

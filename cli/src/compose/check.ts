@@ -1,4 +1,4 @@
-import { findCycle, referencedService, startedTogether, volumesSource } from "./dependencies.ts";
+import { JOINING_KEYS, joinedBy, startedTogether, volumesSource } from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
@@ -24,11 +24,18 @@ export function checkModel(
   for (const [name, service] of Object.entries(model.services)) {
     checkUses(`services.${name}`, service, model, fail);
     checkService(`services.${name}`, service, fail);
-    checkNeighbours(`services.${name}`, service, model, fail);
+    checkVolumesFrom(`services.${name}`, service, model, fail);
     const warn = (path: string, text: string) =>
       problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
       warn(`services.${name}.${key}`, "is ignored: a cluster has no means for it");
+    const joined = joinedBy(service, model.services).map(([key]) => key);
+    for (const key of JOINING_KEYS)
+      if (/^(service|container):/.test(service[key] ?? "") && !joined.includes(key))
+        warn(
+          `services.${name}.${key}`,
+          `is ignored, so the task has a namespace of its own: ${service[key]} has to be an active service of this stack that does not join ${name}`,
+        );
     for (const other of startedTogether(service, model.services))
       warn(`services.${name}.depends_on.${other}`, `is not waited for: ${other} in turn depends on ${name}`);
     for (const [other, { required }] of Object.entries(service.depends_on ?? {})) {
@@ -39,9 +46,6 @@ export function checkModel(
       warn(`services.${name}.depends_on.${other}`, `is not waited for: ${cause}`);
     }
   }
-  const cycle = findCycle(model.services);
-  if (cycle)
-    fail(`services.${cycle[0]}.depends_on.${cycle[1]}`, `services wait for each other: ${cycle.join(" → ")}`);
   for (const [name, { driver = "bridge", external }] of Object.entries(model.networks)) {
     const isUsed = Object.values(model.services).some(({ networks = { default: {} } }) => name in networks);
     if (isUsed && !external && ["macvlan", "ipvlan", "host", "none"].includes(driver))
@@ -53,32 +57,12 @@ export function checkModel(
   }
 }
 
-/** What a service shares with others has to be of a service of the stack. */
-function checkNeighbours(path: string, service: Service, { services }: Model, fail: Fail): void {
-  const check = (key: string, value: string, other: string | undefined) => {
-    if (other !== undefined && Object.hasOwn(services, other)) return;
-    fail(
-      `${path}.${key}`,
-      `"${value}" is no active service of this stack`,
-      didYouMean(other ?? "", Object.keys(services)) || "make it one",
-    );
-  };
-  for (const key of ["network_mode", "pid", "ipc"] as const)
-    if (/^(service|container):/.test(service[key] ?? ""))
-      check(key, service[key]!, referencedService(service[key], services));
-  for (const [i, entry] of (service.volumes_from ?? []).entries())
-    check(`volumes_from[${i}]`, entry, volumesSource(entry, services).service);
-  for (const [i, link] of (service.links ?? []).entries()) {
-    const [name, alias = name] = link.split(":");
-    const links = Object.values(services).flatMap((other) => other.links ?? []);
-    const isTaken =
-      Object.hasOwn(services, alias!) || links.some((other) => other.endsWith(`:${alias}`) && other !== link);
-    if (alias !== name && isTaken)
-      fail(
-        `${path}.links[${i}]`,
-        `${alias} is also a name of another service`,
-        "in a cluster a name is the same for all: use another alias",
-      );
+function checkVolumesFrom(path: string, service: Service, { services }: Model, fail: Fail): void {
+  for (const [i, entry] of (service.volumes_from ?? []).entries()) {
+    const { service: other = "" } = volumesSource(entry, services);
+    if (Object.hasOwn(services, other)) continue;
+    const hint = didYouMean(other, Object.keys(services)) || "make it one";
+    fail(`${path}.volumes_from[${i}]`, `"${entry}" is no active service of this stack`, hint);
   }
 }
 

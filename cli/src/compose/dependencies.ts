@@ -24,15 +24,30 @@ export function volumesSource(
   };
 }
 
-/** The services whose namespaces a service shares, by its key. */
-export function joinedBy(
+/** The keys by which a service can share a namespace of another one. */
+export const JOINING_KEYS = ["network_mode", "pid", "ipc"] as const;
+type Join = [key: (typeof JOINING_KEYS)[number], service: string];
+
+/** The services whose namespaces a service shares, by its key. It cannot be in those of a service that is in its own. */
+export function joinedBy(service: Service, services: Model["services"]): Join[] {
+  const named = (each: Service) =>
+    JOINING_KEYS.flatMap((key): Join[] => {
+      const other = referencedService(each[key], services);
+      return other !== undefined && Object.hasOwn(services, other) ? [[key, other]] : [];
+    });
+  const next = (each: Service) => named(each).map(([, name]) => name);
+  return named(service).filter(([, name]) => !leadsTo(service, name, services, next));
+}
+
+function leadsTo(
   service: Service,
+  from: string,
   services: Model["services"],
-): [key: "network_mode" | "pid" | "ipc", service: string][] {
-  return (["network_mode", "pid", "ipc"] as const).flatMap((key) => {
-    const other = referencedService(service[key], services);
-    return other === undefined ? [] : [[key, other] as [typeof key, string]];
-  });
+  next: (service: Service) => Iterable<string>,
+): boolean {
+  const reached = new Set([from]);
+  for (const each of reached) for (const other of next(services[each]!)) reached.add(other);
+  return [...reached].some((each) => services[each] === service);
 }
 
 /** What a service waits for. */
@@ -42,20 +57,13 @@ export function dependenciesOf(service: Service, services: Model["services"]): M
   return found;
 }
 
-/** Services that this one only wants to have started, and that in turn depend on it. Stack files for Swarm have such cycles. */
+/** Services that this one depends on, and that in turn depend on it. Stack files for Swarm have such cycles. */
 export function startedTogether(service: Service, services: Model["services"]): string[] {
-  const leadsBack = (name: string) => {
-    const reached = new Set([name]);
-    for (const each of reached)
-      for (const other of declaredDependencies(services[each]!, services).keys()) reached.add(other);
-    return [...reached].some((each) => services[each] === service);
-  };
-  return [...declaredDependencies(service, services)]
-    .filter(
-      ([name, { condition = "service_started", restart }]) =>
-        condition === "service_started" && !restart && leadsBack(name),
-    )
-    .map(([name]) => name);
+  const next = (each: Service) => declaredDependencies(each, services).keys();
+  const joined = joinedBy(service, services).map(([, name]) => name);
+  return [...next(service)].filter(
+    (name) => !joined.includes(name) && leadsTo(service, name, services, next),
+  );
 }
 
 /** A service's `depends_on`, and the services that it links to, or whose volumes or namespaces it uses. */
@@ -74,23 +82,4 @@ export function withDependencies(names: string[], services: Model["services"]): 
   for (const name of found)
     for (const other of declaredDependencies(services[name]!, services).keys()) found.add(other);
   return found;
-}
-
-/** Services that wait for each other, with the first one again at the end; undefined if there are none. */
-export function findCycle(services: Model["services"]): string[] | undefined {
-  const free = new Set<string>();
-  const visit = (name: string, chain: string[]): string[] | undefined => {
-    if (chain.includes(name)) return [...chain.slice(chain.indexOf(name)), name];
-    if (free.has(name)) return undefined;
-    for (const other of dependenciesOf(services[name]!, services).keys()) {
-      const cycle = visit(other, [...chain, name]);
-      if (cycle) return cycle;
-    }
-    free.add(name);
-    return undefined;
-  };
-  return Object.keys(services).reduce<string[] | undefined>(
-    (cycle, name) => cycle ?? visit(name, []),
-    undefined,
-  );
 }

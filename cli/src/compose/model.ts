@@ -68,6 +68,9 @@ export interface Service {
   pull_policy?: string;
   container_name?: string;
   links?: string[];
+  external_links?: string[];
+  post_start?: Hook[];
+  pre_stop?: Hook[];
   expose?: string[];
   network_mode?: string;
   volumes_from?: string[];
@@ -91,6 +94,14 @@ export interface Service {
   userns_mode?: string;
   runtime?: string;
   [ignored: string]: unknown;
+}
+
+export interface Hook {
+  command: string[];
+  user?: string;
+  privileged?: boolean;
+  working_dir?: string;
+  environment?: Record<string, string | null>;
 }
 
 export interface Include {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { dependenciesOf } from "../../src/compose/dependencies.ts";
 import { projectName } from "../../src/compose/load.ts";
 import { load, one, wrong } from "./support.ts";
 
@@ -153,6 +154,27 @@ services:
     ]);
   });
 
+  it("takes cycles and modes that name other containers, as earlier releases did, and warns by line", () => {
+    const { warnings, model } = one(`services:
+  a: {image: a, depends_on: {b: {condition: service_healthy}}}
+  b: {image: a, network_mode: "service:a"}
+  c: {image: a, network_mode: "container:vpn", pid: "service:d"}
+  d: {image: a, pid: "service:c"}`);
+    assert.deepEqual(
+      warnings.map((text) => text.replace(/(ignored|waited for)[,:].*/, "$1")),
+      [
+        "a.yaml:2: services.a.depends_on.b is not waited for",
+        "a.yaml:4: services.c.network_mode is ignored",
+        "a.yaml:4: services.c.pid is ignored",
+        "a.yaml:5: services.d.pid is ignored",
+      ],
+    );
+    const waits = Object.values(model.services).map((each) => [
+      ...dependenciesOf(each, model.services).keys(),
+    ]);
+    assert.deepEqual(waits, [[], ["a"], [], []]);
+  });
+
   it("determines the stack's name", () => {
     assert.equal(projectName(one("name: shop\nservices: {a: {image: a}}")), "shop");
     assert.equal(projectName(one("services: {a: {image: a}}")), "stack");
@@ -241,16 +263,8 @@ describe("a compose file with mistakes", () => {
       service("provider: {type: x}"),
       /provider: is not supported; a service of a stack needs an image/,
     ],
-    [
-      "a cycle",
-      "services:\n  a: {image: a, depends_on: {b: {condition: service_healthy}}}\n  b: {image: a, network_mode: 'service:a'}",
-      /^a\.yaml:2:\d+: services\.a\.depends_on\.b: services wait for each other: a → b → a$/,
-    ],
-    [
-      "another container's network",
-      service("network_mode: container:vpn"),
-      /network_mode: "container:vpn" is no active service/,
-    ],
+    ["a link", service("links: ['a:b:c']"), /links\[0\]: "a:b:c" is not NAME or NAME:ALIAS/],
+    ["a hook", service("post_start: [{user: root}]"), /post_start\[0\]: command is missing/],
     [
       "a network of one machine",
       `${service("networks: [n]")}\nnetworks: {n: {driver: macvlan}}`,

@@ -132,9 +132,12 @@ describe("creel up", function () {
 include: [parts/api.yaml]
 services:
   client:
-    {${idle}, profiles: [more], mem_limit: 64m, pids_limit: 50, cpu_shares: 512, links: ["api:backend"], platform: "",
+    {${idle}, profiles: [more], mem_limit: 64m, pids_limit: 50, cpu_shares: 512, links: ["api:backend"], external_links: ["other_api:foreign"], platform: "",
      environment: {FORMAT: "{{ name }}", SLOT: "{{.Task.Slot}}", VERSION: 1.10}, networks: {common: , lan: {ipv4_address: 10.77.0.9}}}
   side: {${idle}, network_mode: "service:api", pid: "service:api", volumes_from: [api]}
+  hooked:
+    {${idle}, user: "1000", volumes_from: [api], pre_stop: [{command: touch /state/stopped, user: root}],
+     post_start: [{command: [sh, -c, "sleep 1; echo $$WHO > started"], user: root, working_dir: /state, environment: [WHO=hook]}]}
   alone: {${idle}, network_mode: none}
   peers:
     image: busybox
@@ -150,10 +153,10 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     });
     await Promise.all([other.ok("up", "-q"), keys.ok("up", "-q")]);
     const names =
-      "for name in api api api api api api the-api backend tasks.api other_api; do wget -qO- $name; done | tr '\\n' ' '";
+      "for name in api api api api api api the-api backend tasks.api other_api foreign; do wget -qO- $name; done | tr '\\n' ' '";
     await until(
       "the names are known",
-      async () => (await keys.sh("client", names)) === `${"own ".repeat(9)}other`,
+      async () => (await keys.sh("client", names)) === `${"own ".repeat(9)}other other`,
     );
     assert.equal(await keys.sh("client", "echo $FORMAT $SLOT $VERSION"), "{{ name }} 1 1.10");
     const limits =
@@ -161,6 +164,9 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     assert.equal(await keys.sh("client", limits), `${64 << 20}\n50`);
     assert.match(await keys.sh("peers", "nslookup client."), /10\.77\.0\.9\b/);
     assert.equal(await keys.sh("alone", "ls /sys/class/net"), "lo");
+    assert.equal(await keys.sh("api", "cat /state/*"), "hook");
+    await keys.ok("service", "scale", "-d", "keys_hooked=0");
+    await until("the hook before the stop", () => keys.sh("api", "ls /state/stopped"));
     await keys.sh("api", "echo shared > /state/file");
     assert.equal(
       await keys.sh("side", "wget -qO- 127.0.0.1; cat /state/file; ps | grep -c '[h]ttpd -f'"),
@@ -229,6 +235,11 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
       /compose\.yaml:3: service bad_db did not become healthy: .*no disk\nLeft as they were: bad_web/,
     );
     assert.equal(await task(), before);
+    bad.write(file("", `, post_start: [{command: "sh -c 'echo no key; exit 4'"}]`));
+    assert.match(
+      await bad.fails("up", "-q"),
+      /compose\.yaml:2: service bad_web .*post_start failed with exit 4: no key/,
+    );
     await bad.ok("down");
   });
 

@@ -35,6 +35,7 @@ export const refusedInTasks = ({ secret, config }: Foreign): [string, Json][] =>
       Devices: [{ PathOnHost: "/dev/null", PathInContainer: "/dev/x", CgroupPermissions: "rwm" }],
     }),
   ],
+  ["privileged", container({ RunOptions: { PreStop: [{ Command: ["true"], Privileged: true }] } })],
   ["pid=host", container({ PidMode: "host" })],
   ["ipc host", container({ IpcMode: "host" })],
   ["systempaths=unconfined", container({ UnmaskPaths: true })],

@@ -58,6 +58,7 @@ describe("users and roles", function () {
     command: [sh, -c, "echo written by blog; sleep 1000", ${CANARY}]
     environment: {PASSWORD: ${CANARY}}
     healthcheck: {test: [CMD, "true", ${CANARY}], interval: 1s}
+    post_start: [{command: ["true", ${CANARY}], environment: [KEY=${CANARY}]}]
     labels: {creel.backup.dump: echo ${CANARY}, creel.backup.restore: echo ${CANARY}}
     secrets: [password]
     configs: [settings]

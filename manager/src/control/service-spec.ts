@@ -118,6 +118,11 @@ function checkContainer(container: ContainerSpec | undefined): void {
       `ContainerSpec: isolation ${container.isolation} is of Windows: on Linux only default is known`,
     );
   }
+  const { links = [], postStart = [], preStop = [] } = container.runOptions ?? {};
+  if ([...postStart, ...preStop].some(({ command }) => command.length === 0))
+    throw invalid("ContainerSpec: a hook needs a command");
+  const badLink = links.find((link) => !/^[\w.-]+:[\w.-]+$/.test(link));
+  if (badLink !== undefined) throw invalid(`ContainerSpec: the link "${badLink}" is not NAME:ALIAS`);
   if (!["", "host"].includes(container.pidMode))
     throw invalid(`ContainerSpec: unknown PID mode ${container.pidMode}: use host`);
   if (!["", "private", "shareable", "none", "host"].includes(container.ipcMode))

@@ -4,6 +4,17 @@ const Text = Type.Optional(Type.String());
 const Flag = Type.Optional(Type.Boolean());
 const integer = (minimum: number, maximum?: number) => Type.Optional(Type.Integer({ minimum, maximum }));
 
+/** A command that the node runs in a task's container. */
+const HookSchema = Type.Object({
+  Command: Type.Array(Type.String()),
+  Env: Type.Optional(Type.Array(Type.String())),
+  User: Text,
+  WorkingDir: Text,
+  Privileged: Flag,
+});
+/** An item of `PostStart` or `PreStop`. */
+export type Hook = Static<typeof HookSchema>;
+
 /** Options of `docker run` that Docker's services lack. They have the names and meanings of Docker's HostConfig. */
 export const RunOptionsSchema = Type.Object({
   CpuShares: integer(0),
@@ -29,6 +40,12 @@ export const RunOptionsSchema = Type.Object({
   IpcOf: Text,
   /** The node creates the container; a client attaches to it and starts it. */
   StartedByClient: Flag,
+  /** `NAME:ALIAS`: further names, for this task alone, of what it finds on its networks. */
+  Links: Type.Optional(Type.Array(Type.String())),
+  /** The task runs once these have succeeded. */
+  PostStart: Type.Optional(Type.Array(HookSchema)),
+  /** These run before the stop signal. */
+  PreStop: Type.Optional(Type.Array(HookSchema)),
 });
 /** The field `RunOptions` of a service's container. */
 export type RunOptions = Static<typeof RunOptionsSchema>;

@@ -14,6 +14,7 @@ import { nodeTlsInfo } from "@creel/shared/tls";
 import { MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
+import { exec } from "./exec.ts";
 import { DiskWatch } from "./full-disk.ts";
 
 /** The part of a node's description that does not come from the engine. */
@@ -121,6 +122,7 @@ export function workerEngine(
       const open = (await containers.listening({ id })).ports;
       return ports.length === 0 ? open.length > 0 : ports.every((port) => open.includes(port));
     },
+    exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) =>
       client.volumes.inspect({ name }).then(createdAt, (error: unknown) => {
         if (!isCreelError(error, "no_such_volume")) throw error;

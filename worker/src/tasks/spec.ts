@@ -162,16 +162,17 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
     (a, b) => Number(ingress.has(b.networkId)) - Number(ingress.has(a.networkId)),
   );
   const stack = task.serviceLabels[STACK_LABEL];
+  const links = [
+    // the engine looks for each name in this domain first
+    ...(stack !== undefined && STACK_NAME.test(stack) ? [`${stackDomain(stack)}:*`] : []),
+    ...(task.spec?.container?.runOptions?.links ?? []),
+  ];
   // Without their aliases: those are names of the service, and resolve to its virtual address alone.
   const list = sorted.map(({ networkId, address }) =>
     NetworkAttachment.fromPartial({
       network: networkId,
       address,
-      // the engine looks for each name in this domain first
-      links:
-        stack === undefined || ingress.has(networkId) || !STACK_NAME.test(stack)
-          ? []
-          : [`${stackDomain(stack)}:*`],
+      links: ingress.has(networkId) ? [] : links,
       driverOptions: task.spec?.networks.find(({ target }) => target === networkId)?.driverOptions,
     }),
   );

@@ -1,30 +1,17 @@
-import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
-import {
-  type ContainerSpec,
-  type Task,
-  TaskState,
-  type TaskStatus,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
+import { isCreelError, messageOf, sleep } from "@creel/shared";
+import { type Task, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
-import { TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
+import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
-import type { Engine, FileWriter, HttpProxy } from "../dependencies.ts";
-import type { EngineCalls } from "./engine-calls.ts";
-import { joinedContainers, neighboursOf, withNeighbours } from "./neighbours.ts";
-import type { NetworkKinds } from "./networks.ts";
+import type { RunnerEnvironment } from "./environment.ts";
+import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
+import { joinedContainers } from "./neighbours.ts";
+import { Preparation } from "./preparation.ts";
 import { readinessCheck } from "./readiness.ts";
-import {
-  secretAndConfigFiles,
-  secretAndConfigKeys,
-  valueKeys,
-  withDriverSecrets,
-  withSentFiles,
-} from "./secret-files.ts";
-import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
-import { containerSpec, graceSeconds, isLoadBalanced } from "./spec.ts";
-import { checkVolumes, hasEnded, type Intent, previousUserText } from "./volumes.ts";
+import { secretAndConfigKeys } from "./secret-files.ts";
+import { graceSeconds, isLoadBalanced } from "./spec.ts";
+import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
 /** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
@@ -34,37 +21,6 @@ const SIGKILLED = 137;
 const MAX_HEALTH_OUTPUT = 200;
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
-/** For the values of secrets and configs to arrive on this node. */
-const SECRETS_TIMEOUT_MS = 60_000;
-/** For a task whose namespaces this one shares to run, and for a client to start its container. */
-const OTHERS_TIMEOUT_MS = 60_000;
-
-/** What {@link TaskRunner} works with. */
-export interface TaskEnvironment {
-  engine: Engine;
-  files?: FileWriter | undefined;
-  proxy?: HttpProxy | undefined;
-  clock: Clock;
-  logger: Logger;
-  context(task: Task): TemplateContext;
-  networks: NetworkKinds;
-  /** Rejects with the cause if one of these networks does not work on this node. */
-  networksReady?(ids: string[]): Promise<void>;
-  secretsAndConfigs: SecretsAndConfigs;
-  /** Has a manager ask a secret's plugin for the value of one task. */
-  driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
-  report(taskId: string, status: TaskStatus): void;
-  /** Sends the node's description to the managers if it has changed. */
-  describeNode(): Promise<void>;
-  /** Aborts when the worker stops. */
-  signal: AbortSignal;
-}
-
-/** What the runners of a node share. */
-export interface RunnerEnvironment extends TaskEnvironment {
-  calls: EngineCalls;
-  intentOf(container: Container): Intent;
-}
 
 /** How a container's process has ended. */
 interface Exit {
@@ -95,6 +51,7 @@ const failed = (message: string, err: string): End => ({ state: TaskState.TASK_S
  */
 export class TaskRunner {
   readonly #env: RunnerEnvironment;
+  readonly #preparation: Preparation;
   #task: Task;
   #state: TaskState;
   #status: TaskStatus | undefined;
@@ -113,6 +70,11 @@ export class TaskRunner {
   /** `container`: the task's container, if it exists from before the worker's start. */
   constructor(env: RunnerEnvironment, task: Task, container: Container | undefined) {
     this.#env = env;
+    this.#preparation = new Preparation(env, {
+      task: () => this.#task,
+      isUnwanted: () => this.#isUnwanted,
+      nextChange: () => this.#nextChange(),
+    });
     this.#task = task;
     this.#state = task.status?.state ?? TaskState.TASK_STATE_ASSIGNED;
     this.#status = task.status;
@@ -186,22 +148,16 @@ export class TaskRunner {
 
   /** Brings the task to READY, unless it ends. */
   async #prepare(): Promise<End | undefined> {
-    const { engine, calls } = this.#env;
+    const { calls } = this.#env;
     if (this.#isUnwanted) return shutdownBefore("prepared");
     this.#report(TaskState.TASK_STATE_ACCEPTED, "accepted");
     this.#report(TaskState.TASK_STATE_PREPARING, "preparing");
     try {
-      const container = this.#task.spec?.container;
-      if (container === undefined)
-        throw new CreelError("invalid_parameter", { message: "the task has no container" });
-      if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container)))
-        return shutdownBefore("prepared");
-      await calls.retry(() => checkVolumes(engine, this.#task));
-      const neighbours = await this.#waitForNeighbours(container);
-      if (!neighbours) return shutdownBefore("prepared");
-      this.#containerId = await this.#createContainer(neighbours);
+      this.#containerId = (await this.#preparation.container()) ?? "";
+      if (this.#containerId === "") return shutdownBefore("prepared");
       // so that a conflict shows while the previous task still runs
-      if (container.sent) await this.#fillVolumes({ dryRun: true });
+      if (this.#task.spec!.container!.sent)
+        await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
     } catch (error) {
       return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", err: messageOf(error) };
     } finally {
@@ -210,65 +166,6 @@ export class TaskRunner {
         await calls.retry(() => this.#env.describeNode()).catch(() => {});
     }
     this.#report(TaskState.TASK_STATE_READY, "prepared");
-    return undefined;
-  }
-
-  async #createContainer(neighbours: Map<string, string>): Promise<string> {
-    const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
-    const context = this.#env.context(this.#task);
-    const values = await withDriverSecrets(this.#task, secretsAndConfigs, this.#env.driverSecret);
-    const own = containerSpec(context, networks, secretAndConfigFiles(context, values));
-    const spec = withNeighbours(own, this.#task.spec!.container!, neighbours);
-    const sent = withSentFiles(this.#task, spec, secretsAndConfigs);
-    if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
-    if (sent) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files!.copy(sent)))];
-    await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
-    return await calls.retry(async () => {
-      try {
-        return await engine.createContainer(taskName(this.#task), spec);
-      } catch (error) {
-        if (!isCreelError(error, "name_in_use")) throw error;
-        // by an attempt whose answer was lost
-        const all = await engine.containersWithLabel(TASK_LABEL);
-        const created = all.find((container) => container.spec?.labels[TASK_LABEL] === this.#task.id);
-        if (!created) throw error;
-        return created.id;
-      }
-    });
-  }
-
-  /** Updates the sent files in the task's volumes. */
-  async #fillVolumes(options: { dryRun: boolean }): Promise<void> {
-    const { engine, calls, secretsAndConfigs, files } = this.#env;
-    if (!(await this.#waitForSecrets(this.#task.spec!.container!))) return;
-    const { spec } = await calls.retry(() => engine.inspectContainer(this.#containerId));
-    const sent = withSentFiles(this.#task, spec!, secretsAndConfigs);
-    if (sent) await calls.retry(() => files!.fillVolumes(sent, options));
-  }
-
-  /** The running containers whose namespaces the task shares, by service; undefined if the task was stopped in the meantime. */
-  async #waitForNeighbours(container: ContainerSpec): Promise<Map<string, string> | undefined> {
-    const { engine, calls, intentOf } = this.#env;
-    const services = joinedServices(container);
-    if (services.length === 0) return new Map();
-    return await this.#poll(`a task of ${services.join(" and ")} on this node`, async () => {
-      const found = neighboursOf(
-        container,
-        await calls.retry(() => engine.containersWithLabel(TASK_LABEL)),
-        intentOf,
-      );
-      return found.size === services.length ? found : undefined;
-    });
-  }
-
-  /** Repeats `find` until it has a result; undefined if the task was stopped in the meantime. */
-  async #poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
-    const { clock } = this.#env;
-    for (const end = clock.now() + OTHERS_TIMEOUT_MS; !this.#isUnwanted; await sleep(clock, VOLUME_POLL_MS)) {
-      const found = await find();
-      if (found !== undefined) return found;
-      if (clock.now() >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
-    }
     return undefined;
   }
 
@@ -285,44 +182,6 @@ export class TaskRunner {
     if (!this.#ending) this.#stopping ??= this.#stop("the task whose namespaces it shares has ended");
   }
 
-  /** Pulls the image; false if the task was stopped in the meantime, which cancels the pull. */
-  async #fetchImage({ image, registryAuth }: ContainerSpec): Promise<boolean> {
-    const abort = new AbortController();
-    let fetching = true;
-    const fetched = this.#env.calls
-      .retry(() => this.#env.engine.ensureImage(image, registryAuth, abort.signal))
-      .finally(() => {
-        fetching = false;
-      });
-    fetched.catch(() => {});
-    while (fetching && !this.#isUnwanted) await Promise.race([fetched, this.#nextChange()]);
-    if (!fetching) {
-      await fetched;
-      return true;
-    }
-    abort.abort();
-    return false;
-  }
-
-  /** Waits for the task's secrets and configs, which may arrive after it; false if the task was stopped in the meantime. */
-  async #waitForSecrets(container: ContainerSpec): Promise<boolean> {
-    const { clock, secretsAndConfigs: values } = this.#env;
-    const end = clock.now() + SECRETS_TIMEOUT_MS;
-    while (valueKeys(container).some((key) => !values.get(key))) {
-      if (this.#isUnwanted) return false;
-      const remaining = end - clock.now();
-      if (remaining <= 0)
-        throw new CreelError("timeout", {
-          what: "the leader (secrets and configs of the task)",
-          ms: SECRETS_TIMEOUT_MS,
-        });
-      const timer = new AbortController();
-      await Promise.race([this.#nextChange(), values.nextUpdate, sleep(clock, remaining, timer.signal)]);
-      timer.abort();
-    }
-    return true;
-  }
-
   /** Starts the container once the managers allow it and its volumes are free, unless the task ends. */
   async #start(): Promise<End | undefined> {
     const { engine, calls } = this.#env;
@@ -332,12 +191,12 @@ export class TaskRunner {
     const { sent, runOptions } = this.#task.spec?.container ?? {};
     let attempts = 0;
     try {
-      if (sent) await this.#fillVolumes({ dryRun: false });
+      if (sent) await this.#preparation.fillVolumes(this.#containerId, { dryRun: false });
       if (this.#isUnwanted) return shutdownBefore("started");
       this.#report(TaskState.TASK_STATE_STARTING, "starting");
       if (runOptions?.startedByClient) {
         const inspect = () => calls.retry(() => engine.inspectContainer(this.#containerId));
-        const isStarted = await this.#poll(
+        const isStarted = await this.#preparation.poll(
           "the client that starts the task",
           async () => !neverStarted(await inspect()) || undefined,
         );
@@ -404,10 +263,36 @@ export class TaskRunner {
     this.#pid = state.pid;
     if (state.health === "unhealthy") {
       this.#stopping ??= this.#stopUnhealthy(state);
-    } else if (state.health !== "starting" && this.#state < TaskState.TASK_STATE_RUNNING) {
+    } else if (
+      this.#state < TaskState.TASK_STATE_RUNNING &&
+      this.#hooksHaveRun() &&
+      state.health !== "starting"
+    ) {
       if (state.health === "healthy" || (await this.#isListening()))
         this.#report(TaskState.TASK_STATE_RUNNING, "started");
     }
+  }
+
+  #postStart: "running" | "done" | undefined;
+
+  /** Whether the hooks after the start have succeeded. The first call starts them. */
+  #hooksHaveRun(): boolean {
+    const hooks = this.#task.spec?.container?.runOptions?.postStart ?? [];
+    if (hooks.length === 0 || this.#postStart === "done") return true;
+    if (this.#postStart === "running") return false;
+    this.#postStart = "running";
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    void runHooks(this.#env, id, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
+      if (failure === "") this.#postStart = "done";
+      // one that has ended with its container has not failed
+      else if (
+        (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
+      )
+        this.#stopping ??= this.#stop(`post_start ${failure}`);
+      this.#changed();
+    });
+    return false;
   }
 
   #startedAt = 0;
@@ -446,6 +331,11 @@ export class TaskRunner {
       await sleep(this.#env.clock, DRAIN_MS);
     }
     if (drained) await drained;
+    const hooks = this.#task.spec?.container?.runOptions?.preStop ?? [];
+    const failure =
+      hooks.length > 0 &&
+      (await runHooks(this.#env, this.#containerId, hooks, graceSeconds(this.#task) * 1000));
+    if (failure) this.#log("warn", {}, `pre_stop ${failure}`);
     await this.#stopContainer(graceSeconds(this.#task));
   }
 

@@ -4,8 +4,9 @@ import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { Engine } from "../dependencies.ts";
 import { EngineCalls } from "./engine-calls.ts";
+import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
 import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
-import { type RunnerEnvironment, type TaskEnvironment, TaskRunner } from "./task.ts";
+import { TaskRunner } from "./task.ts";
 
 /** For the final statuses of containers that ended before the worker's start. */
 const ENDED_TIMEOUT_MS = 2_000;

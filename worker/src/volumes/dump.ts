@@ -1,13 +1,12 @@
 // A service's own commands that write its data as one file, and read that file.
 import { chmodSync, mkdirSync } from "node:fs";
 import { open } from "node:fs/promises";
-import { connect } from "node:net";
 import { join } from "node:path";
-import { addAbortSignal } from "node:stream";
 import { isCreelError } from "@creel/shared";
 import type { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { framesOf } from "../engine/frames.ts";
 import { failure, type StepContext, watched } from "./environment.ts";
 import { lastLines } from "./programs.ts";
 
@@ -124,22 +123,4 @@ export async function removeRestoreContainer(context: StepContext): Promise<void
 
 function restoreContainerName({ operationId }: StepContext): string {
   return `creel-restore-${operationId}`;
-}
-
-/** The pieces of Docker's frames on a socket of the engine, each with the number of its stream. */
-async function* framesOf(path: string, signal: AbortSignal): AsyncGenerator<[number, Buffer]> {
-  let [pending, stream, left]: [Buffer, number, number] = [Buffer.alloc(0), 0, 0];
-  try {
-    for await (const chunk of addAbortSignal(signal, connect(path))) {
-      pending = pending.length > 0 ? Buffer.concat([pending, chunk]) : chunk;
-      while (pending.length >= (left > 0 ? 1 : 8)) {
-        if (left === 0) [stream, left, pending] = [pending[0]!, pending.readUInt32BE(4), pending.subarray(8)];
-        const data = pending.subarray(0, left);
-        [left, pending] = [left - data.length, pending.subarray(data.length)];
-        if (data.length > 0) yield [stream, data];
-      }
-    }
-  } finally {
-    signal.throwIfAborted();
-  }
 }

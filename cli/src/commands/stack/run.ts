@@ -132,6 +132,8 @@ function oneOff(
         RunOptions: {
           ...container.RunOptions,
           StartedByClient: true,
+          PostStart: [],
+          PreStop: [],
           ...(o.entrypoint === "" && { ClearEntrypoint: true }),
         },
       },

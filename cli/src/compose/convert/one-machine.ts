@@ -1,7 +1,7 @@
 // The keys of compose files that are meant for one machine, and that `docker stack` ignores.
-import type { RunOptions } from "@creel/shared/api/task-options";
+import type { RunOptions, Hook as TaskHook } from "@creel/shared/api/task-options";
 import { joinedBy } from "../dependencies.ts";
-import type { Model, Service } from "../model.ts";
+import type { Hook, Model, Service } from "../model.ts";
 import { bytes } from "../read/values.ts";
 import { clusterName } from "./names.ts";
 import type { StackServiceSpec } from "./specs.ts";
@@ -17,12 +17,15 @@ export const NEWER_KEYS = [
   "depends_on",
   "device_cgroup_rules",
   "domainname",
+  "external_links",
   "links",
   "mem_reservation",
   "mem_swappiness",
   "memswap_limit",
   "network_mode",
   "oom_kill_disable",
+  "post_start",
+  "pre_stop",
   "runtime",
   "userns_mode",
   "uts",
@@ -41,22 +44,15 @@ export function useKeysOfOneMachine(
   const joined = new Map(
     joinedBy(service, services).map(([kind, other]) => [kind, clusterName(stack, other)]),
   );
-  const options = runOptionsOf(service, joined);
+  const options = runOptionsOf(service, joined, stack);
   if (Object.keys(options).length > 0) task.ContainerSpec.RunOptions = options;
   const isJoined = Object.values(services).some((other) =>
     joinedBy(other, services).some(([kind, name]) => kind === "ipc" && name === key),
   );
   if (isJoined && task.ContainerSpec.IpcMode !== "host") task.ContainerSpec.IpcMode = "shareable";
 
-  const linkNames = Object.values(services)
-    .flatMap(({ links = [] }) => links.map((link) => link.split(":")))
-    .flatMap(([name, alias]) => (name === key && alias ? alias : []));
-  const names = [...(service.container_name ? [service.container_name] : []), ...linkNames];
-  for (const network of task.Networks)
-    network.Aliases = [
-      ...network.Aliases!,
-      ...new Set(names.filter((name) => !network.Aliases!.includes(name))),
-    ];
+  const { container_name: name } = service;
+  for (const { Aliases } of task.Networks) if (name && !Aliases!.includes(name)) Aliases!.push(name);
   if (service.network_mode === "host" || options.NoNetwork || options.NetworkOf) {
     // as with docker compose, ports are not published
     task.Networks = service.network_mode === "host" ? [{ Target: "host" }] : [];
@@ -64,7 +60,7 @@ export function useKeysOfOneMachine(
   }
 }
 
-function runOptionsOf(service: Service, joined: Map<string, string>): RunOptions {
+function runOptionsOf(service: Service, joined: Map<string, string>, stack: string): RunOptions {
   const size = (text: string | undefined) =>
     text === undefined ? undefined : text === "-1" ? -1 : bytes(text) || undefined;
   const { entrypoint } = service;
@@ -88,6 +84,25 @@ function runOptionsOf(service: Service, joined: Map<string, string>): RunOptions
     NetworkOf: joined.get("network_mode"),
     PidOf: joined.get("pid"),
     IpcOf: joined.get("ipc"),
+    Links: [
+      ...aliases(service.links).map(([name, alias]) => `${clusterName(stack, name!)}:${alias}`),
+      ...aliases(service.external_links).map((link) => link.join(":")),
+    ],
+    PostStart: service.post_start?.map(hookOf),
+    PreStop: service.pre_stop?.map(hookOf),
   };
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value || value === 0));
+  const isSet = (value: unknown) => (Array.isArray(value) ? value.length > 0 : value || value === 0);
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => isSet(value)));
+}
+
+/** The links that give another name. */
+function aliases(links: string[] = []): string[][] {
+  return links.map((link) => link.split(":")).filter(([name, alias = name]) => alias !== name);
+}
+
+function hookOf({ command, user, privileged, working_dir, environment = {} }: Hook): TaskHook {
+  const Env = Object.entries(environment).flatMap(([name, value]) =>
+    value === null ? [] : `${name}=${value}`,
+  );
+  return { Command: command, Env, User: user, WorkingDir: working_dir, Privileged: privileged };
 }

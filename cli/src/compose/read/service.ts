@@ -1,5 +1,14 @@
 import type { Extends } from "../extends.ts";
-import type { Dependency, EnvFile, FileUse, Healthcheck, NetworkUse, Service, Ulimit } from "../model.ts";
+import type {
+  Dependency,
+  EnvFile,
+  FileUse,
+  Healthcheck,
+  Hook,
+  NetworkUse,
+  Service,
+  Ulimit,
+} from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { build } from "./build.ts";
 import { deploy } from "./deploy.ts";
@@ -9,6 +18,7 @@ import { ports } from "./ports.ts";
 import {
   anyValue,
   bool,
+  checked,
   dictOf,
   integer,
   isText,
@@ -30,11 +40,8 @@ export const IGNORED = [
   "cgroupns_mode",
   "cpu_rt_period",
   "cpu_rt_runtime",
-  "external_links",
   "mac_address",
-  "post_start",
   "pre_start",
-  "pre_stop",
   "storage_opt",
   "use_api_socket",
 ];
@@ -160,6 +167,21 @@ const dependency = object<Dependency>({
 const dependsOn: Reader<Record<string, Dependency>> = (node, scope) =>
   node.kind === "dict" ? dictOf(dependency, () => ({}))(node, scope) : namesIn(node, scope);
 
+const hook = object<Hook>(
+  {
+    command,
+    user: scalarText,
+    privileged: bool,
+    working_dir: text,
+    environment: keyValueMap<string | null>(null),
+  },
+  { required: ["command"] },
+);
+
+const link = checked(text, (value) =>
+  /^[\w.-]+(:[\w.-]+)?$/.test(value) ? undefined : `"${value}" is not NAME or NAME:ALIAS`,
+);
+
 const blkio = object({
   ...Object.fromEntries(
     ["weight_device", "device_read_bps", "device_read_iops", "device_write_bps", "device_write_iops"].map(
@@ -201,7 +223,8 @@ const KEYS: Keys = {
   device_cgroup_rules: list(text),
   domainname: optional(scalarText),
   expose: list(scalarText),
-  links: list(text),
+  external_links: list(link),
+  links: list(link),
   mem_limit: optional(sizeOrUnlimited),
   mem_reservation: optional(sizeText),
   mem_swappiness: optional(integer(0, 100)),
@@ -209,6 +232,8 @@ const KEYS: Keys = {
   network_mode: optional(text),
   oom_kill_disable: bool,
   pids_limit: optional(integer(-1)),
+  post_start: list(hook),
+  pre_stop: list(hook),
   pull_policy: optional(text),
   runtime: optional(text),
   userns_mode: optional(text),

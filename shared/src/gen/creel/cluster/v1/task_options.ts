@@ -43,7 +43,24 @@ export interface RunOptions {
     | string
     | undefined;
   /** its node creates the container; a client attaches to it and starts it */
-  startedByClient?: boolean | undefined;
+  startedByClient?:
+    | boolean
+    | undefined;
+  /** NAME:ALIAS: further names, for this task alone, of what it finds on its networks */
+  links: string[];
+  /** the task runs once these have succeeded */
+  postStart: Hook[];
+  /** before the stop signal */
+  preStop: Hook[];
+}
+
+/** A command that the node runs in a task's container. */
+export interface Hook {
+  command: string[];
+  env: string[];
+  user: string;
+  workingDir: string;
+  privileged: boolean;
 }
 
 export interface SentFileList {
@@ -98,6 +115,9 @@ function createBaseRunOptions(): RunOptions {
     pidOf: undefined,
     ipcOf: undefined,
     startedByClient: undefined,
+    links: [],
+    postStart: [],
+    preStop: [],
   };
 }
 
@@ -162,6 +182,15 @@ export const RunOptions: MessageFns<RunOptions> = {
     }
     if (message.startedByClient !== undefined) {
       writer.uint32(152).bool(message.startedByClient);
+    }
+    for (const v of message.links) {
+      writer.uint32(170).string(v!);
+    }
+    for (const v of message.postStart) {
+      Hook.encode(v!, writer.uint32(178).fork()).join();
+    }
+    for (const v of message.preStop) {
+      Hook.encode(v!, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -339,6 +368,30 @@ export const RunOptions: MessageFns<RunOptions> = {
             message.startedByClient = reader.bool();
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.links.push(reader.string());
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.postStart.push(Hook.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.preStop.push(Hook.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -445,6 +498,19 @@ export const RunOptions: MessageFns<RunOptions> = {
         : isSet(object.started_by_client)
         ? globalThis.Boolean(object.started_by_client)
         : undefined,
+      links: globalThis.Array.isArray(object?.links)
+        ? object.links.map((e: any) => globalThis.String(e))
+        : [],
+      postStart: globalThis.Array.isArray(object?.postStart)
+        ? object.postStart.map((e: any) => Hook.fromJSON(e))
+        : globalThis.Array.isArray(object?.post_start)
+        ? object.post_start.map((e: any) => Hook.fromJSON(e))
+        : [],
+      preStop: globalThis.Array.isArray(object?.preStop)
+        ? object.preStop.map((e: any) => Hook.fromJSON(e))
+        : globalThis.Array.isArray(object?.pre_stop)
+        ? object.pre_stop.map((e: any) => Hook.fromJSON(e))
+        : [],
     };
   },
 
@@ -510,6 +576,15 @@ export const RunOptions: MessageFns<RunOptions> = {
     if (message.startedByClient !== undefined) {
       obj.startedByClient = message.startedByClient;
     }
+    if (message.links?.length) {
+      obj.links = message.links;
+    }
+    if (message.postStart?.length) {
+      obj.postStart = message.postStart.map((e) => Hook.toJSON(e));
+    }
+    if (message.preStop?.length) {
+      obj.preStop = message.preStop.map((e) => Hook.toJSON(e));
+    }
     return obj;
   },
 
@@ -538,6 +613,146 @@ export const RunOptions: MessageFns<RunOptions> = {
     message.pidOf = object.pidOf ?? undefined;
     message.ipcOf = object.ipcOf ?? undefined;
     message.startedByClient = object.startedByClient ?? undefined;
+    message.links = object.links?.map((e) => e) || [];
+    message.postStart = object.postStart?.map((e) => Hook.fromPartial(e)) || [];
+    message.preStop = object.preStop?.map((e) => Hook.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseHook(): Hook {
+  return { command: [], env: [], user: "", workingDir: "", privileged: false };
+}
+
+export const Hook: MessageFns<Hook> = {
+  encode(message: Hook, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.command) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.env) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.user !== "") {
+      writer.uint32(26).string(message.user);
+    }
+    if (message.workingDir !== "") {
+      writer.uint32(34).string(message.workingDir);
+    }
+    if (message.privileged !== false) {
+      writer.uint32(40).bool(message.privileged);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Hook {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHook();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.command.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.env.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.workingDir = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.privileged = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Hook {
+    return {
+      command: globalThis.Array.isArray(object?.command) ? object.command.map((e: any) => globalThis.String(e)) : [],
+      env: globalThis.Array.isArray(object?.env) ? object.env.map((e: any) => globalThis.String(e)) : [],
+      user: isSet(object.user) ? globalThis.String(object.user) : "",
+      workingDir: isSet(object.workingDir)
+        ? globalThis.String(object.workingDir)
+        : isSet(object.working_dir)
+        ? globalThis.String(object.working_dir)
+        : "",
+      privileged: isSet(object.privileged) ? globalThis.Boolean(object.privileged) : false,
+    };
+  },
+
+  toJSON(message: Hook): unknown {
+    const obj: any = {};
+    if (message.command?.length) {
+      obj.command = message.command;
+    }
+    if (message.env?.length) {
+      obj.env = message.env;
+    }
+    if (message.user !== "") {
+      obj.user = message.user;
+    }
+    if (message.workingDir !== "") {
+      obj.workingDir = message.workingDir;
+    }
+    if (message.privileged !== false) {
+      obj.privileged = message.privileged;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Hook>): Hook {
+    return Hook.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Hook>): Hook {
+    const message = createBaseHook();
+    message.command = object.command?.map((e) => e) || [];
+    message.env = object.env?.map((e) => e) || [];
+    message.user = object.user ?? "";
+    message.workingDir = object.workingDir ?? "";
+    message.privileged = object.privileged ?? false;
     return message;
   },
 };

@@ -1,0 +1,37 @@
+import type { Clock, Logger } from "@creel/shared";
+import type { Task, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { TemplateContext } from "@creel/shared/task-template";
+import type { Engine, FileWriter, HttpProxy } from "../dependencies.ts";
+import type { EngineCalls } from "./engine-calls.ts";
+import type { NetworkKinds } from "./networks.ts";
+import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
+import type { Intent } from "./volumes.ts";
+
+/** What the runners of tasks work with. */
+export interface TaskEnvironment {
+  engine: Engine;
+  files?: FileWriter | undefined;
+  proxy?: HttpProxy | undefined;
+  clock: Clock;
+  logger: Logger;
+  context(task: Task): TemplateContext;
+  networks: NetworkKinds;
+  /** Rejects with the cause if one of these networks does not work on this node. */
+  networksReady?(ids: string[]): Promise<void>;
+  secretsAndConfigs: SecretsAndConfigs;
+  /** Has a manager ask a secret's plugin for the value of one task. */
+  driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
+  report(taskId: string, status: TaskStatus): void;
+  /** Sends the node's description to the managers if it has changed. */
+  describeNode(): Promise<void>;
+  /** Aborts when the worker stops. */
+  signal: AbortSignal;
+}
+
+/** What the runners of a node share. */
+export interface RunnerEnvironment extends TaskEnvironment {
+  calls: EngineCalls;
+  intentOf(container: Container): Intent;
+}

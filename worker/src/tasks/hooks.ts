@@ -1,0 +1,36 @@
+// A compose file's `post_start` and `pre_stop`.
+import { type Clock, messageOf } from "@creel/shared";
+import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import type { Engine } from "../dependencies.ts";
+import type { EngineCalls } from "./engine-calls.ts";
+
+/** For all of a task's `post_start`. */
+export const POST_START_TIMEOUT_MS = 1_800_000;
+/** The managers receive at most this many characters of a hook's output. */
+const MAX_OUTPUT = 200;
+
+/**
+ * Runs hooks in a container, one after another, until one fails or `ms` have passed. Returns the failure; empty if there is none. A
+ * hook runs again if the engine restarts meanwhile.
+ */
+export async function runHooks(
+  { engine, calls, clock }: { engine: Engine; calls: EngineCalls; clock: Clock },
+  containerId: string,
+  hooks: Hook[],
+  ms: number,
+): Promise<string> {
+  const abort = new AbortController();
+  const timer = clock.after(ms, () => abort.abort());
+  try {
+    for (const hook of hooks) {
+      const { exitCode, output } = await calls.retry(() => engine.exec(containerId, hook, abort.signal));
+      const said = output.trim().split("\n").at(-1)!.slice(0, MAX_OUTPUT);
+      if (exitCode !== 0) return `failed with exit ${exitCode}${said && `: ${said}`}`;
+    }
+    return "";
+  } catch (error) {
+    return abort.signal.aborted ? `did not end within ${ms / 1000} s` : `failed: ${messageOf(error)}`;
+  } finally {
+    timer.cancel();
+  }
+}

@@ -1,0 +1,143 @@
+import { CreelError, isCreelError, sleep } from "@creel/shared";
+import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { joinedServices } from "@creel/shared/stack";
+import { TASK_LABEL, taskName } from "@creel/shared/task-template";
+import type { RunnerEnvironment } from "./environment.ts";
+import { neighboursOf, withNeighbours } from "./neighbours.ts";
+import { secretAndConfigFiles, valueKeys, withDriverSecrets, withSentFiles } from "./secret-files.ts";
+import { containerSpec } from "./spec.ts";
+import { checkVolumes } from "./volumes.ts";
+
+const POLL_MS = 100;
+/** For the values of secrets and configs to arrive on this node. */
+const SECRETS_TIMEOUT_MS = 60_000;
+/** For a task whose namespaces this one shares to run, and for a client to start its container. */
+const OTHERS_TIMEOUT_MS = 60_000;
+
+/** What a preparation knows of its task's runner. */
+export interface Run {
+  task(): Task;
+  isUnwanted(): boolean;
+  /** Resolves at the next change of the task or its container. */
+  nextChange(): Promise<void>;
+}
+
+/** Collects what a task's container needs, and creates it. Each wait ends early if the task is stopped. */
+export class Preparation {
+  readonly #env: RunnerEnvironment;
+  readonly #run: Run;
+
+  constructor(env: RunnerEnvironment, run: Run) {
+    this.#env = env;
+    this.#run = run;
+  }
+
+  /** The id of the new container; undefined if the task was stopped in the meantime. */
+  async container(): Promise<string | undefined> {
+    const { engine, calls } = this.#env;
+    const container = this.#run.task().spec?.container;
+    if (container === undefined)
+      throw new CreelError("invalid_parameter", { message: "the task has no container" });
+    if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container))) return undefined;
+    await calls.retry(() => checkVolumes(engine, this.#run.task()));
+    const neighbours = await this.#waitForNeighbours(container);
+    return neighbours && (await this.#createContainer(neighbours));
+  }
+
+  async #createContainer(neighbours: Map<string, string>): Promise<string> {
+    const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
+    const context = this.#env.context(this.#run.task());
+    const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
+    const own = containerSpec(context, networks, secretAndConfigFiles(context, values));
+    const spec = withNeighbours(own, this.#run.task().spec!.container!, neighbours);
+    const sent = withSentFiles(this.#run.task(), spec, secretsAndConfigs);
+    if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
+    if (sent) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files!.copy(sent)))];
+    await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
+    return await calls.retry(async () => {
+      try {
+        return await engine.createContainer(taskName(this.#run.task()), spec);
+      } catch (error) {
+        if (!isCreelError(error, "name_in_use")) throw error;
+        // by an attempt whose answer was lost
+        const all = await engine.containersWithLabel(TASK_LABEL);
+        const created = all.find((container) => container.spec?.labels[TASK_LABEL] === this.#run.task().id);
+        if (!created) throw error;
+        return created.id;
+      }
+    });
+  }
+
+  /** Updates the sent files in the task's volumes. */
+  async fillVolumes(containerId: string, options: { dryRun: boolean }): Promise<void> {
+    const { engine, calls, secretsAndConfigs, files } = this.#env;
+    if (!(await this.#waitForSecrets(this.#run.task().spec!.container!))) return;
+    const { spec } = await calls.retry(() => engine.inspectContainer(containerId));
+    const sent = withSentFiles(this.#run.task(), spec!, secretsAndConfigs);
+    if (sent) await calls.retry(() => files!.fillVolumes(sent, options));
+  }
+
+  /** The running containers whose namespaces the task shares, by service; undefined if the task was stopped in the meantime. */
+  async #waitForNeighbours(container: ContainerSpec): Promise<Map<string, string> | undefined> {
+    const { engine, calls, intentOf } = this.#env;
+    const services = joinedServices(container);
+    if (services.length === 0) return new Map();
+    return await this.poll(`a task of ${services.join(" and ")} on this node`, async () => {
+      const found = neighboursOf(
+        container,
+        await calls.retry(() => engine.containersWithLabel(TASK_LABEL)),
+        intentOf,
+      );
+      return found.size === services.length ? found : undefined;
+    });
+  }
+
+  /** Repeats `find` until it has a result; undefined if the task was stopped in the meantime. */
+  async poll<T>(what: string, find: () => Promise<T | undefined>): Promise<T | undefined> {
+    const { clock } = this.#env;
+    for (const end = clock.now() + OTHERS_TIMEOUT_MS; !this.#run.isUnwanted(); await sleep(clock, POLL_MS)) {
+      const found = await find();
+      if (found !== undefined) return found;
+      if (clock.now() >= end) throw new CreelError("timeout", { what, ms: OTHERS_TIMEOUT_MS });
+    }
+    return undefined;
+  }
+
+  /** Pulls the image; false if the task was stopped in the meantime, which cancels the pull. */
+  async #fetchImage({ image, registryAuth }: ContainerSpec): Promise<boolean> {
+    const abort = new AbortController();
+    let fetching = true;
+    const fetched = this.#env.calls
+      .retry(() => this.#env.engine.ensureImage(image, registryAuth, abort.signal))
+      .finally(() => {
+        fetching = false;
+      });
+    fetched.catch(() => {});
+    while (fetching && !this.#run.isUnwanted()) await Promise.race([fetched, this.#run.nextChange()]);
+    if (!fetching) {
+      await fetched;
+      return true;
+    }
+    abort.abort();
+    return false;
+  }
+
+  /** Waits for the task's secrets and configs, which may arrive after it; false if the task was stopped in the meantime. */
+  async #waitForSecrets(container: ContainerSpec): Promise<boolean> {
+    const { clock, secretsAndConfigs: values } = this.#env;
+    const end = clock.now() + SECRETS_TIMEOUT_MS;
+    while (valueKeys(container).some((key) => !values.get(key))) {
+      if (this.#run.isUnwanted()) return false;
+      const remaining = end - clock.now();
+      if (remaining <= 0)
+        throw new CreelError("timeout", {
+          what: "the leader (secrets and configs of the task)",
+          ms: SECRETS_TIMEOUT_MS,
+        });
+      const timer = new AbortController();
+      await Promise.race([this.#run.nextChange(), values.nextUpdate, sleep(clock, remaining, timer.signal)]);
+      timer.abort();
+    }
+    return true;
+  }
+}
