@@ -1,10 +1,11 @@
-import { execFile, spawn } from "node:child_process";
-import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, rmSync } from "node:fs";
 import { get } from "node:http";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { connect, createSecureContext, type TLSSocket } from "node:tls";
 import { promisify } from "node:util";
-import { poll } from "../cluster.ts";
 import { percentile } from "../measure.ts";
 import { find } from "../peers.ts";
 import { cpuOf, memoryOf } from "../processes.ts";
@@ -13,6 +14,7 @@ import type { Side } from "./others.ts";
 export const HOST = "site0.bench.internal";
 /** 64 requests at a time with each. */
 export const PROTOCOLS = { "HTTP/1.1": ["--h1", "-c", "64"], "HTTP/2": ["-c", "4", "-m", "16"] };
+const OPENED_AT_ONCE = 32;
 
 const target = (address: string, { port }: Side) => [
   `--connect-to=${address}:${port}`,
@@ -52,18 +54,26 @@ export async function p99Of(address: string, side: Side, dir: string): Promise<n
 
 /** The proxy's resident memory in MB, with so many connections that have each had one request. */
 export async function memoryWith(connections: number, address: string, side: Side): Promise<number> {
-  const counts = ["-c", String(connections), "-n", String(2 * connections)];
-  const pace = ["--rps", "0.002", "-r", "200", "--rate-period", "100ms"];
-  const command = [find("h2load")!, "--h1", ...counts, ...pace, ...target(address, side)];
-  const client = spawn("prlimit", [`--nofile=${connections + 1000}`, ...command], { stdio: "ignore" });
+  const secureContext = createSecureContext();
+  const sockets: TLSSocket[] = [];
+  async function open(): Promise<void> {
+    while (sockets.length < connections) {
+      const options = { host: address, port: side.port, servername: HOST };
+      const socket = connect({ ...options, secureContext, rejectUnauthorized: false });
+      sockets.push(socket);
+      socket.write(`GET /bytes/1000 HTTP/1.1\r\nHost: ${HOST}\r\n\r\n`);
+      const answer = String(await once(socket, "data", { signal: AbortSignal.timeout(30_000) }));
+      if (!answer.startsWith("HTTP/1.1 200")) throw new Error(`${side.name} has answered ${answer}`);
+    }
+  }
   try {
-    await poll(`${side.name} has the connections`, () =>
-      delay(1_000, readdirSync(`/proc/${side.pid}/fd`).length > connections || undefined),
-    );
+    await Promise.all(Array.from({ length: OPENED_AT_ONCE }, open));
     await delay(5_000);
+    if (sockets.some(({ readableEnded }) => readableEnded))
+      throw new Error(`${side.name} has closed connections`);
     return memoryOf(side.pid).rss;
   } finally {
-    client.kill();
+    for (const socket of sockets) socket.destroy();
   }
 }
 
