@@ -17,7 +17,7 @@ import { livePid } from "./pidfile.ts";
 
 const PROGRAM = /creel-engine/;
 const START_TIMEOUT_MS = 30_000;
-/** How often the process is checked. */
+/** How often an adopted process is checked: only a child's exit is signalled. */
 const PROCESS_CHECK_MS = 250;
 /** How often a health check is sent; the engine is unresponsive if it does not answer one in time. */
 const HEALTH_CHECK_MS = 3000;
@@ -73,6 +73,7 @@ export class EngineSupervisor {
   readonly #stop = new AbortController();
   #logLevel: string;
   #suspended = false;
+  #isChild = false;
   #lastHealthCheck = 0;
   #watching: Promise<void> | undefined;
   #onExit = () => {};
@@ -210,6 +211,7 @@ export class EngineSupervisor {
     });
     child.once("exit", (code, signal) => {
       ended ??= signal ?? `exit status ${code}`;
+      this.#isChild = false;
       this.#onExit();
     });
     const end = this.#clock.now() + START_TIMEOUT_MS;
@@ -223,6 +225,7 @@ export class EngineSupervisor {
         throw new CreelError("timeout", { what: `creel-engine (see ${logFile})`, ms: START_TIMEOUT_MS });
       await sleep(this.#clock, 10);
     }
+    this.#isChild = ended === undefined;
     this.#suspend(false);
     this.#logger.info({ pid: child.pid, socket }, "creel-engine started");
   }
@@ -230,7 +233,7 @@ export class EngineSupervisor {
   async #watch(): Promise<void> {
     let restartMs = MIN_RESTART_MS;
     while (!this.#stop.signal.aborted) {
-      await this.#pause(PROCESS_CHECK_MS);
+      await this.#pause(this.#isChild && !this.#suspended ? HEALTH_CHECK_MS : PROCESS_CHECK_MS);
       if (this.#stop.signal.aborted) return;
       if (livePid(this.#pidfile, PROGRAM) !== undefined) {
         await this.#checkHealth();
@@ -251,7 +254,8 @@ export class EngineSupervisor {
 
   /** Suspends calls to an unresponsive engine. It is not killed, since it may be in the middle of an operation. */
   async #checkHealth(): Promise<void> {
-    if (!this.#suspended && this.#clock.now() - this.#lastHealthCheck < HEALTH_CHECK_MS) return;
+    if (!this.#suspended && this.#clock.now() - this.#lastHealthCheck < HEALTH_CHECK_MS - PROCESS_CHECK_MS)
+      return;
     try {
       await this.#client.ready(this.#suspended ? RECOVERY_TIMEOUT_MS : HEALTH_TIMEOUT_MS, this.#stop.signal);
       this.#suspend(false);

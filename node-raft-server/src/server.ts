@@ -41,6 +41,8 @@ class Server implements RaftServer {
   #close: (error?: CreelError) => void = () => {};
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
+  #quietTicks = 0;
+  #isResting = false;
   #stopping = false;
 
   constructor(options: RaftOptions) {
@@ -246,8 +248,12 @@ class Server implements RaftServer {
     return true;
   }
 
+  /** The only member of a group sends no heartbeats, so it needs few ticks while nothing happens. */
   #tick(): void {
-    this.#ticker = this.#clock.after(this.#tickMs, () => {
+    const status = this.#status;
+    const isAlone = status?.role === "leader" && status.peers.length === 1 && !status.diskFull;
+    this.#isResting = isAlone && this.#quietTicks++ >= this.#electionTicks;
+    this.#ticker = this.#clock.after(this.#isResting ? this.#electionMs : this.#tickMs, () => {
       if (this.#stopping || this.#error) return;
       this.#native!.tick();
       this.#tick();
@@ -255,6 +261,12 @@ class Server implements RaftServer {
   }
 
   #handleEvent(event: NativeEvent): void {
+    // reads change nothing that a tick would report
+    if (event.kind !== "read") this.#quietTicks = 0;
+    if (this.#isResting && this.#quietTicks === 0) {
+      this.#ticker?.cancel();
+      this.#tick();
+    }
     switch (event.kind) {
       case "send":
         this.#transport.send({ id: event.to, address: event.address }, event.data, event.snapshot);

@@ -1,6 +1,7 @@
 import { strict as assert } from "node:assert";
 import { closeSync, openSync, readdirSync, readFileSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";
+import { systemClock } from "@creel/shared";
 import { codeOf, type Extra, TestCluster, type TestNode, until } from "./cluster.ts";
 
 describe("a single node", function () {
@@ -41,6 +42,23 @@ describe("a single node", function () {
       learners: [],
       peers: [node.peer],
     });
+  });
+
+  it("rests while nothing happens, and not once it has another member", async () => {
+    const waits: number[] = [];
+    const after: typeof systemClock.after = (ms, run) => {
+      waits.push(ms);
+      return systemClock.after(ms, run);
+    };
+    await start({ clock: { ...systemClock, after }, tickMs: 11 });
+    await until("it rests", () => waits.includes(110));
+    const fresh = cluster.node(9);
+    await fresh.bind();
+    await fresh.start({ join: [node.peer] });
+    await node.raft.addLearner(fresh.peer);
+    waits.length = 0;
+    await until("it ticks", () => waits.filter((ms) => ms === 11).length > 30);
+    assert.ok(!waits.includes(110));
   });
 
   it("starts with the snapshot after a restart, followed by later entries", async () => {
