@@ -87,6 +87,33 @@ describe("ssh:// as the daemon's address", function () {
     }
   });
 
+  it("forwards a port to a task on another node", async () => {
+    const placed = ["--constraint", "node.hostname==node2", "--stop-signal", "SIGKILL"];
+    const serve = "echo far > /tmp/index.html; exec busybox httpd -f -h /tmp";
+    await hosts.creel.ok(
+      ...NODE1,
+      "service",
+      "create",
+      "-q",
+      "--name",
+      "far",
+      ...placed,
+      "busybox",
+      "sh",
+      "-c",
+      serve,
+    );
+    const { child, seen, closed } = start(...NODE1, "port-forward", "far", "0:80");
+    try {
+      const address = await until("it listens", async () => /127\.0\.0\.1:\d+/.exec(seen.text)?.[0]);
+      for (const _ of [1, 2]) assert.equal(await (await fetch(`http://${address}/`)).text(), "far\n");
+    } finally {
+      child.kill();
+      await closed;
+    }
+    await hosts.creel.ok(...NODE1, "service", "rm", "far");
+  });
+
   it("passes Ctrl-C on to the container", async () => {
     const script = "trap 'exit 9' INT; echo ready; while :; do sleep 0.1; done";
     const { child, seen, closed } = start(...NODE1, "run", "--rm", "busybox", "sh", "-c", script);

@@ -123,6 +123,21 @@ describe("the cluster's health", () => {
     assert.match(cluster.status().Problems[0]!.Causes[0]!, /exit 1/);
   });
 
+  it("finds a route whose secret is missing", () => {
+    const labels = {
+      "creel.http.hosts": "shop.internal",
+      "creel.http.port": "80",
+      "creel.http.basic-auth": "gone",
+    };
+    cluster.service("web", aServiceSpec("web", 1, { labels }));
+    cluster.run(40_000);
+    assert.match(
+      cluster.problems().join(),
+      /^warning route-failed: the route shop\.internal\/ of web [^,]*$/,
+    );
+    assert.match(cluster.status().Problems[0]!.Causes[0]!, /gone/);
+  });
+
   it("finds a certificate that does not renew, once for all routes of its host", () => {
     const labels = {
       "creel.http.hosts": "shop.example",
