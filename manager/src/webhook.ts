@@ -1,4 +1,5 @@
 import { messageOf } from "@creel/shared";
+import { agentFor, type Proxies, withoutPasswords } from "./outbound.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -13,7 +14,15 @@ export interface WebhookRequest {
 export type CallWebhook = (request: WebhookRequest, signal: AbortSignal) => Promise<string>;
 
 /** Follows no redirect and reads no body. */
-export const callWebhook: CallWebhook = async ({ url, headers, body }, signal) => {
+export function webhookCaller(proxies: () => Proxies): CallWebhook {
+  return (request, signal) => callWebhook(request, signal, proxies());
+}
+
+async function callWebhook(
+  { url, headers, body }: WebhookRequest,
+  signal: AbortSignal,
+  proxies: Proxies,
+): Promise<string> {
   const timeout = AbortSignal.timeout(TIMEOUT_MS);
   try {
     const target = new URL(url);
@@ -22,7 +31,7 @@ export const callWebhook: CallWebhook = async ({ url, headers, body }, signal) =
       const options = {
         method: body === undefined ? "GET" : "POST",
         headers: { "user-agent": "Creel", ...headers },
-        agent: false,
+        agent: agentFor(target, proxies),
         signal: AbortSignal.any([signal, timeout]),
       };
       request(target, options, (response) => {
@@ -40,6 +49,7 @@ export const callWebhook: CallWebhook = async ({ url, headers, body }, signal) =
   } catch (error) {
     if (timeout.aborted) return `no answer within ${TIMEOUT_MS / 1000} s`;
     // for a name with several addresses, the error has only a code
-    return (messageOf(error) || String((error as NodeJS.ErrnoException).code)).trim().slice(0, 300);
+    const text = messageOf(error) || String((error as NodeJS.ErrnoException).code);
+    return withoutPasswords(text).trim().slice(0, 300);
   }
-};
+}

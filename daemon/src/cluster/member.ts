@@ -311,6 +311,7 @@ export class Member {
       random,
       logger: logger.child({ part: "manager" }),
       raft: { encryptionKey: this.#raftKey },
+      proxies: () => this.#dependencies.registry(),
       onProposed: this.#dependencies.onProposed,
     });
     this.#manager = manager;

@@ -1,7 +1,8 @@
 import { lookup } from "node:dns/promises";
 import { request as httpRequest, type IncomingMessage } from "node:http";
-import { Agent, request as httpsRequest } from "node:https";
+import { request as httpsRequest } from "node:https";
 import { CreelError } from "@creel/shared";
+import { agentFor, type Proxies, withoutPasswords } from "../outbound.ts";
 
 const MAX_BODY_BYTES = 1 << 20;
 
@@ -30,16 +31,16 @@ export interface Web {
   resolve(host: string): Promise<string[]>;
 }
 
-export const systemWeb: Web = {
+/** Plain HTTP, by which the cluster checks its own names, uses no proxy. */
+export const systemWeb = (proxies: () => Proxies): Web => ({
   resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
   async request({ url, method, headers, body, ca, timeoutMs, signal }) {
     const timeout = AbortSignal.timeout(timeoutMs);
     const options = { method, headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout };
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
-        const agent = () => new Agent({ proxyEnv: process.env, ...(ca && { ca }) });
         const request = url.startsWith("https:")
-          ? httpsRequest(url, { ...options, agent: agent() }, resolve)
+          ? httpsRequest(url, { ...options, agent: agentFor(new URL(url), proxies(), ca) }, resolve)
           : httpRequest(url, { ...options, agent: false }, resolve);
         request.on("error", reject).end(body);
       });
@@ -50,10 +51,13 @@ export const systemWeb: Web = {
         body: await bodyOf(response),
       };
     } catch (error) {
-      throw timeout.aborted ? new CreelError("timeout", { what: new URL(url).host, ms: timeoutMs }) : error;
+      if (timeout.aborted) throw new CreelError("timeout", { what: new URL(url).host, ms: timeoutMs });
+      if (error instanceof Error && error.message.includes("@"))
+        error.message = withoutPasswords(error.message);
+      throw error;
     }
   },
-};
+});
 
 async function bodyOf(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];

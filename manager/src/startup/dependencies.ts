@@ -1,8 +1,9 @@
 import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
 import { issueCertificate } from "../ca/certificates.ts";
+import { NO_PROXIES, type Proxies } from "../outbound.ts";
 import { systemWeb, type Web } from "../routes/web.ts";
-import { type CallWebhook, callWebhook } from "../webhook.ts";
+import { type CallWebhook, webhookCaller } from "../webhook.ts";
 import { diskFiles, type Files } from "./files.ts";
 
 /** What a manager uses of the outside world, besides its node's port; a simulation replaces it. */
@@ -21,16 +22,18 @@ export interface ManagerDependencies {
 /** The dependencies in `options`, with the real ones as defaults. */
 export function dependenciesOf({
   identity,
+  proxies = () => NO_PROXIES,
   dependencies,
 }: {
   identity: IdentitySource;
+  proxies?: () => Proxies;
   dependencies?: Partial<ManagerDependencies>;
 }): ManagerDependencies {
   return {
     peers: tlsNodeConnector(identity),
     files: diskFiles,
-    callWebhook,
-    web: systemWeb,
+    callWebhook: webhookCaller(proxies),
+    web: systemWeb(proxies),
     issueCertificate,
     ...dependencies,
   };

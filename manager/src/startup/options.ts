@@ -1,6 +1,7 @@
 import type { Clock, Logger, Millis, Random } from "@creel/shared";
 import type { IdentitySource, NodeServer } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
+import type { Proxies } from "../outbound.ts";
 import type { ManagerDependencies } from "./dependencies.ts";
 import type { NewCluster } from "./new-cluster.ts";
 import type { RestoredCluster } from "./restored-cluster.ts";
@@ -29,6 +30,8 @@ export interface ManagerOptions {
     RaftOptions,
     "tickMs" | "electionTicks" | "heartbeatTicks" | "encryptionKey" | "logTail" | "electionSeed" | "open"
   >;
+  /** The current settings for connections to the Internet. */
+  proxies?: () => Proxies;
   /** Replacements for the real dependencies. */
   dependencies?: Partial<ManagerDependencies>;
 }

@@ -14,7 +14,8 @@ import { DirectAlerts } from "../../src/controllers/alerts/direct.ts";
 import { alertMessage, webhookRequest } from "../../src/controllers/alerts/formats.ts";
 import { ControllerRunner } from "../../src/controllers/runner.ts";
 import type { Failures } from "../../src/loops/isolation.ts";
-import { type CallWebhook, callWebhook } from "../../src/webhook.ts";
+import { NO_PROXIES } from "../../src/outbound.ts";
+import { type CallWebhook, webhookCaller } from "../../src/webhook.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -238,6 +239,7 @@ describe("a call of a webhook", () => {
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const callWebhook = webhookCaller(() => NO_PROXIES);
     const send = (url: string) => callWebhook({ url, headers: {}, body: "{}" }, new AbortController().signal);
     try {
       assert.equal(await send(`http://user:secret@${host}/`), "");

@@ -1,0 +1,51 @@
+// The connections that a manager makes to the Internet: to webhooks and to the authority for certificates.
+import { Agent as HttpAgent } from "node:http";
+import { Agent as HttpsAgent } from "node:https";
+import { BlockList, isIP } from "node:net";
+import { CreelError } from "@creel/shared";
+import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
+
+/** The node's settings for proxies. */
+export type Proxies = Pick<RegistryOptions, "httpProxy" | "httpsProxy" | "noProxy">;
+
+export const NO_PROXIES: Proxies = { httpProxy: "", httpsProxy: "", noProxy: "" };
+
+/** The agent for one request. `ca`: the roots to trust, if not the usual ones. */
+export function agentFor(url: URL, proxies: Proxies, ca?: string): HttpAgent {
+  const proxy = proxyFor(url, proxies);
+  if (proxy.startsWith("socks"))
+    throw new CreelError("unsupported", {
+      message: `only registries can be reached through a SOCKS proxy: add ${url.hostname} to no-proxy`,
+    });
+  const options = { proxyEnv: { HTTP_PROXY: proxy, HTTPS_PROXY: proxy }, ...(ca && { ca }) };
+  return url.protocol === "https:" ? new HttpsAgent(options) : new HttpAgent(options);
+}
+
+/** The URL of the proxy, by Docker's rules, which differ from Node's; empty if there is none. */
+export function proxyFor(url: URL, { httpProxy, httpsProxy, noProxy }: Proxies): string {
+  const [proxy, usualPort] = url.protocol === "https:" ? [httpsProxy, "443"] : [httpProxy, "80"];
+  const host = url.hostname.replace(/^\[|\]$/g, "");
+  const entries = [...noProxy.toLowerCase().split(","), "localhost", "127.0.0.0/8", "::1"];
+  if (proxy === "" || entries.some((entry) => covers(entry.trim(), host, url.port || usualPort))) return "";
+  return proxy.includes("://") ? proxy : `http://${proxy}`;
+}
+
+/** Node's errors have the URL of the proxy. */
+export function withoutPasswords(text: string): string {
+  return text.replace(/:\/\/[^\s/]*@/g, "://");
+}
+
+function covers(entry: string, host: string, port: string): boolean {
+  const [, name = entry, ownPort = port] = /^\[?([^:]*|.*(?=\]))\]?:(\d+)$/.exec(entry) ?? [];
+  if (name === "" || ownPort !== port) return false;
+  if (name === "*") return true;
+  const [address = "", bits] = name.split("/");
+  const version = isIP(address);
+  if (version === 0) return host === name || host.endsWith(`.${name.replace(/^\*?\./, "")}`);
+  const [family, allBits] = version === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
+  const length = Number(bits ?? allBits);
+  if (isIP(host) !== version || !Number.isInteger(length) || length < 0 || length > allBits) return false;
+  const subnet = new BlockList();
+  subnet.addSubnet(address, length, family);
+  return subnet.check(host, family);
+}
