@@ -1,8 +1,6 @@
-import type { Duplex } from "node:stream";
 import type {
   ClusterBackend,
   ClusterEvent,
-  ClusterView,
   DistributeImageRequest,
   ImageDistributionProgress,
   InitRequest,
@@ -10,9 +8,7 @@ import type {
   LocalNodeState,
   ManagerStatus,
   NodeImages,
-  PlannedCluster,
   RestoreRequest,
-  RoutesBackend,
 } from "@creel/api";
 import {
   describeJobs,
@@ -21,23 +17,10 @@ import {
   newCluster,
   recertify,
   restoreCluster,
-  type VolumeAdmin,
 } from "@creel/manager";
-import {
-  CreelError,
-  isCreelError,
-  messageOf,
-  messageWithHint,
-  type NodeCheck,
-  type Plan,
-  type Timer,
-  type Why,
-} from "@creel/shared";
-import type { AlertTest } from "@creel/shared/api/alerts";
+import { CreelError, isCreelError, messageWithHint, type Timer } from "@creel/shared";
 import type { Job } from "@creel/shared/api/jobs";
 import type { Audit } from "@creel/shared/api/users";
-import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
-import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { Identity } from "@creel/shared/tls";
@@ -47,6 +30,8 @@ import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { findOnThisNode } from "./image-exchange.ts";
+import { leaveGroup, leaveWarning } from "./leave.ts";
+import { ManagerCalls } from "./manager-calls.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type StoredIdentity } from "./membership-files.ts";
 import { clusterBackup } from "./volume-steps.ts";
@@ -54,8 +39,6 @@ import { clusterBackup } from "./volume-steps.ts";
 const DATA_PATH_PORT = 4789;
 /** For a new member to get a session with the leader. */
 const CONNECT_TIMEOUT_MS = 20_000;
-/** For the other managers to remove this one from the Raft group. */
-const LEAVE_TIMEOUT_MS = 30_000;
 const RECONNECT_TIMEOUT_MS = 3_000;
 const RESTART_MS = 5_000;
 const AVAILABILITIES = {
@@ -73,7 +56,7 @@ const AVAILABILITIES = {
  * - `error`: an existing membership could not start. It is retried every few seconds, in state `pending`.
  * - `locked`: the manager's keys are encrypted. `unlock` leads to `pending`.
  */
-export class ClusterNode implements ClusterBackend {
+export class ClusterNode extends ManagerCalls implements ClusterBackend {
   readonly #dependencies: NodeDependencies;
   readonly #files: MembershipFiles;
   readonly #listeners = new Set<(event: ClusterEvent) => void>();
@@ -87,6 +70,7 @@ export class ClusterNode implements ClusterBackend {
   #transition: Promise<unknown> | undefined;
 
   constructor(dependencies: NodeDependencies, dataRoot: string) {
+    super();
     this.#dependencies = dependencies;
     this.#files = new MembershipFiles(dataRoot);
   }
@@ -224,7 +208,7 @@ export class ClusterNode implements ClusterBackend {
       if (this.#state === "locked" && !force) throw new CreelError("locked_leave");
       const manager = this.#member?.manager;
       if (manager && !force) throw new CreelError("last_manager", { detail: leaveWarning(manager) });
-      await this.#leaveGroup(manager);
+      if (manager) await leaveGroup(manager, this.#dependencies);
       // If it was the leader, it needs a session with its successor to report that it leaves.
       if (manager) await this.#member?.waitConnected(RECONNECT_TIMEOUT_MS).catch(() => {});
       await this.#member?.leave();
@@ -247,16 +231,12 @@ export class ClusterNode implements ClusterBackend {
   }
 
   async backup(): Promise<Uint8Array> {
-    return await clusterBackup(await this.#requireManager(), this.#dependencies.clock.now());
-  }
-
-  async volumeAdmin(): Promise<VolumeAdmin> {
-    return (await this.#requireManager()).volumeAdmin;
+    return await clusterBackup(await this.requireManager(), this.#dependencies.clock.now());
   }
 
   async jobs(): Promise<Job[]> {
     return describeJobs(
-      await (await this.#requireManager()).linearizableView(),
+      await (await this.requireManager()).linearizableView(),
       this.#dependencies.clock.now(),
     );
   }
@@ -277,40 +257,8 @@ export class ClusterNode implements ClusterBackend {
     });
   }
 
-  async view(options: { linearizable?: boolean } = {}): Promise<ClusterView> {
-    const manager = await this.#requireManager();
-    return options.linearizable ? manager.linearizableView() : manager.view();
-  }
-
   managerStatus(nodeId: string): ManagerStatus | undefined {
     return this.#member?.manager?.managerStatus(nodeId);
-  }
-
-  async control(request: ControlRequest): Promise<ControlReply> {
-    return (await this.#requireManager()).control(request);
-  }
-
-  async plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan> {
-    const manager = await this.#requireManager();
-    return await manager.plan((planned) =>
-      change({ view: async () => planned.view(), control: async (request) => planned.control(request) }),
-    );
-  }
-
-  async why(kind: Why["kind"], id: string): Promise<Why> {
-    return await (await this.#requireManager()).why(kind, id);
-  }
-
-  async monitor(): Promise<Manager["monitor"]> {
-    return (await this.#requireManager()).monitor;
-  }
-
-  async testReceivers(receivers: AlertReceiver[]): Promise<AlertTest[]> {
-    return await (await this.#requireManager()).alerts.test(receivers);
-  }
-
-  async routes(): Promise<RoutesBackend> {
-    return await (await this.#requireManager()).routes();
   }
 
   stuck(serviceId: string): string {
@@ -328,27 +276,8 @@ export class ClusterNode implements ClusterBackend {
     request: DistributeImageRequest,
     signal: AbortSignal,
   ): AsyncGenerator<ImageDistributionProgress> {
-    const manager = await this.#requireManager();
+    const manager = await this.requireManager();
     yield* this.#member!.images.distributeImage(manager, request, signal);
-  }
-
-  async *taskLogs(
-    request: TaskLogsRequest,
-    signal: AbortSignal,
-  ): AsyncGenerator<{ data: Uint8Array; raw: boolean }> {
-    yield* (await this.#requireManager()).taskLogs(request, signal);
-  }
-
-  async findPaths(paths: string[]): Promise<Map<string, string[]>> {
-    return await (await this.#requireManager()).findPaths(paths);
-  }
-
-  async connectToTask(taskId: string): Promise<Duplex> {
-    return (await this.#requireManager()).connectToTask(taskId);
-  }
-
-  async tryPaths(): Promise<NodeCheck[]> {
-    return await (await this.#requireManager()).tryPaths();
   }
 
   /** On a manager the audit log of all nodes, otherwise that of this one. */
@@ -374,8 +303,7 @@ export class ClusterNode implements ClusterBackend {
     return () => this.#listeners.delete(listener);
   }
 
-  /** This node's manager, after waiting for one that is starting; throws if there is none. */
-  async #requireManager(): Promise<Manager> {
+  protected async requireManager(): Promise<Manager> {
     if (this.#state === "pending") await this.#transition;
     const manager = this.#member?.manager;
     if (manager) return manager;
@@ -495,41 +423,4 @@ export class ClusterNode implements ClusterBackend {
   #emit(event: ClusterEvent): void {
     for (const listener of this.#listeners) listener(event);
   }
-
-  /** Removes this manager from the Raft group. Errors are only logged, since the user has forced the node to leave. */
-  async #leaveGroup(manager: Manager | undefined): Promise<void> {
-    if (!manager) return;
-    let timer: Timer | undefined;
-    const timeout = new Promise<void>((resolve) => {
-      timer = this.#dependencies.clock.after(LEAVE_TIMEOUT_MS, resolve);
-    });
-    const left = manager.leave().catch((error: unknown) => {
-      if (!isCreelError(error, "stopped"))
-        this.#dependencies.logger.warn(
-          { error: messageOf(error) },
-          "could not remove this manager from the cluster's Raft group",
-        );
-    });
-    await Promise.race([left, timeout]);
-    timer?.cancel();
-  }
-}
-
-/** Docker's warning about the consequences of a manager leaving. */
-function leaveWarning(manager: Manager): string {
-  const managers = manager
-    .view()
-    .nodes()
-    .filter((node) => node.spec?.role === NodeRole.NODE_ROLE_MANAGER);
-  if (managers.length <= 1) {
-    return "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message.";
-  }
-  const remaining = managers.filter(
-    (node) => node.id !== manager.nodeId && manager.managerStatus(node.id)?.reachable,
-  ).length;
-  const consequence =
-    remaining < Math.floor(managers.length / 2) + 1
-      ? `Removing this node leaves ${remaining} managers out of ${managers.length}. Without a Raft quorum your swarm will be inaccessible.`
-      : "Doing so may lose the consensus of your cluster.";
-  return `${consequence} The only way to restore a swarm that has lost consensus is to reinitialize it with \`--force-new-cluster\`. Use \`--force\` to suppress this message.`;
 }
