@@ -6,6 +6,8 @@ import { fullName } from "./image-reference.ts";
 export const STACK_LABEL = "com.docker.stack.namespace";
 /** The label of a job that `creel stack run` has made; its value is the service that the job is a copy of. */
 export const RUN_LABEL = "creel.run";
+/** Marks a service that `creel up` has made a job, although its compose file does not give it that mode. */
+export const IMPLIED_JOB_LABEL = "creel.implied-job";
 /** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
 export const STARTING_LABEL = "creel.dns.starting";
 

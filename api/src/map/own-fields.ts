@@ -1,5 +1,6 @@
 import type { ServiceBody } from "@creel/shared/api/service-spec";
 import type { PortConfig, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { IMPLIED_JOB_LABEL } from "@creel/shared/stack";
 import { keepOwnContainerFields } from "./service-container.ts";
 
 /**
@@ -10,11 +11,23 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   const [container, before] = [spec.task?.container, existing?.task?.container];
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
   if (container && before) keepOwnContainerFields(container, sent, before);
+  if (existing?.labels[IMPLIED_JOB_LABEL]) keepJob(spec, existing);
   for (const [i, port] of (spec.endpoint?.ports ?? []).entries()) {
     if ("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {})) continue;
     const same = existing?.endpoint?.ports.find((other) => isSamePort(other, port));
     if (same) port.hostIp = same.hostIp;
   }
+}
+
+/** Other clients send the same compose file with the mode of a server. */
+function keepJob(spec: ServiceSpec, existing: ServiceSpec): void {
+  const { mode, task } = spec;
+  const asJob = { replicated: "replicatedJob", global: "globalJob" }[(mode?.$case ?? "replicated") as string];
+  if (asJob !== existing.mode?.$case || !task?.container) return;
+  Object.assign(spec, { mode: existing.mode, update: undefined, rollback: undefined });
+  spec.labels[IMPLIED_JOB_LABEL] = "true";
+  task.restart ??= existing.task?.restart;
+  task.container.healthcheck ??= existing.task?.container?.healthcheck;
 }
 
 function isSamePort(a: PortConfig, b: PortConfig): boolean {

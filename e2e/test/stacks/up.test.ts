@@ -243,6 +243,21 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
     await bad.ok("down");
   });
 
+  it("shares a stack with docker, which does not know that a service is a job", async () => {
+    const version = (n: number) => ({
+      "compose.yaml": `services: {once: {image: busybox, command: echo version ${n}, restart: "no"}}`,
+    });
+    const both = project("both", version(1));
+    await both.ok("up", "-q");
+    both.write(version(2));
+    await docker(fixture.lab).ok("stack", "deploy", "-d", "-c", join(both.dir, "compose.yaml"), "both");
+    await until("it has run", async () => /version 2/.test(await both.ok("stack", "logs")));
+    assert.match(await both.ok("service", "ls", "-f", "name=both_once"), /replicated job/);
+    await both.write(version(3)).ok("up", "-q");
+    assert.deepEqual((await both.ok("stack", "logs")).match(/\d$/gm), ["1", "2", "3"]);
+    await both.ok("down");
+  });
+
   long("keeps what tasks write beside sent files, and a secret that was rotated", async () => {
     const site = project("site", {
       "compose.yaml": `services: {web: {${IDLE}, user: app, secrets: [key], volumes: [./www:/www, ./bin:/opt:ro]}}\nsecrets: {key: {file: key}}`,

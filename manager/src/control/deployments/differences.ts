@@ -1,4 +1,5 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { IMPLIED_JOB_LABEL } from "@creel/shared/stack";
 import { withRequestedPorts } from "../../store/mod.ts";
 
 type Plain = Record<string, unknown>;
@@ -51,7 +52,8 @@ function meaningOf(given: ServiceSpec): Plain {
     emptySections: undefined,
     imageByTag: undefined,
     name,
-    labels: entriesOf(labels),
+    // the mode tells the same
+    labels: entriesOf(labels).filter((entry) => !entry.startsWith(IMPLIED_JOB_LABEL)),
     mode: mode && { [mode.$case]: { ...mode.value, given: true } },
     update: updateMeaning(update),
     rollback: updateMeaning(rollback),
