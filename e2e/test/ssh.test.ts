@@ -74,10 +74,10 @@ describe("ssh:// as the daemon's address", function () {
       mkdirSync(context);
       writeFileSync(
         join(context, "Dockerfile"),
-        "FROM busybox\nCOPY word /\nCMD cat /word; exec sleep 1000\n",
+        "FROM busybox\nCOPY word /\nRUN --mount=type=secret,id=word busybox cmp /word /run/secrets/word\nCMD cat /word; exec sleep 1000\n",
       );
       writeFileSync(join(context, "word"), "built\n");
-      await far("build", "-t", "app", context);
+      await far("build", "-t", "app", "--secret", `id=word,src=${context}/word`, context);
       await far("run", "-d", "--name", "app", "app");
       assert.equal(await far("exec", "app", "cat", "/word"), "built");
       await until("the log line", async () => (await far("logs", "app")) === "built");

@@ -127,7 +127,10 @@ export interface Build {
   network?: string;
   no_cache?: boolean;
   pull?: boolean;
+  secrets?: FileUse[];
   shm_size?: number;
+  /** The sockets of agents by id; empty: that of the user. */
+  ssh?: Record<string, string>;
   tags?: string[];
   target?: string;
   [other: string]: unknown;

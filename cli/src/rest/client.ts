@@ -106,7 +106,7 @@ export class Client {
       const json = body === undefined ? undefined : JSON.stringify(body);
       const req = this.#request("POST", path, query, {
         connection: "Upgrade",
-        upgrade: "tcp",
+        upgrade: this.#headers.upgrade ?? "tcp",
         ...(json !== undefined && { "content-type": "application/json" }),
         "content-length": json === undefined ? 0 : Buffer.byteLength(json),
       });

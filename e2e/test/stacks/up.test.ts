@@ -1,13 +1,15 @@
 import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, cpSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { buildImage } from "../../../tools/src/image.ts";
 import { root } from "../../../tools/src/root.ts";
 import { creel, docker } from "../../src/cli.ts";
 import { programsImage } from "../../src/database/programs.ts";
 import { useLab } from "../../src/fixture.ts";
-import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { busyboxFiles, busyboxImage, loadEverywhere, withLibraries } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { until } from "../../src/wait.ts";
@@ -241,6 +243,40 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
       /compose\.yaml:2: service bad_web .*post_start failed with exit 4: no key/,
     );
     await bad.ok("down");
+  });
+
+  it("builds with the secrets and the ssh agent of the client, which stay out of the image", async () => {
+    const files = [...busyboxFiles(["sh", "wc", "cat", "ls", "sleep"]), ...withLibraries("/usr/bin/ssh-add")];
+    await fixture.lab.rest("node1").post("/images/load", await buildImage({ tag: "ssh-add", files }));
+    const built = project("built", {
+      token: Buffer.alloc(100_000, "x"),
+      Dockerfile: `FROM ssh-add
+RUN --mount=type=secret,id=npm,required --mount=type=secret,id=other cat /run/secrets/* | wc -c > /seen
+RUN --mount=type=ssh,required ssh-add -l >> /seen`,
+    });
+    const [key, socket] = [join(built.dir, "key"), join(fixture.lab.dir, "agent")];
+    execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-C", "the-key", "-f", key]);
+    const agent = spawn("ssh-agent", ["-D", "-a", socket], { stdio: "ignore" });
+    try {
+      const env = { ...process.env, SSH_AUTH_SOCK: socket };
+      await until("the agent has the key", async () =>
+        execFileSync("ssh-add", ["-q", key], { env, stdio: "pipe" }),
+      );
+      assert.match(await built.fails("build", "-q", "--secret", "id=other,src=token", "."), /secret npm/);
+      assert.match(await built.fails("build", "--ssh", `default=${key}`, "."), /give that to ssh-add/);
+      const build = `{secrets: [{source: token, target: npm}], ssh: ["default=${socket}"]}`;
+      built.write({
+        "compose.yaml": `services: {app: {build: ${build}, command: sleep 1000, stop_signal: SIGKILL}}\nsecrets: {token: {file: token}}`,
+      });
+      await built.ok("up", "-q");
+      assert.match(
+        await built.sh("app", "cat /seen; ls /run/secrets 2>&-; true"),
+        /^100000\n256 \S+ the-key \(ED25519\)$/,
+      );
+    } finally {
+      agent.kill();
+    }
+    await built.ok("down");
   });
 
   it("shares a stack with docker, which does not know that a service is a job", async () => {

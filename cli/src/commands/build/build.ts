@@ -22,6 +22,7 @@ import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
 import { type BuildContext, openContext } from "./context.ts";
+import { findAgent, type Offers, readSecret } from "./offers.ts";
 import { followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
 
 interface BuildOptions {
@@ -37,6 +38,8 @@ interface BuildOptions {
   quiet?: boolean;
   progress: "auto" | "plain" | "tty";
   compress?: boolean;
+  secret?: string[];
+  ssh?: string[];
   iidfile?: string;
   network?: string;
   addHost?: string[];
@@ -68,6 +71,8 @@ export function build(command: Command, bind: Bind): void {
       collect,
     )
     .option("--label <key=value>", "label of the image", collect)
+    .option("--secret <id=ID,src=FILE>", "secret for RUN --mount=type=secret; also env=NAME", collect)
+    .option("--ssh <id[=socket]>", "agent for RUN --mount=type=ssh, such as default", collect)
     .option("--no-cache", "do not use the build cache")
     .option("--cache-from <image>", "use the build cache only if one of these images is on the node", collect)
     .option("--pull", "check registries for newer base images")
@@ -114,22 +119,50 @@ function limits(command: Command): void {
 
 async function run(context: Context, where: string, o: BuildOptions): Promise<void> {
   if (o.iidfile !== undefined) rmSync(o.iidfile, { force: true });
+  const offers = { secrets: new Map(o.secret?.map(readSecret)), agents: new Map(o.ssh?.map(findAgent)) };
   const source = await openContext(where, o.file);
   // An error destroys the last stream, whose reader reports it.
   if (o.compress && source.source) source.body = pipeline(source.body!, createGzip(), () => {});
-  const image = await sendBuild(context, source, o);
+  const image = await sendBuild(context, source, o, { offers });
   if (o.iidfile !== undefined) writeFileSync(o.iidfile, image);
   if (o.quiet) context.print(image);
 }
 
-/** Has the daemon build an image, shows that, and returns its id. `output`: where the output goes unless it is drawn on a terminal. */
+/** What a build exchanges with the client while it runs. */
+interface Exchange {
+  offers: Offers;
+  /** Where the output goes unless it is drawn on a terminal. */
+  output?: NodeJS.WriteStream;
+  observe?: (text: string) => void;
+}
+
+/** Has the daemon build an image, shows that, and returns its id. */
 export async function sendBuild(
   context: Context,
   source: BuildContext,
   o: BuildOptions,
-  output: NodeJS.WriteStream = process.stdout,
-  observe?: (text: string) => void,
+  exchange: Exchange,
 ): Promise<string> {
+  const { offers } = exchange;
+  const session =
+    offers.secrets.size + offers.agents.size > 0
+      ? await (await import("./session.ts")).openSession(context.client, offers)
+      : undefined;
+  try {
+    return await requestBuild(context, source, o, session?.id, exchange);
+  } finally {
+    session?.close();
+  }
+}
+
+async function requestBuild(
+  context: Context,
+  source: BuildContext,
+  o: BuildOptions,
+  session: string | undefined,
+  { output = process.stdout, observe }: Exchange,
+): Promise<string> {
+  const query = { ...buildQuery(o, source, addressOf(context.client.host)), session };
   const live = !o.quiet && isLive(o.progress);
   const { client, warn } = context;
   const auths = new Credentials().all((error) => warn(`creel: ${error.message}`));
@@ -137,7 +170,7 @@ export async function sendBuild(
   const stopProgress = live && source.body ? showUpload(source) : () => {};
   const response = await client
     .with({ "x-registry-config": header })
-    .open("POST /build", { query: buildQuery(o, source, addressOf(context.client.host)), body: source.body })
+    .open("POST /build", { query, body: source.body })
     .catch((error: Error) => {
       const line = Number(/\bon line (\d+)/.exec(error.message)?.[1]);
       if (source.source && line > 0) warn(sourceLines(source.source, { start: line, end: line }));

@@ -4,13 +4,14 @@ import { join, resolve } from "node:path";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import type { Build, Service } from "../../compose/model.ts";
+import type { Build, FileUse, Service } from "../../compose/model.ts";
 import { originOf } from "../../compose/problems.ts";
 import { CONTEXT_URL, NEEDS_BUILDKIT } from "../../compose/read/build.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { sendBuild } from "../build/build.ts";
 import { openContext } from "../build/context.ts";
+import { findAgent, type Offers } from "../build/offers.ts";
 import { BuildInputs } from "./build-inputs.ts";
 import type { ImageLookups, ImageOptions } from "./images.ts";
 
@@ -61,7 +62,7 @@ export async function buildImages(
         { context: stack.folder, ...build },
         o.isPlan ? [`${imageName(name, group[0]!, undefined)}:plan`] : tags,
         platform,
-        o,
+        { ...o, offers: offersOf(build!, stack) },
       );
       for (const key of group) ids.set(key, id);
     } catch (error) {
@@ -95,12 +96,26 @@ async function needsBuild(
   return "error" in (await lookups.resolve(withDefaultTag(image)));
 }
 
+function offersOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Offers {
+  const read = ({ source, target = source }: FileUse): [string, Buffer][] => {
+    if (!Object.hasOwn(model.secrets, source) || model.secrets[source]!.external)
+      throw invalid(`the secret ${source} needs a file or a variable under the top-level secrets`);
+    // without a value it has had its warning, and the Dockerfile says whether it is required
+    const data = contents.secrets.get(source);
+    return data ? [[target, data]] : [];
+  };
+  return {
+    secrets: new Map(secrets.flatMap(read)),
+    agents: new Map(Object.entries(ssh).map(([id, socket]) => findAgent(`${id}=${socket}`))),
+  };
+}
+
 async function buildOne(
   context: Context,
   build: Build & { context: string },
   tag: string[],
   platform: string | undefined,
-  o: BuildOptions,
+  o: BuildOptions & { offers: Offers },
 ): Promise<Built> {
   const missing = NEEDS_BUILDKIT.find((key) => build[key]);
   if (missing)
@@ -141,7 +156,11 @@ async function buildOne(
     } as const;
     const source = await openContext(build.context, file || undefined);
     const inputs = new BuildInputs(source);
-    const id = await sendBuild(context, source, options, process.stderr, inputs.observe);
+    const id = await sendBuild(context, source, options, {
+      offers: o.offers,
+      output: process.stderr,
+      observe: inputs.observe,
+    });
     const { tag: _tag, quiet: _quiet, ...rest } = options;
     return { id, inputs: build.no_cache || o.build ? undefined : inputs.digest(rest) };
   } finally {

@@ -11,19 +11,13 @@ import {
   scalarText,
   text,
 } from "./schema.ts";
-import { extraHosts, size } from "./values.ts";
+import { extraHosts, fileUse, size } from "./values.ts";
 
 /** The contexts that are not folders. */
 export const CONTEXT_URL = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
-/** Keys that need a client with BuildKit's session, or another builder. They matter only when the image is built. */
-export const NEEDS_BUILDKIT = [
-  "additional_contexts",
-  "entitlements",
-  "privileged",
-  "secrets",
-  "ssh",
-] as const;
+/** Keys that need buildx, or another builder. They matter only when the image is built. */
+export const NEEDS_BUILDKIT = ["additional_contexts", "entitlements", "privileged"] as const;
 /** Keys that do not change the image. */
 const UNUSED = [
   "cache_from",
@@ -47,7 +41,9 @@ const longForm = object<Build>({
   network: text,
   no_cache: bool,
   pull: bool,
+  secrets: list(fileUse),
   shm_size: size,
+  ssh: (node, scope) => (isText(node) ? { [node.value]: "" } : keyValueMap("")(node, scope)),
   tags: list(text),
   target: scalarText,
 });

@@ -1,14 +1,5 @@
 import type { Extends } from "../extends.ts";
-import type {
-  Dependency,
-  EnvFile,
-  FileUse,
-  Healthcheck,
-  Hook,
-  NetworkUse,
-  Service,
-  Ulimit,
-} from "../model.ts";
+import type { Dependency, EnvFile, Healthcheck, Hook, NetworkUse, Service, Ulimit } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { build } from "./build.ts";
 import { deploy } from "./deploy.ts";
@@ -33,7 +24,7 @@ import {
   scalarText,
   text,
 } from "./schema.ts";
-import { command, cpuCount, duration, extraHosts, sizeText } from "./values.ts";
+import { command, cpuCount, duration, extraHosts, fileUse, sizeText } from "./values.ts";
 
 /** Keys that a cluster has no means for: they are ignored, with a warning. */
 export const IGNORED = [
@@ -69,14 +60,6 @@ const envFile: Reader<EnvFile> = (node, scope) => {
       ...(format && { format }),
     }
   );
-};
-
-const fileUse: Reader<FileUse> = (node, scope) => {
-  if (isText(node)) return { source: node.value };
-  return object<FileUse>(
-    { source: text, target: text, uid: scalarText, gid: scalarText, mode: integer(0, 0o7777) },
-    { required: ["source"] },
-  )(node, scope);
 };
 
 const networkUse = object<NetworkUse>({

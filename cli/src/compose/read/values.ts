@@ -1,7 +1,20 @@
 import { shellWords } from "../../options/shell-words.ts";
 import { parseDuration, parseSize } from "../../options/values.ts";
+import type { FileUse } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
-import { checked, dictOf, list, oneOrList, type Reader, type Scope, scalarText, text } from "./schema.ts";
+import {
+  checked,
+  dictOf,
+  integer,
+  isText,
+  list,
+  object,
+  oneOrList,
+  type Reader,
+  type Scope,
+  scalarText,
+  text,
+} from "./schema.ts";
 
 /** Converts a duration in Go's format to nanoseconds. */
 export const nanoseconds = (duration: string): number => parseDuration(duration.trim());
@@ -68,3 +81,12 @@ export const extraHosts: Reader<string[]> = (node, scope) => {
   })(node, scope);
 };
 const host = (name: string, address: string) => `${name}:${address.replace(/^\[(.*)\]$/, "$1")}`;
+
+/** The use of a secret or config: its name, or a mapping. */
+export const fileUse: Reader<FileUse> = (node, scope) => {
+  if (isText(node)) return { source: node.value };
+  return object<FileUse>(
+    { source: text, target: text, uid: scalarText, gid: scalarText, mode: integer(0, 0o7777) },
+    { required: ["source"] },
+  )(node, scope);
+};
