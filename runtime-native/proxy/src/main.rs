@@ -4,6 +4,7 @@ mod access_log;
 mod answers;
 mod auth;
 mod balancer;
+mod batched;
 mod body;
 mod clients;
 mod config;

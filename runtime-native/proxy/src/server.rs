@@ -1,5 +1,6 @@
 //! Accepts connections, and has hyper serve them.
 
+use crate::batched::batched;
 use crate::connections::{Connection, Use};
 use crate::proxy::Proxy;
 use crate::sockets::Role;
@@ -7,8 +8,10 @@ use crate::{lock, peer_tls, request, tls};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Context;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -102,10 +105,8 @@ where
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades()
     );
-    watch(&connection, served, std::future::pending(), |it| {
-        it.graceful_shutdown()
-    })
-    .await;
+    let (flush, retired) = (|_: &mut Context| {}, std::future::pending());
+    watch(&connection, served, flush, retired, |it| it.graceful_shutdown()).await;
 }
 
 /// hyper takes 100 fields from a client.
@@ -130,6 +131,7 @@ where
         // It passes on the resets of many clients.
         builder.max_pending_accept_reset_streams(MAX_PEER_STREAMS as usize);
     }
+    let (stream, flush) = batched(stream);
     let served = pin!(builder.serve_connection(TokioIo::new(stream), service));
     // Another proxy is told by a field of an answer, so that none of its requests meets a GOAWAY.
     let retired = async {
@@ -139,22 +141,28 @@ where
             .wait_for(|retired| *retired && !is_peer)
             .await;
     };
-    watch(&connection, served, retired, |it| it.graceful_shutdown()).await;
+    watch(&connection, served, flush, retired, |it| it.graceful_shutdown()).await;
 }
 
 /// Serves a connection until it ends or is of no more use.
 async fn watch<F: Future>(
     connection: &Connection,
     mut served: Pin<&mut F>,
+    flush: impl Fn(&mut Context) + Sync,
     retired: impl Future<Output = ()>,
     shut_down: fn(Pin<&mut F>),
 ) {
+    let serve = |served: Pin<&mut F>, context: &mut Context| {
+        let polled = served.poll(context).map(drop);
+        flush(context);
+        polled
+    };
     let (mut next_look, mut retired) = (pin!(sleep(FIRST_REQUEST_TIMEOUT)), pin!(retired));
     let mut is_closing = false;
     loop {
         tokio::select! {
             biased;
-            _ = served.as_mut() => return,
+            () = poll_fn(|context| serve(served.as_mut(), context)) => return,
             () = &mut retired, if !is_closing => {
                 is_closing = true;
                 shut_down(served.as_mut());
@@ -168,6 +176,9 @@ async fn watch<F: Future>(
     }
     shut_down(served.as_mut());
     // a request may have come at the last moment
-    while timeout(CLOSE_TIMEOUT, served.as_mut()).await.is_err() && matches!(connection.look(), Use::Active) {
-    }
+    while timeout(CLOSE_TIMEOUT, poll_fn(|context| serve(served.as_mut(), context)))
+        .await
+        .is_err()
+        && matches!(connection.look(), Use::Active)
+    {}
 }
