@@ -2,13 +2,28 @@ import assert from "node:assert/strict";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { Agent } from "node:https";
 import { setTimeout as delay } from "node:timers/promises";
+import { connect as connectTls, type TLSSocket } from "node:tls";
 import { ask } from "./sites.ts";
 
 /** Beyond this, a machine that is too slow gets fewer requests. */
 const MAX_OPEN = 300;
+/** The requests a second that are of all kinds. The others are plain ones, which cost this process much less. */
+const MIXED_RATE = 100;
+const PLAIN_CONNECTIONS = 60;
 
 async function* slowly(): AsyncGenerator<string> {
   for (let i = 0; i < 10; i++) yield await delay(100, "0123456789");
+}
+
+/** Reads an answer that has a length. */
+async function answerOf(parts: AsyncIterator<Buffer>): Promise<string> {
+  for (let text = ""; ; ) {
+    const { done, value } = await parts.next();
+    if (done) throw new Error(`the connection has ended after "${text}"`);
+    text += value.toString("latin1");
+    const [head, length] = /^.*?^content-length: (\d+).*?\r\n\r\n/ims.exec(text) ?? [];
+    if (head && text.length >= head.length + Number(length)) return text;
+  }
 }
 
 /**
@@ -26,14 +41,20 @@ export class Visitors {
   readonly #sessions = new Map<string, ClientHttp2Session>();
   readonly #open = new Set<Promise<unknown>>();
   readonly #timer: NodeJS.Timeout;
+  #mixed = 0;
+  #isStopped = false;
 
   constructor(addresses: string[], host: string, ca: string, rate: number) {
     this.#url = `https://${host}/`;
     this.#ca = ca;
+    const pause = (1000 * PLAIN_CONNECTIONS) / (rate - MIXED_RATE);
+    for (let i = 0; i < PLAIN_CONNECTIONS && rate > MIXED_RATE; i++)
+      this.#open.add(this.#keepAsking(addresses[i % addresses.length]!, host, pause));
     this.#timer = setInterval(() => {
-      for (let i = 0; i < rate / 20 && this.#open.size < MAX_OPEN; i++) {
-        const address = addresses[this.total % addresses.length]!;
-        const kind = Math.floor(this.total++ / addresses.length) % 20;
+      for (let i = 0; i < Math.min(rate, MIXED_RATE) / 20 && this.#open.size < MAX_OPEN; i++) {
+        const address = addresses[this.#mixed % addresses.length]!;
+        const kind = Math.floor(this.#mixed++ / addresses.length) % 20;
+        this.total++;
         const visit = this.#visit(address, kind)
           .catch((error) =>
             this.failures.push(`during ${this.during}, kind ${kind} through ${address}: ${error.message}`),
@@ -47,9 +68,37 @@ export class Visitors {
   /** Waits for the open requests. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
+    this.#isStopped = true;
     await Promise.all(this.#open);
     this.#agent.destroy();
     for (const session of this.#sessions.values()) session.destroy();
+  }
+
+  /** A GET every `pause` ms on one connection, and on the next if an answer closes it. Late ones are made up for. */
+  async #keepAsking(address: string, host: string, pause: number): Promise<void> {
+    let socket: TLSSocket | undefined;
+    let parts: AsyncIterator<Buffer> | undefined;
+    for (let due = performance.now() + Math.random() * pause; !this.#isStopped; due += pause) {
+      const early = due - performance.now();
+      if (early > 0) await delay(early);
+      if (!socket) {
+        socket = connectTls({ host: address, port: 443, servername: host, ca: this.#ca }).on(
+          "error",
+          () => {},
+        );
+        socket.setTimeout(100_000, socket.destroy.bind(socket));
+        parts = socket[Symbol.asyncIterator]();
+      }
+      this.total++;
+      socket.write(`GET / HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+      const answer = await answerOf(parts!).catch(String);
+      const isGood = answer.startsWith("HTTP/1.1 200");
+      if (!isGood) this.failures.push(`during ${this.during}, plain through ${address}: ${answer}`);
+      if (isGood && !/^connection: close/im.test(answer)) continue;
+      socket.destroy();
+      socket = undefined;
+    }
+    socket?.destroy();
   }
 
   async #visit(address: string, kind: number): Promise<void> {

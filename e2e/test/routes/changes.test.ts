@@ -73,7 +73,7 @@ describe("routes while the cluster changes", function () {
         visitors.during = name;
         const before = visitors.total;
         await step();
-        await until("requests go on", async () => visitors.total > before + 60);
+        await until("requests go on", async () => visitors.total > before + LOAD.rate);
       }
     } finally {
       await visitors.stop();
