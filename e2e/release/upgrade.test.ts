@@ -59,16 +59,35 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
   /** Each node starts a task of a new service, answers for it, and reaches `web` by its name. */
   async function assertNodesInteroperate(): Promise<void> {
     await run("service create -q --name probe --mode global --secret token -p 8081:8080 whoami");
-    for (const { name, address } of fixture.lab.nodes) {
+    for (const [i, { name, address }] of fixture.lab.nodes.entries()) {
       await until(`${name} answers`, () => requestWhoami(address, 8081));
+      for (const host of hasIpv6 ? [`fd77::${i + 1}`, "::1"] : [])
+        await until(`${name} answers on ${host}`, async () =>
+          /^hostname: /.test(shell(name, `curl -gsm3 http://[${host}]:8081/`)),
+        );
       assert.match(await run("exec client wget -qO- http://web:8080/", name), /^hostname: /);
       assert.equal(await run("exec client cat /data/kept", name), name);
     }
     await run("service rm probe");
   }
 
+  /** It came with the same release. */
+  const hasIpv6 = encrypts;
+  const shell = (node: string, line: string) => fixture.lab.exec(node, ["sh", "-ec", line]).stdout;
+
+  async function useIpv6(): Promise<void> {
+    for (const [i, { name }] of fixture.lab.nodes.entries())
+      shell(
+        name,
+        `echo 0 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip address add fd77::${i + 1}/64 dev eth0 nodad`,
+      );
+    await docker(fixture.lab).run(["network", "rm", "ingress"], { input: "y\n" });
+    await run("network create -d overlay --ingress --ipv6 --subnet fd78::/64 ingress");
+  }
+
   before("runs services and containers", async () => {
     await loadTestImages(fixture.lab);
+    if (hasIpv6) await useIpv6();
     await docker(fixture.lab).run(["secret", "create", "token", "-"], { input: "open-sesame" });
     await run("network create -d overlay --attachable app");
     await run("service create -q --name web --replicas 4 --network app --secret token -p 8080:8080 whoami");
@@ -93,7 +112,13 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     // Each node has its own client: tasks of the previous release do not answer a client that uses one port through two nodes.
     const clients = lab.nodes.map(({ address }, i) =>
       steadyTraffic(
-        { targets: [`${address}:8080`], rate: 25, standing: 5, slowMs: 1_000, timeoutMs: 15_000 },
+        {
+          targets: [`${address}:8080`, ...(hasIpv6 ? [`[fd77::${i + 1}]:8080`] : [])],
+          rate: 25,
+          standing: 5,
+          slowMs: 1_000,
+          timeoutMs: 15_000,
+        },
         lab.command(lab.nodes.at(i - 1)!.name, []),
       ),
     );
@@ -109,6 +134,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
       }
       await until("the network is encrypted", async () => !(await isInClear()));
       assert.deepEqual(ids(await runningTasks(lab, "node1", "web")), tasks);
+      for (const node of ORDER) assert.doesNotMatch(shell(node, "ip -6 route"), /fd78/);
       await run("service update -q --force web");
     } catch (error) {
       await stop();
