@@ -9,6 +9,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Hook, RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { proxyPort } from "@creel/shared/kinds/routes";
 import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
 import { hasRoutesOfOthers, unlistedInRoutes } from "./http-routes.ts";
@@ -26,8 +27,6 @@ const PLAIN_TEMPLATE = /\{\{ ?\.(Task\.Slot|Task\.ID|Node\.ID|Node\.Hostname) ?\
 /** The ports of the API and between nodes, by default. */
 const CREEL_PORTS = [2375, 2376, 2377, 2378];
 const DATA_PATH_PORT = 4789;
-/** Nodes' proxies reach each other so far above their port for nodes. */
-const PROXY_PORT_OFFSET = 10;
 
 /** The limits that a deployer's containers may have. */
 export const RESOURCES: Allowed<Resources> = {
@@ -245,7 +244,7 @@ function inPort(scope: Scope, port: PortConfig, existing: ServiceSpec | undefine
   const taken = [
     ...CREEL_PORTS,
     ...[dataPath, ...ofNodes].flatMap((each) => [each, each + 1]),
-    ...ofNodes.map((each) => each + PROXY_PORT_OFFSET),
+    ...ofNodes.map(proxyPort),
   ];
   const check = (number: number) => {
     const isKept = existing?.endpoint?.ports.some(
