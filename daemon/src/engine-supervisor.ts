@@ -254,6 +254,7 @@ export class EngineSupervisor {
 
   /** Suspends calls to an unresponsive engine. It is not killed, since it may be in the middle of an operation. */
   async #checkHealth(): Promise<void> {
+    // with some slack, as a timer of HEALTH_CHECK_MS may fire early
     if (!this.#suspended && this.#clock.now() - this.#lastHealthCheck < HEALTH_CHECK_MS - PROCESS_CHECK_MS)
       return;
     try {

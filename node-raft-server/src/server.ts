@@ -41,8 +41,8 @@ class Server implements RaftServer {
   #close: (error?: CreelError) => void = () => {};
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
-  #quietTicks = 0;
-  #isResting = false;
+  #idleTicks = 0;
+  #isQuiesced = false;
   #stopping = false;
 
   constructor(options: RaftOptions) {
@@ -252,8 +252,8 @@ class Server implements RaftServer {
   #tick(): void {
     const status = this.#status;
     const isAlone = status?.role === "leader" && status.peers.length === 1 && !status.diskFull;
-    this.#isResting = isAlone && this.#quietTicks++ >= this.#electionTicks;
-    this.#ticker = this.#clock.after(this.#isResting ? this.#electionMs : this.#tickMs, () => {
+    this.#isQuiesced = isAlone && this.#idleTicks++ >= this.#electionTicks;
+    this.#ticker = this.#clock.after(this.#isQuiesced ? this.#electionMs : this.#tickMs, () => {
       if (this.#stopping || this.#error) return;
       this.#native!.tick();
       this.#tick();
@@ -262,8 +262,8 @@ class Server implements RaftServer {
 
   #handleEvent(event: NativeEvent): void {
     // reads change nothing that a tick would report
-    if (event.kind !== "read") this.#quietTicks = 0;
-    if (this.#isResting && this.#quietTicks === 0) {
+    if (event.kind !== "read") this.#idleTicks = 0;
+    if (this.#isQuiesced && this.#idleTicks === 0) {
       this.#ticker?.cancel();
       this.#tick();
     }

@@ -6,7 +6,7 @@ import { invalid } from "../../invalid.ts";
 const MAX_SECRET_BYTES = 500 << 10;
 
 /** What a build's `RUN --mount` can ask the client for, by id. */
-export interface Offers {
+export interface Attachables {
   secrets: Map<string, Buffer>;
   /** The paths of their sockets. */
   agents: Map<string, string>;

@@ -21,8 +21,8 @@ import { humanSize } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
+import { type Attachables, findAgent, readSecret } from "./attachables.ts";
 import { type BuildContext, openContext } from "./context.ts";
-import { findAgent, type Offers, readSecret } from "./offers.ts";
 import { followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
 
 interface BuildOptions {
@@ -119,18 +119,18 @@ function limits(command: Command): void {
 
 async function run(context: Context, where: string, o: BuildOptions): Promise<void> {
   if (o.iidfile !== undefined) rmSync(o.iidfile, { force: true });
-  const offers = { secrets: new Map(o.secret?.map(readSecret)), agents: new Map(o.ssh?.map(findAgent)) };
+  const attachables = { secrets: new Map(o.secret?.map(readSecret)), agents: new Map(o.ssh?.map(findAgent)) };
   const source = await openContext(where, o.file);
   // An error destroys the last stream, whose reader reports it.
   if (o.compress && source.source) source.body = pipeline(source.body!, createGzip(), () => {});
-  const image = await sendBuild(context, source, o, { offers });
+  const image = await sendBuild(context, source, o, { attachables });
   if (o.iidfile !== undefined) writeFileSync(o.iidfile, image);
   if (o.quiet) context.print(image);
 }
 
 /** What a build exchanges with the client while it runs. */
 interface Exchange {
-  offers: Offers;
+  attachables: Attachables;
   /** Where the output goes unless it is drawn on a terminal. */
   output?: NodeJS.WriteStream;
   observe?: (text: string) => void;
@@ -143,10 +143,10 @@ export async function sendBuild(
   o: BuildOptions,
   exchange: Exchange,
 ): Promise<string> {
-  const { offers } = exchange;
+  const { attachables } = exchange;
   const session =
-    offers.secrets.size + offers.agents.size > 0
-      ? await (await import("./session.ts")).openSession(context.client, offers)
+    attachables.secrets.size + attachables.agents.size > 0
+      ? await (await import("./session.ts")).openSession(context.client, attachables)
       : undefined;
   try {
     return await requestBuild(context, source, o, session?.id, exchange);

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { connect } from "node:net";
 import type { Client } from "../../rest/client.ts";
-import type { Offers } from "./offers.ts";
+import type { Attachables } from "./attachables.ts";
 
 const PREFIX = "x-docker-expose-session-";
 /** gRPC's codes. */
@@ -15,7 +15,7 @@ const SERVING = Buffer.from([0x08, 1]);
 /** A call: it gets the first field of each request, sends messages, and returns its status. */
 type Method = (
   call: { requests: AsyncGenerator<Buffer>; headers: IncomingHttpHeaders; send(message: Buffer): void },
-  offers: Offers,
+  attachables: Attachables,
 ) => Promise<number>;
 
 const METHODS: Record<string, Method> = {
@@ -48,19 +48,26 @@ const METHODS: Record<string, Method> = {
 };
 
 /** Opens a session, which a build names by its id. */
-export async function openSession(client: Client, offers: Offers): Promise<{ id: string; close(): void }> {
+export async function openSession(
+  client: Client,
+  attachables: Attachables,
+): Promise<{ id: string; close(): void }> {
   const id = randomUUID();
   const { socket, head } = await client
     .with({ upgrade: "h2c", [`${PREFIX}uuid`]: id, [`${PREFIX}grpc-method`]: Object.keys(METHODS).join() })
     .upgrade("POST /session");
   socket.on("error", () => {}).unshift(head);
   createServer()
-    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, offers))
+    .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, attachables))
     .emit("connection", socket);
   return { id, close: () => socket.destroy() };
 }
 
-async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, offers: Offers): Promise<void> {
+async function serve(
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  attachables: Attachables,
+): Promise<void> {
   stream.on("error", () => {});
   if (stream.closed) return;
   stream.respond({ "content-type": "application/grpc" }, { waitForTrailers: true });
@@ -69,7 +76,7 @@ async function serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, of
     prefix.writeUInt32BE(message.length, 1);
     stream.write(Buffer.concat([prefix, message]));
   };
-  const called = METHODS[headers[":path"]!]?.({ requests: firstFields(stream), headers, send }, offers);
+  const called = METHODS[headers[":path"]!]?.({ requests: firstFields(stream), headers, send }, attachables);
   const status = (await called?.catch(() => UNAVAILABLE)) ?? UNIMPLEMENTED;
   stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": status })).end();
 }

@@ -9,9 +9,9 @@ import { originOf } from "../../compose/problems.ts";
 import { CONTEXT_URL, NEEDS_BUILDKIT } from "../../compose/read/build.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
+import { type Attachables, findAgent } from "../build/attachables.ts";
 import { sendBuild } from "../build/build.ts";
 import { openContext } from "../build/context.ts";
-import { findAgent, type Offers } from "../build/offers.ts";
 import { BuildInputs } from "./build-inputs.ts";
 import type { ImageLookups, ImageOptions } from "./images.ts";
 
@@ -62,7 +62,7 @@ export async function buildImages(
         { context: stack.folder, ...build },
         o.isPlan ? [`${imageName(name, group[0]!, undefined)}:plan`] : tags,
         platform,
-        { ...o, offers: offersOf(build!, stack) },
+        { ...o, attachables: attachablesOf(build!, stack) },
       );
       for (const key of group) ids.set(key, id);
     } catch (error) {
@@ -96,7 +96,7 @@ async function needsBuild(
   return "error" in (await lookups.resolve(withDefaultTag(image)));
 }
 
-function offersOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Offers {
+function attachablesOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Attachables {
   const read = ({ source, target = source }: FileUse): [string, Buffer][] => {
     if (!Object.hasOwn(model.secrets, source) || model.secrets[source]!.external)
       throw invalid(`the secret ${source} needs a file or a variable under the top-level secrets`);
@@ -115,7 +115,7 @@ async function buildOne(
   build: Build & { context: string },
   tag: string[],
   platform: string | undefined,
-  o: BuildOptions & { offers: Offers },
+  o: BuildOptions & { attachables: Attachables },
 ): Promise<Built> {
   const missing = NEEDS_BUILDKIT.find((key) => build[key]);
   if (missing)
@@ -157,7 +157,7 @@ async function buildOne(
     const source = await openContext(build.context, file || undefined);
     const inputs = new BuildInputs(source);
     const id = await sendBuild(context, source, options, {
-      offers: o.offers,
+      attachables: o.attachables,
       output: process.stderr,
       observe: inputs.observe,
     });
