@@ -69,6 +69,8 @@ describe("IPv6 in a cluster", function () {
       assert.match(answer, /^client: \[fd66::70\]:/m);
       return tasks.add(/^address: (.*)/m.exec(answer)![1]!).size === 2;
     });
+    // neighbour discovery between addresses that the balancer has connected
+    for (const task of [3, 4]) await wget(`[fd66::${task}]:8080`);
     assert.match(await run("exec client nslookup -type=AAAA web."), /^Address: fd66::2$/m);
     assert.match(
       await creel(fixture.lab).ok("why", "endpoint", "fd66::2"),

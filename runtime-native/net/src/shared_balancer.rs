@@ -138,6 +138,13 @@ fn bridge_rules(batch: &mut Batch, spec: &OverlaySpec) {
         batch.chain(chain, hook);
         batch.delete_rules(chain);
     }
+    if spec.ipv6.is_some() {
+        // Routing would lower their hop limit, and then the receiver discards them.
+        for kind in [rules::NEIGHBOUR_SOLICITATION, rules::NEIGHBOUR_ADVERTISEMENT] {
+            let stays = [Expr::Verdict(Verdict::Accept)];
+            batch.rule("hand-over", rules::is_icmp6(kind).into_iter().chain(stays));
+        }
+    }
     let value = |bytes: &[u8]| Expr::Value {
         into: 0,
         value: bytes.to_vec(),

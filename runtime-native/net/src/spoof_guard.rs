@@ -118,7 +118,6 @@ fn write_rules(batch: &mut Batch, subnets: &BTreeMap<Family, Prefix>) {
     const LINK: u32 = 0;
     const NETWORK: u32 = 1;
     const TRANSPORT: u32 = 2;
-    const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
     batch.restart();
     batch.set(PORTS, 16, Map::Set);
     for family in Family::ALL {
@@ -161,17 +160,13 @@ fn write_rules(batch: &mut Batch, subnets: &BTreeMap<Family, Prefix>) {
             &(protocol as u16).to_be_bytes(),
         )
     };
-    let is_advertisement = [
-        is(libc::ETH_P_IPV6),
-        rules::protocol_is(libc::IPPROTO_ICMPV6 as u8).to_vec(),
-        equals(field(TRANSPORT, 0, 1, 0), &[NEIGHBOUR_ADVERTISEMENT]),
-    ];
+    let is_advertisement = rules::is_icmp6(rules::NEIGHBOUR_ADVERTISEMENT);
     // Kinds of packets, and where they have the address that the sender claims.
     let mut claims = vec![
         (is(libc::ETH_P_IP), Family::V4, NETWORK, 12),
         (is(libc::ETH_P_ARP), Family::V4, NETWORK, 14),
         (is(libc::ETH_P_IPV6), Family::V6, NETWORK, 8),
-        (is_advertisement.concat(), Family::V6, TRANSPORT, 8),
+        (is_advertisement, Family::V6, TRANSPORT, 8),
     ];
     // An overlay's bridge learns hardware addresses, which end with the IPv4 address.
     if !subnets.is_empty() {

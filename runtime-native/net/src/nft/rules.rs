@@ -105,6 +105,33 @@ pub(crate) fn protocol_is(protocol: u8) -> [Expr; 2] {
     ]
 }
 
+pub(crate) const NEIGHBOUR_SOLICITATION: u8 = 135;
+pub(crate) const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
+
+/// Whether a bridged frame has an ICMPv6 message of this type.
+pub(crate) fn is_icmp6(kind: u8) -> Vec<Expr> {
+    const TRANSPORT: u32 = 2;
+    let has_type = [
+        Expr::Payload {
+            base: TRANSPORT,
+            offset: 0,
+            length: 1,
+            into: 0,
+        },
+        Expr::Compare {
+            register: 0,
+            equal: true,
+            value: vec![kind],
+        },
+    ];
+    [
+        family_is(Family::V6),
+        protocol_is(libc::IPPROTO_ICMPV6 as u8),
+        has_type,
+    ]
+    .concat()
+}
+
 /// Whether a set contains the key from register 0 on.
 pub(crate) fn is_in(set: &'static str) -> Expr {
     Expr::Lookup {
