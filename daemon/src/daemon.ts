@@ -33,6 +33,7 @@ import { checkDataFormat } from "./data-format.ts";
 import { dataRootWarnings } from "./data-root.ts";
 import { machineExaminer } from "./doctor.ts";
 import { EngineSupervisor } from "./engine-supervisor.ts";
+import { hostPaths } from "./host-paths.ts";
 import { startImageGc } from "./image-gc.ts";
 import { creelCommit, creelVersion, engineId } from "./installation.ts";
 import { checkHosts, listenAll } from "./listen.ts";
@@ -112,6 +113,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       hostname,
       registry,
       dataRoot: config.dataRoot,
+      hostPaths: hostPaths(config),
       imageSocketDir: join(config.execRoot, "images"),
       volumes: { ...volumeFolders(config), recovered: () => volumesRecovered },
       clock,

@@ -6,7 +6,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from "./gen/creel/cluster/v1/objects.ts";
-
+import { LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "./interface-options.ts";
 import { hostnameOf } from "./node-name.ts";
 import { routeLabels } from "./route-labels.ts";
 import { hasSchedule } from "./schedule.ts";
@@ -76,6 +76,12 @@ const FEATURES: readonly Feature[] = [
   { what: "a size of /dev/shm", level: 0, task: ({ container }) => container?.shmSize },
   { what: "sending files with a stack", level: 2, task: ({ container }) => container?.sent },
   { what: "an option of single containers", level: 2, task: ({ container }) => container?.runOptions },
+  {
+    what: "a MAC or link-local address",
+    level: 2,
+    task: ({ networks }) =>
+      networks.some(({ driverOptions: o }) => o[MAC_ADDRESS] || o[LINK_LOCAL_ADDRESSES]),
+  },
   { what: "a network with IPv6", level: 0, network: (spec) => spec.ipv6 },
   {
     what: "a range of addresses",

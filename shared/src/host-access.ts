@@ -26,6 +26,7 @@ const OF_RUN_OPTIONS = {
   UsernsMode: { flag: "userns", composeKey: "userns_mode" },
   CgroupParent: { flag: "cgroup-parent", composeKey: "cgroup_parent" },
   Runtime: { flag: "runtime", composeKey: "runtime" },
+  ApiSocket: { flag: "use-api-socket", composeKey: "use_api_socket" },
 } satisfies { [Name in keyof RunOptions]?: Option };
 
 const OF_HOOK = { Privileged: { flag: "privileged hook", composeKey: "privileged of a hook" } };

@@ -1,9 +1,12 @@
 // The managers allocate only IPv4 addresses. On a network with IPv6, each comes with the IPv6 address at the same position of its
 // subnet; the engine derives it in the same way.
 import ipaddr from "ipaddr.js";
-import type { Network } from "./gen/creel/cluster/v1/objects.ts";
+import type { NetworkSpec } from "./gen/creel/cluster/v1/objects.ts";
 
-type Subnets = Pick<Network, "subnet" | "spec">;
+interface Subnets {
+  subnet: string;
+  spec?: Partial<Pick<NetworkSpec, "subnet6" | "noIpv4">> | undefined;
+}
 
 /** The IPv6 address that comes with an IPv4 address; empty if there is none. */
 export function ipv6Of({ subnet, spec }: Subnets, address: string): string {
@@ -20,6 +23,11 @@ export function addressesOf(network: Subnets | undefined, address: string): [str
   const ipv6 = network ? ipv6Of(network, address) : "";
   if (ipv6 === "") return [address];
   return network?.spec?.noIpv4 ? [ipv6] : [address, ipv6];
+}
+
+/** Whether the text is an address of the subnet. */
+export function isInSubnet(address: string, subnet: string): boolean {
+  return translate(address, subnet, subnet) !== "";
 }
 
 /** A subnet of either version of IP, as numbers. */

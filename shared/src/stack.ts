@@ -8,10 +8,14 @@ export const STACK_LABEL = "com.docker.stack.namespace";
 export const RUN_LABEL = "creel.run";
 /** Marks a service that `creel up` has made a job, although its compose file does not give it that mode. */
 export const IMPLIED_JOB_LABEL = "creel.implied-job";
+/** A service's `container_name`, by which compose files of other stacks refer to it. */
+export const CONTAINER_NAME_LABEL = "creel.container-name";
+/** Marks the job of a `pre_start` hook; its value is the hook's service. The job runs again when that one's tasks are replaced. */
+export const PRE_START_LABEL = "creel.pre-start";
 /** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
 export const STARTING_LABEL = "creel.dns.starting";
 
-/** The IPv4 addresses, with commas between them, that a new service gets as its virtual addresses on their networks. */
+/** The addresses, with commas between them, that a new service gets as its virtual addresses on their networks. */
 export const ADDRESSES_LABEL = "creel.addresses";
 
 /** The valid names of stacks. */

@@ -63,6 +63,13 @@ export interface FileWriter {
   tasks(): Promise<string[]>;
 }
 
+/** What a task can ask for whose path differs between nodes. */
+export interface HostPaths {
+  /** The socket of this node's API, if it has one. */
+  apiSocket: string | undefined;
+  isDisk(path: string): boolean;
+}
+
 /** A stream to a manager's dispatcher, over mutual TLS. */
 export interface DispatcherStream {
   send(message: AgentMessage): void;

@@ -6,7 +6,7 @@ import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_dr
 import { applyAssignments, NO_ROUTES } from "./assignments.ts";
 
 import { type AddressLease, Attachments } from "./attachments/attachments.ts";
-import type { DispatcherConnector, Engine, FileWriter, HttpProxy } from "./dependencies.ts";
+import type { DispatcherConnector, Engine, FileWriter, HostPaths, HttpProxy } from "./dependencies.ts";
 import { Reporter } from "./reporter/reporter.ts";
 import { Session } from "./session/session.ts";
 import { Networks } from "./tasks/networks.ts";
@@ -22,6 +22,7 @@ export interface WorkerOptions {
   engine: Engine;
   /** Without it, tasks with sent files are rejected. */
   files?: FileWriter;
+  hostPaths?: HostPaths;
   proxy?: HttpProxy;
   /** Has a manager ask a secret's plugin for the value of one task. */
   driverSecret?: (request: DriverSecretRequest) => Promise<Buffer>;
@@ -77,6 +78,7 @@ export function startWorker(options: WorkerOptions): Worker {
   const tasks = new Tasks({
     engine,
     files: options.files,
+    hostPaths: options.hostPaths,
     proxy,
     clock,
     logger,

@@ -9,6 +9,7 @@ import type { handleBidiStreamingCall } from "@grpc/grpc-js";
 import { bytesToKeep } from "../build-cache-limit.ts";
 import type { ApiContext } from "../context.ts";
 import type { AwaitableMap } from "./awaitable-map.ts";
+import { checkEntitlements, INSECURE } from "./entitlements.ts";
 import { toServiceError } from "./errors.ts";
 import { exportResult, readOutputs } from "./exports.ts";
 import type { Caller, Handlers } from "./grpc.ts";
@@ -21,7 +22,6 @@ import { buildkitVersion, describeWorker } from "./worker.ts";
 
 /** How long a finished build can still be asked for its progress: the client's calls come in any order. */
 const KEEP_MS = 10_000;
-const INSECURE = "security.insecure";
 
 /** What both services of BuildKit's API share. */
 export interface Shared {
@@ -109,15 +109,6 @@ async function solve(
     job.end();
     context.clock.after(KEEP_MS, remove);
   }
-}
-
-function checkEntitlements({ allowInsecureBuilds }: ApiContext, entitlements: string[]): void {
-  const granted = ["network.host", ...(allowInsecureBuilds ? [INSECURE] : [])];
-  const refused = entitlements.find((name) => !granted.includes(name));
-  if (refused === undefined) return;
-  throw new CreelError("invalid_parameter", {
-    message: `granting entitlement ${refused} is not allowed: builds can get network.host, and ${INSECURE} if creeld has --allow-insecure-builds`,
-  });
 }
 
 /** Rules that come with the request are not evaluated here: to ignore them would let in what they forbid. */

@@ -22,7 +22,10 @@ export interface BuildOptions {
   /** The new image's names, with tags. */
   names: string[];
   target: BuildTarget;
-  request: Omit<BuildRequest, "context" | "dockerfile" | "credentials">;
+  /** Further contexts by name: `docker-image://NAME`, or a URL. */
+  contexts: Record<string, string>;
+  entitlements: string[];
+  request: Omit<BuildRequest, "context" | "dockerfile" | "namedContexts" | "credentials">;
 }
 
 const invalid = (message: string) => new CreelError("invalid_parameter", { message });
@@ -43,10 +46,11 @@ export function toBuildOptions(query: Query): BuildOptions {
     quiet: flag(query, "q"),
     names: [...new Set(texts(query, "t").filter(Boolean).map(newImageName))],
     target: toTarget(json(query, "outputs") ?? [], value("session")),
+    contexts: json(query, "buildcontexts") ?? {},
+    entitlements: texts(query, "allow"),
     request: {
       subdirectory: "",
       filename: filename === "." ? "" : filename,
-      namedContexts: new Map(),
       session: value("session"),
       target: value("target"),
       // null stands for a variable that is not set in the client's environment

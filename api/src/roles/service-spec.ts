@@ -9,6 +9,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Hook, RunOptions } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
+import { INTERFACE_NAME } from "@creel/shared/interface-options";
 import { proxyPort } from "@creel/shared/kinds/routes";
 import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
@@ -176,6 +177,10 @@ function inRunOptions(scope: Scope, options: RunOptions): string[] {
     memorySwap: true,
     memorySwappiness: true,
     blkioWeight: true,
+    blkioDeviceReadBps: true,
+    blkioDeviceWriteBps: true,
+    blkioDeviceReadIOps: true,
+    blkioDeviceWriteIOps: true,
     domainname: true,
     clearEntrypoint: true,
     noNetwork: true,
@@ -227,6 +232,8 @@ function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string
     // each stack's tasks look for names in its own domain first
     aliases: (aliases) =>
       aliases.filter((alias) => /\.stack\.?$/i.test(alias)).map((alias) => `the alias ${alias}`),
+    driverOptions: (options) =>
+      Object.keys(options).flatMap((name) => (name === INTERFACE_NAME ? [] : `the driver option ${name}`)),
     target: (target) => {
       const { view } = scope;
       // in the order in which the leader looks for it

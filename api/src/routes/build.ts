@@ -4,6 +4,8 @@ import { CreelError } from "@creel/shared";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { bytesToKeep } from "../build-cache-limit.ts";
+import { checkEntitlements, INSECURE } from "../buildkit/entitlements.ts";
+import { remoteContexts } from "../buildkit/frontend/contexts.ts";
 import type { Sessions } from "../buildkit/sessions.ts";
 import { BuildkitOutput } from "../buildkit/trace-output.ts";
 import type { ApiContext } from "../context.ts";
@@ -74,6 +76,9 @@ async function serveBuild(
   reply: FastifyReply,
 ): Promise<void> {
   const options = toBuildOptions(request.query);
+  checkEntitlements(context, options.entitlements);
+  const run = { ...options.request.run, allowInsecure: options.entitlements.includes(INSECURE) };
+  const namedContexts = remoteContexts(options.contexts);
   const credentials = credentialsOf(sessions, options, request);
   const running = ids.add(options.id);
   const signal = AbortSignal.any([disconnectSignal(reply.raw), running.signal]);
@@ -91,7 +96,7 @@ async function serveBuild(
     if (options.request.session !== "") await sessions.wait(options.request.session, signal);
     const from = await contextOf(options, ids, request.raw);
     build = await context.builder.begin((event) => send(output.event(event)), signal);
-    const result = await build.solve({ ...options.request, ...from, credentials });
+    const result = await build.solve({ ...options.request, ...from, run, namedContexts, credentials });
     const { target, names } = options;
     const image = target === "image" ? await build.exportImage(result, names) : "";
     if (target === "local" || target === "tar")

@@ -5,6 +5,7 @@ import { maybe, Type } from "@creel/shared/api/schema";
 export const BuildParameters = {
   buildargs: Type.Record(Type.String(), Type.Union([Type.String(), Type.Null()])),
   labels: Type.Record(Type.String(), Type.String()),
+  buildcontexts: Type.Record(Type.String(), Type.String()),
   cachefrom: Type.Array(Type.String()),
   ulimits: Type.Array(UlimitSchema),
   outputs: Type.Array(

@@ -40,9 +40,10 @@ export class ImageLoader {
     const ref = formatReference(reference);
     const { progress, request } = this.#context;
     await request.checkSource?.({ identifier: `docker-image://${ref}`, platform });
-    const local = request.pull
-      ? undefined
-      : await progress.step(step).during(() => this.find(name, platform));
+    const local =
+      request.pull && !name.startsWith("sha256:")
+        ? undefined
+        : await progress.step(step).during(() => this.find(name, platform));
     if (local) return local;
     return await progress
       .step(`pull ${ref}`)

@@ -1,7 +1,8 @@
-import { JOINING_KEYS, joinedBy, startedTogether, volumesSource } from "./dependencies.ts";
+import { JOINING_KEYS, joinedBy, referencedService, startedTogether, volumesSource } from "./dependencies.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, originOf, type Problems, positionOf, type SourcePosition } from "./problems.ts";
 import { IGNORED } from "./read/service.ts";
+import { hasOneTask } from "./replicas.ts";
 
 const NAME = /^[a-zA-Z0-9._-]+$/;
 const MAX_NAME = 200;
@@ -28,10 +29,23 @@ export function checkModel(
     const warn = (path: string, text: string) =>
       problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
-      warn(`services.${name}.${key}`, "is ignored: a cluster has no means for it");
+      warn(`services.${name}.${key}`, "is ignored: the nodes have no means for it");
+    if (!hasOneTask(service)) {
+      const uses = Object.values(service.networks ?? {});
+      if ([service, ...uses].some(({ mac_address }) => mac_address))
+        warn(
+          `services.${name}`,
+          "has several tasks, or starts a new one first, so its mac_address is ignored",
+        );
+    }
+    if (service.pre_start?.some(({ per_replica }) => per_replica))
+      warn(
+        `services.${name}.pre_start`,
+        "runs once for all replicas: docker compose does not support per_replica either",
+      );
     const joined = joinedBy(service, model.services).map(([key]) => key);
     for (const key of JOINING_KEYS)
-      if (/^(service|container):/.test(service[key] ?? "") && !joined.includes(key))
+      if (referencedService(service[key], model.services) !== undefined && !joined.includes(key))
         warn(
           `services.${name}.${key}`,
           `is ignored, so the task has a namespace of its own: ${service[key]} has to be an active service of this stack that does not join ${name}`,

@@ -6,6 +6,7 @@ import type { Environment } from "./environment.ts";
 import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
 import { normalName, Project, type Sources } from "./project.ts";
+import { ignoredText } from "./read/schema.ts";
 
 export interface LoadOptions {
   /** Do not substitute variables. */
@@ -18,6 +19,8 @@ export interface LoadOptions {
   project?: string | undefined;
   /** Files with variables, in place of `.env`. */
   envFiles?: string[] | undefined;
+  /** Services that have an image are to be built too. */
+  build?: boolean | undefined;
   /** Leaves out the data of secrets and configs, and the files that services name. */
   namesOnly?: boolean;
 }
@@ -54,6 +57,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   const all = project.read();
   problems.throwIfAny();
   const services = activeServices(all.services ?? {}, project, o, problems);
+  dropMalformedBuilds(services, o, problems);
   problems.throwIfAny();
   const model: Model = {
     ...all,
@@ -79,6 +83,16 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     localPaths,
     warnings: [...problems.warnings],
   };
+}
+
+/** Released versions deployed a service's image whatever its `build` was. */
+function dropMalformedBuilds(services: Record<string, Service>, o: LoadOptions, problems: Problems): void {
+  for (const [name, { build, ...rest }] of Object.entries(services)) {
+    if (build?.error === undefined) continue;
+    if (!rest.image || o.build) problems.add(undefined, "", build.error);
+    else problems.warnings.add(ignoredText(`services.${name}.build`, build.error));
+    services[name] = rest;
+  }
 }
 
 function activeServices(

@@ -69,6 +69,7 @@ export interface Service {
   container_name?: string;
   links?: string[];
   external_links?: string[];
+  pre_start?: PreStartHook[];
   post_start?: Hook[];
   pre_stop?: Hook[];
   expose?: string[];
@@ -85,7 +86,12 @@ export interface Service {
   mem_swappiness?: number;
   pids_limit?: number;
   oom_kill_disable?: boolean;
-  blkio_config?: { weight?: number };
+  blkio_config?: { weight?: number; weight_device?: { path: string; weight: number }[] } & {
+    [Key in `device_${"read" | "write"}_${"bps" | "iops"}`]?: { path: string; rate: number }[];
+  };
+  mac_address?: string;
+  use_api_socket?: boolean;
+  cgroupns_mode?: string;
   device_cgroup_rules?: string[];
   domainname?: string;
   uts?: string;
@@ -104,6 +110,11 @@ export interface Hook {
   environment?: Record<string, string | null>;
 }
 
+export interface PreStartHook extends Partial<Hook> {
+  image?: string;
+  per_replica?: boolean;
+}
+
 export interface Include {
   path: string[];
   project_directory?: string;
@@ -119,6 +130,12 @@ export interface Dependency {
 export interface Build {
   /** A folder or a URL. */
   context?: string;
+  /** By name: a folder, a URL, `docker-image://NAME` or `service:KEY`. */
+  additional_contexts?: Record<string, string>;
+  entitlements?: string[];
+  privileged?: boolean;
+  /** Why it could not be read. Only until the files are merged. */
+  error?: string;
   dockerfile?: string;
   dockerfile_inline?: string;
   args?: Record<string, string | null>;
@@ -163,6 +180,12 @@ export interface Mount {
 
 export interface NetworkUse {
   ipv4_address?: string;
+  ipv6_address?: string;
+  link_local_ips?: string[];
+  mac_address?: string;
+  interface_name?: string;
+  /** The network with the highest gets the service's `mac_address`. */
+  priority?: number;
   aliases?: string[];
   driver_opts?: Record<string, string>;
 }

@@ -26,15 +26,20 @@ export class Problems {
     return this.#found.length > 0;
   }
 
-  /** Throws one error with all problems, sorted by position, if there are any. */
-  throwIfAny(): void {
-    if (!this.any) return;
+  /** The problems, sorted by position. */
+  get lines(): string[] {
     const lines = this.#found
       .toSorted((a, b) => comparePositions(a.position, b.position))
       .map(({ position, text }) =>
         position ? `${position.file}:${position.line}:${position.column}: ${text}` : text,
       );
-    const shown = [...new Set(lines)];
+    return [...new Set(lines)];
+  }
+
+  /** Throws one error with all problems, if there are any. */
+  throwIfAny(): void {
+    if (!this.any) return;
+    const shown = this.lines;
     const more = shown.length - MAX_SHOWN;
     throw new CreelError("invalid_stack_file", {
       problems: [...shown.slice(0, MAX_SHOWN), ...(more > 0 ? [`and ${more} more`] : [])].join("\n"),

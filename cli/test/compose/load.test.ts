@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { deployedServices } from "../../src/compose/convert/deployment.ts";
+import { Values } from "../../src/compose/convert/places.ts";
+import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { dependenciesOf } from "../../src/compose/dependencies.ts";
 import { projectName } from "../../src/compose/load.ts";
 import { load, one, wrong } from "./support.ts";
@@ -149,16 +152,16 @@ services:
     );
     assert.deepEqual(warnings, [
       'The "NOT_SET" variable is not set. Defaulting to a blank string.',
-      "a.yaml:2: services.web.storage_opt is ignored: a cluster has no means for it",
+      "a.yaml:2: services.web.storage_opt is ignored: the nodes have no means for it",
       "a.yaml:2: services.web.depends_on.gone is not waited for: there is no such service",
     ]);
   });
 
-  it("takes cycles and modes that name other containers, as earlier releases did, and warns by line", () => {
+  it("takes cycles and modes that name unknown services, as earlier releases did, and warns by line", () => {
     const { warnings, model } = one(`services:
   a: {image: a, depends_on: {b: {condition: service_healthy}}}
   b: {image: a, network_mode: "service:a"}
-  c: {image: a, network_mode: "container:vpn", pid: "service:d"}
+  c: {image: a, network_mode: "service:vpn", pid: "service:d"}
   d: {image: a, pid: "service:c"}`);
     assert.deepEqual(
       warnings.map((text) => text.replace(/(ignored|waited for)[,:].*/, "$1")),
@@ -173,6 +176,39 @@ services:
       ...dependenciesOf(each, model.services).keys(),
     ]);
     assert.deepEqual(waits, [[], ["a"], [], []]);
+  });
+
+  it("takes any value for the keys that 0.2.0 ignored, and warns of a malformed one by line", () => {
+    const keys =
+      `annotations attach blkio_config build cgroup cgroup_parent cgroupns_mode container_name cpu_count cpu_percent cpu_period
+      cpu_rt_period cpu_rt_runtime depends_on develop device_cgroup_rules domainname expose external_links gpus links mac_address
+      mem_swappiness network_mode oom_kill_disable post_start pre_start pre_stop pull_policy runtime storage_opt use_api_socket
+      userns_mode uts`.split(/\s+/);
+    const ofNetwork =
+      "ipv4_address ipv6_address link_local_ips mac_address gw_priority interface_name priority".split(" ");
+    for (const value of ["what?", "-7.5", "[[1]]", "[a, {b: c}]", "{a: {b: [c]}}", "true"]) {
+      const all = (names: string[]) => names.map((name) => `${name}: ${value}`).join(", ");
+      const stack = one(`services: {a: {image: a, ${all(keys)}, networks: {default: {${all(ofNetwork)}}}}}`);
+      assert.equal(
+        deployedServices(stackSpecs("s", stack), stack, ["a"], new Map(), new Values("s")).length,
+        1,
+      );
+    }
+    const { warnings, model } = one("services:\n  a: {image: a, links: [b, 'b c'], build: {targt: x}}");
+    assert.deepEqual(model.services.a, { image: "a" });
+    assert.deepEqual(warnings, [
+      'a.yaml:2:28: services.a.links[1]: "b c" is not NAME or NAME:ALIAS (services.a.links is ignored)',
+      "a.yaml:2:44: services.a.build.targt: unknown key; did you mean target? (services.a.build is ignored)",
+    ]);
+  });
+
+  it("refuses a malformed build that is needed", () => {
+    const error = /a\.yaml:1:\d+: services\.a\.build\.targt: unknown key/;
+    assert.match(wrong("services: {a: {build: {targt: x}}}"), error);
+    assert.throws(
+      () => load({ "a.yaml": "services: {a: {image: a, build: {targt: x}}}" }, {}, { build: true }),
+      error,
+    );
   });
 
   it("determines the stack's name", () => {
@@ -263,8 +299,6 @@ describe("a compose file with mistakes", () => {
       service("provider: {type: x}"),
       /provider: is not supported; a service of a stack needs an image/,
     ],
-    ["a link", service("links: ['a:b:c']"), /links\[0\]: "a:b:c" is not NAME or NAME:ALIAS/],
-    ["a hook", service("post_start: [{user: root}]"), /post_start\[0\]: command is missing/],
     [
       "a network of one machine",
       `${service("networks: [n]")}\nnetworks: {n: {driver: macvlan}}`,

@@ -2,7 +2,7 @@ import type { ManagedPlugins, NodeFacts } from "@creel/api";
 import type { Manager } from "@creel/manager";
 import type { Clock, CreelError, Logger, Random } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
-import type { EngineClient } from "@creel/worker";
+import type { EngineClient, HostPaths } from "@creel/worker";
 import type { AuditLog } from "../audit/audit-log.ts";
 import type { EngineSupervisor } from "../engine-supervisor.ts";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
@@ -22,6 +22,7 @@ export interface NodeDependencies {
   /** The current settings for registries, which are part of each request to the engine. */
   registry(): RegistryOptions;
   dataRoot: string;
+  hostPaths: HostPaths;
   /** Directory for the sockets on which the engine finds other nodes' images. */
   imageSocketDir: string;
   /** The folders of backups, restores and moves; `recovered` resolves when what an earlier creeld has left of them is undone. */

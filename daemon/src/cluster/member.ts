@@ -240,6 +240,7 @@ export class Member {
       connect: dispatcherConnector(this.identity),
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
+      hostPaths: this.#dependencies.hostPaths,
       proxy,
       driverSecret: (request) => fetchDriverSecret(this.identity, this.state.managers, request),
       dataPathAddr: addresses.dataPath,

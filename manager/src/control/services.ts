@@ -24,7 +24,7 @@ import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkRoutes } from "./routes.ts";
 import { checkServiceSpec } from "./service-spec.ts";
-import { checkStackReferences } from "./task-options.ts";
+import { checkInterfaces, checkStackReferences } from "./task-options.ts";
 import { invalid } from "./validation.ts";
 import { volumeWarnings } from "./volumes.ts";
 
@@ -124,6 +124,7 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
 /** Completes the spec for the store: networks by id, secrets and configs with their revision, ports with defaults. */
 function resolveSpec(spec: ServiceSpec, view: StoreView): ServiceSpec {
   checkStackReferences(spec, view);
+  checkInterfaces(spec);
   const networks = spec.task!.networks.map((network) => ({ ...network, target: networkId(network, view) }));
   const endpoint = spec.endpoint && { ...spec.endpoint, ports: spec.endpoint.ports.map(withDefaults) };
   return { ...spec, task: pinReferences({ ...spec.task!, networks }, view), endpoint };

@@ -1,18 +1,19 @@
+import { isIP } from "node:net";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isMacAddress, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { joinedServices, MAX_SENT_BYTES, sentParts } from "@creel/shared/stack";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import { invalid } from "./validation.ts";
 
-/** Refuses sent files that are not stored, and files and namespaces of another stack. */
+/** Refuses sent files that are not stored for the stack, and namespaces of services that do not exist. */
 export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {
   const container = spec.task?.container;
   const stack = stackOf({ spec });
   for (const name of joinedServices(container)) {
-    const other = view.serviceByName(name);
-    if (!other || stackOf(other) !== stack || name === spec.name)
+    if (!view.serviceByName(name) || name === spec.name)
       throw invalid(
-        `service ${spec.name} cannot share namespaces with ${name}: its stack has no other service of that name`,
+        `service ${spec.name} cannot share namespaces with ${name}: there is no other service of that name`,
       );
   }
   for (const { source, target, parts } of container?.sent?.files ?? []) {
@@ -24,4 +25,23 @@ export function checkStackReferences(spec: ServiceSpec, view: StoreView): void {
   // names and modes come on top of the limit, and a folder may be mounted twice
   if (bytes > 2 * MAX_SENT_BYTES)
     throw invalid(`the files that are sent with service ${spec.name} have ${bytes} bytes: that is too much`);
+}
+
+/** Refuses addresses of interfaces that are malformed, and a MAC address that two tasks would have at the same time. */
+export function checkInterfaces({ task, mode, update, rollback }: ServiceSpec): void {
+  for (const { driverOptions: options } of task?.networks ?? []) {
+    const wrong = options[LINK_LOCAL_ADDRESSES]?.split(",").find((address) => !isIP(address));
+    if (wrong !== undefined) throw invalid(`${LINK_LOCAL_ADDRESSES}: "${wrong}" is not an IP address`);
+    const mac = options[MAC_ADDRESS];
+    if (mac === undefined) continue;
+    if (!isMacAddress(mac)) throw invalid(`${MAC_ADDRESS}: "${mac}" is not a MAC address of one interface`);
+    const isOne =
+      mode?.$case === "replicated"
+        ? mode.value.replicas <= 1
+        : mode?.$case === "replicatedJob" && mode.value.totalCompletions <= 1;
+    if (!isOne || [update, rollback].some((each) => each?.order === "start-first"))
+      throw invalid(
+        `only one task can have the MAC address ${mac}: use one replica, and the order stop-first`,
+      );
+  }
 }

@@ -1,6 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ipv4Of } from "@creel/shared/overlay-addresses";
 import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import { withAwaitedPorts } from "../control/awaited-ports.ts";
 import { withForceUpdate } from "../control/deployments/changes.ts";
@@ -104,15 +105,22 @@ function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>): 
     : { text: "was removed during the deployment", task: undefined };
   if (failure) Object.assign(step, { state: "failed", error: failure.text, taskId: failure.task?.id ?? "" });
   else if (progress!.done)
-    Object.assign(step, { state: "done", note: progress!.note ?? addressNote(service!) });
+    Object.assign(step, { state: "done", note: progress!.note ?? addressNote(round, service!) });
   else all.set(step.service, progress!);
 }
 
 /** Which of the addresses that it asks for a service does not have. */
-function addressNote({ spec, virtualIps }: Service): string {
+function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
   const wanted = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
-  const missing = wanted.filter((each) => !virtualIps.some(({ address }) => address === each));
+  const missing = wanted.filter(
+    (each) =>
+      !virtualIps.some(
+        ({ networkId, address }) =>
+          address === (each.includes(":") ? ipv4Of(view.network(networkId)!, each) : each),
+      ),
+  );
+  const position = missing.some((each) => each.includes(":")) ? ", at the position of its IPv4 address" : "";
   return missing.length === 0
     ? ""
-    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet`;
+    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet${position}`;
 }

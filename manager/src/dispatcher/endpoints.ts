@@ -6,10 +6,18 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
+import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandTemplate, taskName } from "@creel/shared/task-template";
-import { acceptsTraffic, type ChangeSet, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import {
+  acceptsTraffic,
+  type ChangeSet,
+  isDown,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { EndpointTable, type PeerLocation } from "./endpoint-table.ts";
 
 /** The MAC address of an overlay interface is derived from its IPv4 address. */
@@ -120,7 +128,11 @@ export class Endpoints {
     for (const [id, { before, after }] of changes.nodes) {
       this.#setNode(id, after, view);
       this.#setAttachments(before, after, view);
-      if (before?.dataPathAddr !== after?.dataPathAddr || !hasSameKey(before, after)) {
+      if (
+        before?.dataPathAddr !== after?.dataPathAddr ||
+        !hasSameKey(before, after) ||
+        isDown(before) !== isDown(after)
+      ) {
         for (const task of view.recordsOnNode(id)) this.#setTask(task, view);
       }
     }
@@ -200,8 +212,12 @@ export class Endpoints {
     const vtep = node?.dataPathAddr ?? "";
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
-      const peers =
-        vtep === "" || address === "" ? [] : [{ address, mac: macOf(address), vtep, node: false, key }];
+      const chosen = driverOptionsOf(task.spec, networkId)[MAC_ADDRESS];
+      // all tasks of the service have it, so it is not announced for one that waits for its turn or is lost
+      const isAside =
+        chosen !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
+      const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
+      const peers = vtep === "" || address === "" || isAside ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
   }

@@ -1,5 +1,6 @@
 //! Applies updates of a network's peers and load balancers.
 
+use crate::address::Mac;
 use crate::controller::Controller;
 use crate::error::{Error, Result};
 use crate::host_table::IngressBackend;
@@ -169,6 +170,12 @@ impl Controller {
         for address in obsolete {
             if let Some(old) = peers.remove(&address) {
                 overlay.delete_peer(&old)?;
+                // The tasks of a service with a chosen hardware address pass it on to each other.
+                if old.mac != Mac::derived(old.address)
+                    && let Some(heir) = peers.values().find(|peer| peer.mac == old.mac)
+                {
+                    overlay.set_peer(heir, here)?;
+                }
                 removed.extend(network.record.spec.addresses(address));
             }
         }

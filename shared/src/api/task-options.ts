@@ -15,6 +15,10 @@ const HookSchema = Type.Object({
 /** An item of `PostStart` or `PreStop`. */
 export type Hook = Static<typeof HookSchema>;
 
+const DiskRates = Type.Optional(
+  Type.Array(Type.Object({ Path: Type.String(), Rate: Type.Integer({ minimum: 0 }) })),
+);
+
 /** Options of `docker run` that Docker's services lack. They have the names and meanings of Docker's HostConfig. */
 export const RunOptionsSchema = Type.Object({
   CpuShares: integer(0),
@@ -24,6 +28,14 @@ export const RunOptionsSchema = Type.Object({
   MemorySwappiness: integer(0, 100),
   OomKillDisable: Flag,
   BlkioWeight: integer(0, 1000),
+  /** This and the four limits count on the nodes that have the disk. */
+  BlkioWeightDevice: Type.Optional(
+    Type.Array(Type.Object({ Path: Type.String(), Weight: Type.Integer({ minimum: 0, maximum: 1000 }) })),
+  ),
+  BlkioDeviceReadBps: DiskRates,
+  BlkioDeviceWriteBps: DiskRates,
+  BlkioDeviceReadIOps: DiskRates,
+  BlkioDeviceWriteIOps: DiskRates,
   DeviceCgroupRules: Type.Optional(Type.Array(Type.String())),
   Domainname: Text,
   UtsMode: Text,
@@ -34,7 +46,9 @@ export const RunOptionsSchema = Type.Object({
   /** The image's entrypoint is not used. */
   ClearEntrypoint: Flag,
   NoNetwork: Flag,
-  /** A service of the same stack: the task runs beside one of its tasks, shares its network, and ends with it. */
+  /** The socket of its node's API is mounted at /var/run/docker.sock. */
+  ApiSocket: Flag,
+  /** A service: the task runs beside one of its tasks, shares its network, and ends with it. */
   NetworkOf: Text,
   PidOf: Text,
   IpcOf: Text,

@@ -3,7 +3,7 @@ import type { Task, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DriverSecretRequest } from "@creel/shared/gen/cluster/v1/secret_drivers.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import type { TemplateContext } from "@creel/shared/task-template";
-import type { Engine, FileWriter, HttpProxy } from "../dependencies.ts";
+import type { Engine, FileWriter, HostPaths, HttpProxy } from "../dependencies.ts";
 import type { EngineCalls } from "./engine-calls.ts";
 import type { NetworkKinds } from "./networks.ts";
 import type { SecretsAndConfigs } from "./secrets-and-configs.ts";
@@ -13,6 +13,7 @@ import type { Intent } from "./volumes.ts";
 export interface TaskEnvironment {
   engine: Engine;
   files?: FileWriter | undefined;
+  hostPaths?: HostPaths | undefined;
   proxy?: HttpProxy | undefined;
   clock: Clock;
   logger: Logger;

@@ -3,6 +3,7 @@ import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.t
 import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
 import type { RunnerEnvironment } from "./environment.ts";
+import { withHostPaths } from "./host-paths.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
 import { secretAndConfigFiles, valueKeys, withDriverSecrets, withSentFiles } from "./secret-files.ts";
 import { containerSpec } from "./spec.ts";
@@ -49,7 +50,12 @@ export class Preparation {
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
     const own = containerSpec(context, networks, secretAndConfigFiles(context, values));
-    const spec = withNeighbours(own, this.#run.task().spec!.container!, neighbours);
+    const container = this.#run.task().spec!.container!;
+    const spec = withHostPaths(
+      withNeighbours(own, container, neighbours),
+      container.runOptions,
+      this.#env.hostPaths,
+    );
     const sent = withSentFiles(this.#run.task(), spec, secretsAndConfigs);
     if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
     if (sent) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files!.copy(sent)))];

@@ -1,6 +1,7 @@
 import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import { expandTemplate, TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
 import type { NetworkKinds } from "./networks.ts";
@@ -168,14 +169,17 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
     ...(task.spec?.container?.runOptions?.links ?? []),
   ];
   // Without their aliases: those are names of the service, and resolve to its virtual address alone.
-  const list = sorted.map(({ networkId, address }) =>
-    NetworkAttachment.fromPartial({
+  const list = sorted.map(({ networkId, address }) => {
+    const driverOptions = driverOptionsOf(task.spec, networkId);
+    return NetworkAttachment.fromPartial({
       network: networkId,
       address,
       links: ingress.has(networkId) ? [] : links,
-      driverOptions: task.spec?.networks.find(({ target }) => target === networkId)?.driverOptions,
-    }),
-  );
+      mac: driverOptions[MAC_ADDRESS],
+      linkLocal: driverOptions[LINK_LOCAL_ADDRESSES]?.split(","),
+      driverOptions,
+    });
+  });
   const own = task.attachments.filter(({ networkId }) => !ingress.has(networkId));
   if (own.length > 0 && own.every(({ networkId }) => internal.has(networkId))) return list;
   const gateway = task.attachments.length > 0 ? GATEWAY_BRIDGE : "bridge";

@@ -39,6 +39,14 @@ export function namedContexts(options: Options, inputs: Inputs): Map<string, Con
   return found;
 }
 
+/** The further contexts of `POST /build`. */
+export function remoteContexts(given: Record<string, string>): Map<string, ContextSource> {
+  const session = sessions(new Map());
+  return new Map(
+    Object.entries(given).map(([name, value]) => [name, namedContext(name, value, new Map(), session)]),
+  );
+}
+
 function namedContext(
   name: string,
   value: string,

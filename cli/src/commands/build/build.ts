@@ -9,6 +9,7 @@ import { Credentials } from "../../config/credentials.ts";
 import { readConfig } from "../../config/files.ts";
 import { proxyVariables } from "../../config/proxies.ts";
 import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import {
   collect,
@@ -22,7 +23,7 @@ import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
 import { type Attachables, findAgent, readSecret } from "./attachables.ts";
-import { type BuildContext, openContext } from "./context.ts";
+import { type BuildContext, openContext, openFiles } from "./context.ts";
 import { followBuild, LiveDisplay, PlainDisplay, QuietDisplay } from "./progress.ts";
 
 interface BuildOptions {
@@ -30,6 +31,8 @@ interface BuildOptions {
   file?: string;
   target?: string;
   buildArg?: string[];
+  buildContext?: string[];
+  allow?: string[];
   label?: string[];
   cache: boolean;
   cacheFrom?: string[];
@@ -70,6 +73,12 @@ export function build(command: Command, bind: Bind): void {
       "value of an ARG (default: value of the environment variable)",
       collect,
     )
+    .option(
+      "--build-context <name=source>",
+      "further context: a directory, a URL, or docker-image://NAME",
+      collect,
+    )
+    .option("--allow <entitlement>", "security.insecure, for RUN --security=insecure", collect)
     .option("--label <key=value>", "label of the image", collect)
     .option("--secret <id=ID,src=FILE>", "secret for RUN --mount=type=secret; also env=NAME", collect)
     .option("--ssh <id[=socket]>", "agent for RUN --mount=type=ssh, such as default", collect)
@@ -160,9 +169,11 @@ async function requestBuild(
   source: BuildContext,
   o: BuildOptions,
   session: string | undefined,
-  { output = process.stdout, observe }: Exchange,
+  { output = process.stdout, observe }: Omit<Exchange, "attachables">,
 ): Promise<string> {
-  const query = { ...buildQuery(o, source, addressOf(context.client.host)), session };
+  const buildcontexts =
+    o.buildContext && JSON.stringify(await namedContexts(context, o.buildContext, o.platform));
+  const query = { ...buildQuery(o, source, addressOf(context.client.host)), session, buildcontexts };
   const live = !o.quiet && isLive(o.progress);
   const { client, warn } = context;
   const auths = new Credentials().all((error) => warn(`creel: ${error.message}`));
@@ -185,6 +196,31 @@ async function requestBuild(
   return await followBuild(response, display, observe);
 }
 
+/** The sources of `--build-context` by name. A request has only one archive, so each directory is made an image first. */
+async function namedContexts(
+  context: Context,
+  options: string[],
+  platform: string | undefined,
+): Promise<Record<string, string>> {
+  const found: Record<string, string> = {};
+  for (const option of options) {
+    const [name, where] = option.split(/=(.*)/s);
+    if (!name || !where) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
+    found[name] = where;
+    if (/^([a-z-]+:\/\/|git@)/.test(where)) continue;
+    const files = await openFiles(where);
+    const image = await requestBuild(
+      context,
+      files,
+      { cache: true, quiet: true, progress: "plain", platform },
+      undefined,
+      {},
+    );
+    found[name] = `docker-image://${image}`;
+  }
+  return found;
+}
+
 /** Shows how much of the context has been sent. Returns the function that ends this. */
 function showUpload(source: BuildContext): () => void {
   const lines = new StatusLines(false);
@@ -204,6 +240,7 @@ function isLive(progress: BuildOptions["progress"]): boolean {
 function buildQuery(o: BuildOptions, source: BuildContext, daemon: string): QueryOf<"POST /build"> {
   const parameters = {
     t: o.tag,
+    allow: o.allow,
     extrahosts: o.addHost,
     remote: source.remote,
     dockerfile: source.dockerfile,

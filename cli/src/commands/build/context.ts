@@ -48,11 +48,19 @@ export async function openContext(where: string, file: string | undefined): Prom
       throw invalid(
         `the context ${where} is not a directory: name the directory, and the Dockerfile with -f`,
       );
-    return await openDirectory(where, file);
+    const path = file === "-" ? undefined : findDockerfile(realpathSync(where), file);
+    return openDirectory(where, path, path === undefined ? await buffer(process.stdin) : readFileSync(path));
   }
   if (!URL_PREFIX.test(where)) throw invalid(`the context ${where} does not exist`);
   if (file === "-") throw invalid("a Dockerfile on standard input needs a directory as context, not a URL");
   return { ...other, remote: where, body: undefined };
+}
+
+/** The context of an image with nothing but the files of a directory. */
+export function openFiles(where: string): BuildContext {
+  if (!statSync(where, { throwIfNoEntry: false })?.isDirectory())
+    throw invalid(`the context ${where} is not a directory`);
+  return openDirectory(where, undefined, Buffer.from("FROM scratch\nCOPY . /\n"));
 }
 
 interface DirectoryContext {
@@ -64,10 +72,9 @@ interface DirectoryContext {
   more: Record<string, string | Buffer>;
 }
 
-async function openDirectory(where: string, file: string | undefined): Promise<BuildContext> {
+/** `saved`: the Dockerfile, which is at `path` if it is a file. */
+function openDirectory(where: string, path: string | undefined, saved: Buffer): BuildContext {
   const root = realpathSync(where);
-  const path = file === "-" ? undefined : findDockerfile(root, file);
-  const saved = path === undefined ? await buffer(process.stdin) : readFileSync(path);
   const { text } = decodeText(saved);
   const own = path === undefined ? "" : `${path}.dockerignore`;
   const ignoreFile = [own, join(root, ".dockerignore")].find((each) => each !== "" && existsSync(each));

@@ -4,9 +4,9 @@ import { join, resolve } from "node:path";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import type { Build, FileUse, Service } from "../../compose/model.ts";
+import type { Build, FileUse, Model, Service } from "../../compose/model.ts";
 import { originOf } from "../../compose/problems.ts";
-import { CONTEXT_URL, NEEDS_BUILDKIT } from "../../compose/read/build.ts";
+import { CONTEXT_URL } from "../../compose/read/build.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { type Attachables, findAgent } from "../build/attachables.ts";
@@ -50,37 +50,67 @@ export async function buildImages(
     groups.set(same, [...(groups.get(same) ?? []), key]);
   }
   const ids = new Map<string, Built>();
-  for (const group of groups.values()) {
-    const { build, platform } = services[group[0]!]!;
+  const pending = new Set<string>();
+  /** Builds the service with those of its group, after the services that it has as contexts. */
+  const buildService = async (key: string): Promise<string> => {
+    if (ids.has(key)) return ids.get(key)!.id;
+    const { build, platform } = services[key] ?? {};
+    if (!build) throw invalid(`service:${key} is no active service with a build`);
+    if (pending.has(key)) throw invalid(`service:${key} needs this build in turn`);
+    pending.add(key);
+    const group = [...groups.values()].find((each) => each.includes(key)) ?? [key];
+    const base = imageName(name, group[0]!, undefined);
     const tags = [
-      ...new Set([...group.map((key) => imageName(name, key, services[key]!.image)), ...(build!.tags ?? [])]),
+      ...new Set([
+        ...group.map((each) => imageName(name, each, services[each]!.image)),
+        ...(build.tags ?? []),
+      ]),
     ];
-    if (!o.quiet) context.warn(`Building ${group.join(", ")}`);
     try {
-      const id = await buildOne(
+      const buildContext: string[] = [];
+      for (const [named, where] of Object.entries(build.additional_contexts ?? {})) {
+        const other = /^service:(.*)/.exec(where)?.[1];
+        buildContext.push(
+          `${named}=${other === undefined ? where : `docker-image://${await buildService(other)}`}`,
+        );
+      }
+      if (!o.quiet) context.warn(`Building ${group.join(", ")}`);
+      const built = await buildOne(
         context,
         { context: stack.folder, ...build },
-        o.isPlan ? [`${imageName(name, group[0]!, undefined)}:plan`] : tags,
+        o.isPlan ? [`${base}:plan`] : tags,
         platform,
-        { ...o, attachables: attachablesOf(build!, stack) },
+        {
+          ...o,
+          attachables: attachablesOf(build, stack),
+          buildContext,
+        },
       );
-      for (const key of group) ids.set(key, id);
+      for (const each of group) ids.set(each, built);
+      return built.id;
     } catch (error) {
-      const key = `services.${group[0]}.build`;
-      throw invalid(`${originOf(key, stack.positions)}: ${key}: ${(error as Error).message}`);
+      const path = `services.${group[0]}.build`;
+      throw invalid(`${originOf(path, stack.positions)}: ${path}: ${(error as Error).message}`);
     }
-  }
-  // services that name an image which another one builds
+  };
+  for (const [key] of groups.values()) await buildService(key!);
   for (const key of keys) {
     const { image } = services[key]!;
-    const builder =
-      image &&
-      [...ids.keys()].find(
-        (other) => withDefaultTag(imageName(name, other, services[other]!.image)) === withDefaultTag(image),
-      );
-    if (builder && !ids.has(key)) ids.set(key, ids.get(builder)!);
+    const built = image && builtAs(image, ids, name, stack.model);
+    if (built && !ids.has(key)) ids.set(key, built);
   }
   return ids;
+}
+
+/** The build of the service that has this name for its image. */
+export function builtAs(
+  image: string,
+  built: Map<string, Built>,
+  stack: string,
+  { services }: Model,
+): Built | undefined {
+  const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]!.image));
+  return [...built].find(([key]) => nameOf(key) === withDefaultTag(image))?.[1];
 }
 
 async function needsBuild(
@@ -115,13 +145,8 @@ async function buildOne(
   build: Build & { context: string },
   tag: string[],
   platform: string | undefined,
-  o: BuildOptions & { attachables: Attachables },
+  o: BuildOptions & { attachables: Attachables; buildContext: string[] },
 ): Promise<Built> {
-  const missing = NEEDS_BUILDKIT.find((key) => build[key]);
-  if (missing)
-    throw invalid(
-      `creel up cannot build with ${missing}: give the service an image, and build that with docker compose build`,
-    );
   const { dockerfile, dockerfile_inline: inline } = build;
   const folder = inline === undefined ? undefined : mkdtempSync(join(tmpdir(), "creel-"));
   const file = folder
@@ -139,7 +164,10 @@ async function buildOne(
         ? [file]
         : ["Dockerfile", "dockerfile"].map((name) => join(build.context, name));
     if (expected.length > 0 && !expected.some(existsSync)) throw invalid(`there is no ${expected[0]}`);
+    const allow = [...(build.entitlements ?? []), ...(build.privileged ? ["security.insecure"] : [])];
     const options = {
+      ...(allow.length > 0 && { allow }),
+      ...(o.buildContext.length > 0 && { buildContext: o.buildContext }),
       tag,
       target: build.target,
       buildArg: pairs(build.args),
@@ -162,7 +190,10 @@ async function buildOne(
       observe: inputs.observe,
     });
     const { tag: _tag, quiet: _quiet, ...rest } = options;
-    return { id, inputs: build.no_cache || o.build ? undefined : inputs.digest(rest) };
+    return {
+      id,
+      inputs: build.no_cache || o.build || o.buildContext.length > 0 ? undefined : inputs.digest(rest),
+    };
   } finally {
     if (folder) rmSync(folder, { recursive: true, force: true });
   }

@@ -49,7 +49,7 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
     .option("--no-deps", "leave the services that the named ones depend on as they are")
     .action(
       bind(async (context: Context, services: string[], o: UpOptions) => {
-        const stack = loadFiles(context, o, { services });
+        const stack = loadFiles(context, o, { services, build: o.build });
         await run(context, await stackName(context, stack, o.project), stack, services, o, isPlan);
       }),
     );
@@ -81,7 +81,11 @@ export function deploy(command: Command, bind: Bind): void {
     )
     .action(
       bind(async (context: Context, name: string, o: UpOptions & { composeFile: string[] }) => {
-        const stack = loadFiles(context, { file: o.composeFile, project: validStackName(name) });
+        const stack = loadFiles(
+          context,
+          { file: o.composeFile, project: validStackName(name) },
+          { build: o.build },
+        );
         await run(context, name, stack, [], { ...o, project: name }, false);
       }),
     );

@@ -6,17 +6,20 @@ import { checkExternal, type StackObjects } from "../../compose/changes.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../compose/convert/deployment.ts";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import { Values } from "../../compose/convert/places.ts";
+import { takePreStartJobs } from "../../compose/convert/pre-start.ts";
 import type { StackSpecs } from "../../compose/convert/specs.ts";
 import { stackSpecs } from "../../compose/convert/stack.ts";
 import { shareVolumes } from "../../compose/convert/volumes-from.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { boundPaths, type Place, placePaths } from "../../compose/paths.ts";
+import { Credentials } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { registryAuthOf } from "../image/pull.ts";
-import { type BuildOptions, buildImages } from "./builds.ts";
+import { type BuildOptions, buildImages, builtAs } from "./builds.ts";
 import { unlessOlderDaemon } from "./files.ts";
+import { foreignServices } from "./foreign-services.ts";
 import { ImageLookups } from "./images.ts";
 import { fetchObjects } from "./objects.ts";
 
@@ -87,26 +90,68 @@ export async function prepare(
       built.has(key) ? withDefaultTag(imageOf(key)) : lookups.pin(clusterName(name, key), imageOf(key)),
     ),
   );
-  if (Object.values(model.services).some(({ volumes_from }) => volumes_from?.length)) {
+  if (
+    Object.values(model.services).some(
+      ({ volumes_from, pre_start }) => volumes_from?.length || pre_start?.length,
+    )
+  ) {
     const volumes = new Map<string, string[]>();
     for (const key of Object.keys(model.services))
       volumes.set(key, await imageVolumes(context, lookups, built.get(key)?.id, imageOf(key)));
     shareVolumes(model, (key) => volumes.get(key)!);
   }
 
+  if (o.withRegistryAuth) shareCredentials(context, stack);
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
-  const services = deployedServices(specs, stack, keys, places, values);
+  const services = deployedServices(
+    specs,
+    stack,
+    keys,
+    places,
+    values,
+    await foreignServices(context, name, stack),
+  );
   for (const [i, service] of services.entries()) {
     service.Spec.TaskTemplate.ContainerSpec.Image = images[i]!;
     service.ImageID = built.get(service.key)?.id;
     service.BuildInputs = built.get(service.key)?.inputs;
     if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(images[i]!);
   }
+  for (const { ownImage, ...job } of services.flatMap((each) => takePreStartJobs(each, model, name))) {
+    if (ownImage) {
+      const made = builtAs(ownImage, built, name, model);
+      const image = made ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage);
+      job.Spec.TaskTemplate.ContainerSpec.Image = image;
+      job.ImageID = made?.id;
+      job.BuildInputs = made?.inputs;
+      job.RegistryAuth = o.withRegistryAuth ? registryAuthOf(image) : undefined;
+    }
+    services.push(job);
+  }
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
   const body = deployBody(specs, services, values, keys.length < specs.services.length);
   const used = [...places.values()].filter(({ users }) => users.some((key) => keys.includes(key)));
   return { body, services, values, places: used, lookups, objects };
+}
+
+/** Gives the services with `use_api_socket` the user's credentials for registries, where docker compose puts them. */
+function shareCredentials({ warn }: Context, { model, contents }: LoadedStack): void {
+  const users = Object.values(model.services).filter(({ use_api_socket }) => use_api_socket);
+  if (users.length === 0) return;
+  const auths = Object.entries(new Credentials().all((error) => warn(error.message))).map(
+    ([server, { username = "", password = "", identitytoken }]) => [
+      server,
+      { auth: Buffer.from(`${username}:${password}`).toString("base64"), identitytoken },
+    ],
+  );
+  const source = "registry-credentials";
+  model.secrets[source] = {};
+  contents.secrets.set(source, Buffer.from(JSON.stringify({ auths: Object.fromEntries(auths) })));
+  for (const service of users) {
+    service.secrets = [...(service.secrets ?? []), { source, target: "/run/secrets/docker/config.json" }];
+    service.environment = { DOCKER_CONFIG: "/run/secrets/docker", ...service.environment };
+  }
 }
 
 async function imageVolumes(

@@ -3,6 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
 import { withoutDigest } from "@creel/shared/image-reference";
+import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { RUN_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -116,7 +117,12 @@ function oneOff(
     TaskTemplate: {
       ...task,
       RestartPolicy: { Condition: "none" },
-      Networks: task.Networks?.map((network) => ({ ...network, Aliases: [] })),
+      Networks: task.Networks?.map((network) => ({
+        Target: network.Target,
+        DriverOpts: Object.fromEntries(
+          Object.entries(network.DriverOpts ?? {}).filter(([name]) => name !== MAC_ADDRESS),
+        ),
+      })),
       ContainerSpec: {
         ...container,
         Labels: labels,

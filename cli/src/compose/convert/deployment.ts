@@ -1,4 +1,5 @@
 import type { DeployBody, StackService } from "@creel/shared/api/stacks";
+import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Model } from "../model.ts";
@@ -6,6 +7,7 @@ import type { Place } from "../paths.ts";
 import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
 import { reservedDevices } from "./devices.ts";
+import { useInterfaces } from "./interfaces.ts";
 import { conditionsOn, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { useKeysOfOneMachine } from "./one-machine.ts";
@@ -28,10 +30,12 @@ export function deployedServices(
   keys: string[],
   places: ReadonlyMap<string, Place>,
   values: Values,
+  foreign: ReadonlyMap<string, string> = new Map(),
 ): DeployedService[] {
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
-    useKeysOfOneMachine(Spec, key, model, specs.name);
+    useKeysOfOneMachine(Spec, key, model, specs.name, foreign);
+    useInterfaces(Spec, key, model, specs.name);
     useFixedAddresses(Spec, key, model, specs);
     const isJob = useJobMode(Spec, key, model);
     usePlaces(Spec, places, values);
@@ -58,7 +62,7 @@ export function deployedServices(
 
 /** Whether a new task starts before the old one stops: for servers that are only built, and have nothing that two would fight for. */
 function mayOverlap(
-  { TaskTemplate: { ContainerSpec }, UpdateConfig }: StackServiceSpec,
+  { TaskTemplate: { ContainerSpec, Networks }, UpdateConfig }: StackServiceSpec,
   key: string,
   model: Model,
 ): boolean {
@@ -73,6 +77,7 @@ function mayOverlap(
     writes ||
     reservedDevices(model.services[key]!).length > 0 ||
     network_mode ||
+    Networks.some(({ DriverOpts }) => DriverOpts?.[MAC_ADDRESS]) ||
     deploy?.placement?.max_replicas_per_node ||
     ports.some(({ mode }) => mode === "host");
   return !image && !UpdateConfig && isServer && !isExclusive;

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import type { Model } from "../model.ts";
 
 /** Names and labels of a stack's objects in the cluster. */
 export interface StackNames {
@@ -27,4 +28,9 @@ export function imageName(stack: string, key: string, image: string | undefined)
       .toLowerCase()
       .replace(/[_-]{2,}/g, "_")
   );
+}
+
+/** The name in the cluster of a network of the compose file. */
+export function networkName(stack: string, key: string, { networks }: Model): string {
+  return networks[key]?.name ?? (networks[key]?.external ? key : clusterName(stack, key));
 }

@@ -4,7 +4,7 @@ import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from ".
 import { bytes, nanoseconds } from "../read/values.ts";
 import { reservedDevices } from "./devices.ts";
 import { mountsOf } from "./mounts.ts";
-import { clusterName, imageName, type StackNames } from "./names.ts";
+import { clusterName, imageName, networkName, type StackNames } from "./names.ts";
 import { type FileReference, IMAGE, type StackServiceSpec } from "./specs.ts";
 import { keepAsText } from "./text.ts";
 
@@ -235,14 +235,11 @@ function networksOf(
 ): StackServiceSpec["TaskTemplate"]["Networks"] {
   const uses = Object.keys(networks).length > 0 ? networks : { default: {} };
   return Object.entries(uses)
-    .map(([network, { aliases = [], driver_opts }]) => {
-      const { external, name } = model.networks[network] ?? {};
-      return {
-        Target: external ? (name ?? network) : names.of("networks", network),
-        Aliases: [...aliases, key],
-        ...(driver_opts && { DriverOpts: driver_opts }),
-      };
-    })
+    .map(([network, { aliases = [], driver_opts }]) => ({
+      Target: networkName(names.stack, network, model),
+      Aliases: [...aliases, key],
+      ...(driver_opts && { DriverOpts: driver_opts }),
+    }))
     .sort((a, b) => (a.Target < b.Target ? -1 : 1));
 }
 

@@ -1,9 +1,10 @@
 import { volumesSource } from "../dependencies.ts";
 import type { Model, Mount } from "../model.ts";
+import { hasOneTask } from "../replicas.ts";
 
 /**
- * Gives services the mounts of those in their `volumes_from`. Volumes without a name get one, so that they are shared, and their
- * users run on one node. `imageVolumes`: the VOLUME paths of a service's image.
+ * Gives services the mounts of those in their `volumes_from`. Volumes without a name get one, so that they are shared, also with
+ * `pre_start`, and their users run on one node. `imageVolumes`: the VOLUME paths of a service's image.
  */
 export function shareVolumes(model: Model, imageVolumes: (service: string) => string[]): void {
   const { services } = model;
@@ -36,4 +37,6 @@ export function shareVolumes(model: Model, imageVolumes: (service: string) => st
     return services[key]!.volumes!.filter(({ type }) => type !== "tmpfs");
   };
   for (const key of Object.keys(services)) take(key);
+  for (const [key, service] of Object.entries(services))
+    if (service.pre_start?.length && hasOneTask(service)) named(key);
 }

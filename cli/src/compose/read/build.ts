@@ -16,8 +16,6 @@ import { extraHosts, fileUse, size } from "./values.ts";
 /** The contexts that are not folders. */
 export const CONTEXT_URL = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;
 
-/** Keys that need buildx, or another builder. They matter only when the image is built. */
-export const NEEDS_BUILDKIT = ["additional_contexts", "entitlements", "privileged"] as const;
 /** Keys that do not change the image. */
 const UNUSED = [
   "cache_from",
@@ -30,16 +28,27 @@ const UNUSED = [
   "ulimits",
 ];
 
+const additionalContexts: Reader<Record<string, string>> = (node, scope) =>
+  Object.fromEntries(
+    Object.entries(keyValueMap("")(node, scope) ?? {}).map(([name, where]) => [
+      name,
+      /^(service:|[a-z-]+:\/\/)/.test(where) ? where : resolved(where, scope),
+    ]),
+  );
+
 const longForm = object<Build>({
-  ...Object.fromEntries([...NEEDS_BUILDKIT, ...UNUSED].map((key) => [key, anyValue])),
+  ...Object.fromEntries(UNUSED.map((key) => [key, anyValue])),
+  additional_contexts: additionalContexts,
   args: keyValueMap<string | null>(null),
   context: scalarText,
   dockerfile: text,
   dockerfile_inline: text,
+  entitlements: list(text),
   extra_hosts: extraHosts,
   labels: keyValueMap(""),
   network: text,
   no_cache: bool,
+  privileged: bool,
   pull: bool,
   secrets: list(fileUse),
   shm_size: size,
@@ -51,8 +60,10 @@ const longForm = object<Build>({
 const resolved = (context: string, scope: Scope) =>
   CONTEXT_URL.test(context) ? context : scope.resolve(context);
 
-/** The key `build`: a context, or a mapping. */
+/** The key `build`: a context, or a mapping. Whether a malformed one is an error shows once the files are merged. */
 export const build: Reader<Build> = (node, scope) => {
-  const found = isText(node) ? { context: node.value } : longForm(node, scope);
+  if (isText(node)) return { context: resolved(node.value, scope) };
+  const { value: found, error } = scope.attempt(longForm, node);
+  if (error !== undefined) return { error };
   return found?.context === undefined ? found : { ...found, context: resolved(found.context, scope) };
 };

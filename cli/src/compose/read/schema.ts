@@ -1,5 +1,5 @@
 import { isAbsolute, posix, resolve } from "node:path";
-import { didYouMean, type Problems, type SourcePosition } from "../problems.ts";
+import { didYouMean, Problems, type SourcePosition } from "../problems.ts";
 import { type Dict, type Node, type Scalar, toPlain } from "../yaml/node.ts";
 
 /** What paths in a file are resolved against. */
@@ -48,6 +48,14 @@ export class Scope {
       isAbsolute(path) ? path : posix.normalize(path.replaceAll("\\", "/")).replace(/\/$/, ""),
     );
     return resolved;
+  }
+
+  /** Reads a value, and returns its first error instead of reporting it. */
+  attempt<T>(read: Reader<T>, node: Node): { value: T | undefined; error: string | undefined } {
+    const problems = new Problems();
+    const value = read(node, new Scope(problems, this.#base, this.positions, this.path));
+    for (const warning of problems.warnings) this.problems.warnings.add(warning);
+    return { value, error: problems.lines[0] };
   }
 
   fail(node: Node, message: string, hint = ""): undefined {
@@ -168,6 +176,22 @@ export interface Keys {
   [key: string]: Reader<unknown>;
 }
 
+/** Keys of which released versions took any value: a malformed one gets a warning, and its key counts as absent. */
+export function lenient(keys: Keys): Keys {
+  const tolerate =
+    (read: Reader<unknown>): Reader<unknown> =>
+    (node, scope) => {
+      const { value, error } = scope.attempt(read, node);
+      if (error === undefined) return value;
+      scope.problems.warnings.add(ignoredText(scope.path, error));
+      return undefined;
+    };
+  return Object.fromEntries(Object.entries(keys).map(([key, read]) => [key, tolerate(read)]));
+}
+
+/** The warning for a key with a malformed value. */
+export const ignoredText = (path: string, error: string): string => `${error} (${path} is ignored)`;
+
 export interface ObjectOptions {
   required?: string[];
   /** Keys that are not supported, each with a hint what to use instead. */
@@ -230,4 +254,18 @@ export function keyValueMap<T extends string | null>(
       )
     );
   };
+}
+
+/** A list of names, as a mapping without settings. */
+export function namesIn(node: Node, scope: Scope): Record<string, object> | undefined {
+  const names = list(text)(node, scope);
+  names?.forEach((name, i) => {
+    scope.child(name, (node as { items: Node[] }).items[i]!.position);
+  });
+  return names && Object.fromEntries(names.map((name) => [name, {}]));
+}
+
+/** An empty string, as an unset variable leaves it, counts as absent. */
+export function optional<T>(read: Reader<T>): Reader<T> {
+  return (node, scope) => (isText(node) && node.value === "" ? undefined : read(node, scope));
 }

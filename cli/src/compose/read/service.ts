@@ -1,10 +1,11 @@
 import type { Extends } from "../extends.ts";
-import type { Dependency, EnvFile, Healthcheck, Hook, NetworkUse, Service, Ulimit } from "../model.ts";
+import type { Dependency, EnvFile, Healthcheck, Hook, PreStartHook, Service, Ulimit } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
 import { build } from "./build.ts";
 import { deploy } from "./deploy.ts";
 import { gpus } from "./devices.ts";
 import { mounts, tmpfs } from "./mounts.ts";
+import { macAddress, networks } from "./networks.ts";
 import { ports } from "./ports.ts";
 import {
   anyValue,
@@ -15,27 +16,22 @@ import {
   isText,
   type Keys,
   keyValueMap,
+  lenient,
   list,
+  namesIn,
   object,
   oneOf,
   oneOrList,
+  optional,
   type Reader,
   type Scope,
   scalarText,
   text,
 } from "./schema.ts";
-import { command, cpuCount, duration, extraHosts, fileUse, sizeText } from "./values.ts";
+import { command, cpuCount, duration, extraHosts, fileUse, size, sizeText } from "./values.ts";
 
-/** Keys that a cluster has no means for: they are ignored, with a warning. */
-export const IGNORED = [
-  "cgroupns_mode",
-  "cpu_rt_period",
-  "cpu_rt_runtime",
-  "mac_address",
-  "pre_start",
-  "storage_opt",
-  "use_api_socket",
-];
+/** Keys that the engine has no means for: they are ignored, with a warning. */
+export const IGNORED = ["cpu_rt_period", "cpu_rt_runtime", "storage_opt"];
 
 /** Keys that do not change how a container runs on Linux. */
 const UNUSED = ["annotations", "attach", "cpu_count", "cpu_percent", "develop"];
@@ -62,40 +58,11 @@ const envFile: Reader<EnvFile> = (node, scope) => {
   );
 };
 
-const networkUse = object<NetworkUse>({
-  aliases: list(text),
-  driver_opts: keyValueMap(""),
-  ipv4_address: optional(text),
-  ipv6_address: ignoredAddress,
-  link_local_ips: ignoredAddress,
-  mac_address: ignoredAddress,
-  gw_priority: ignoredAddress,
-  interface_name: ignoredAddress,
-  priority: ignoredAddress,
-});
-
 /** The key `extends`: a name, or a name and a file. */
 function readExtends(node: Node, scope: Scope): Extends | undefined {
   if (isText(node)) return { service: node.value };
   const found = object<Extends>({ service: text, file: text }, { required: ["service"] })(node, scope);
   return found && { ...found, ...(found.file !== undefined && { file: scope.resolve(found.file) }) };
-}
-
-/** Accepts and drops a key, with a note. */
-function ignoredAddress(_node: Node, { path, problems }: Scope): undefined {
-  problems.warnings.add(`${path} is ignored: tasks get their addresses from the cluster`);
-}
-
-const networks: Reader<Record<string, NetworkUse>> = (node, scope) =>
-  node.kind === "dict" ? dictOf(networkUse, () => ({}))(node, scope) : namesIn(node, scope);
-
-/** A list of names, as a mapping without settings. */
-function namesIn(node: Node, scope: Scope): Record<string, object> | undefined {
-  const names = list(text)(node, scope);
-  names?.forEach((name, i) => {
-    scope.child(name, (node as { items: Node[] }).items[i]!.position);
-  });
-  return names && Object.fromEntries(names.map((name) => [name, {}]));
 }
 
 const healthTest: Reader<string[]> = (node, scope) => {
@@ -150,42 +117,35 @@ const dependency = object<Dependency>({
 const dependsOn: Reader<Record<string, Dependency>> = (node, scope) =>
   node.kind === "dict" ? dictOf(dependency, () => ({}))(node, scope) : namesIn(node, scope);
 
-const hook = object<Hook>(
-  {
-    command,
-    user: scalarText,
-    privileged: bool,
-    working_dir: text,
-    environment: keyValueMap<string | null>(null),
-  },
-  { required: ["command"] },
-);
+const HOOK: Keys = {
+  command,
+  user: scalarText,
+  privileged: bool,
+  working_dir: text,
+  environment: keyValueMap<string | null>(null),
+};
+const hook = object<Hook>(HOOK, { required: ["command"] });
+const preStartHook = object<PreStartHook>({ ...HOOK, image: optional(text), per_replica: bool });
 
 const link = checked(text, (value) =>
   /^[\w.-]+(:[\w.-]+)?$/.test(value) ? undefined : `"${value}" is not NAME or NAME:ALIAS`,
 );
 
-const blkio = object({
-  ...Object.fromEntries(
-    ["weight_device", "device_read_bps", "device_read_iops", "device_write_bps", "device_write_iops"].map(
-      (key) => [key, ignoredDevices],
-    ),
-  ),
-  weight: integer(0, 1000),
-});
+const disks = (key: string, value: Reader<number>): Reader<object[]> =>
+  list(object({ path: text, [key]: value }, { required: ["path", key] }));
 
-function ignoredDevices(_node: Node, { path, problems }: Scope): undefined {
-  problems.warnings.add(`${path} is ignored: the nodes may have other disks`);
-}
+const blkio = object({
+  weight: integer(0, 1000),
+  weight_device: disks("weight", integer(0, 1000)),
+  device_read_bps: disks("rate", size),
+  device_write_bps: disks("rate", size),
+  device_read_iops: disks("rate", integer()),
+  device_write_iops: disks("rate", integer()),
+});
 
 /** A size, or -1 for no limit. */
 const sizeOrUnlimited: Reader<string> = (node, scope) =>
   node.kind === "scalar" && node.source === "-1" ? "-1" : sizeText(node, scope);
-
-/** An empty string, as an unset variable leaves it, counts as absent. */
-function optional<T>(read: Reader<T>): Reader<T> {
-  return (node, scope) => (isText(node) && node.value === "" ? undefined : read(node, scope));
-}
 
 /** Without quotes, tools that read YAML 1.1 write `no` back as `false`. */
 const restart: Reader<string> = (node, scope) =>
@@ -193,41 +153,48 @@ const restart: Reader<string> = (node, scope) =>
 
 const KEYS: Keys = {
   ...Object.fromEntries([...IGNORED, ...UNUSED].map((key) => [key, anyValue])),
-  blkio_config: blkio,
+  ...lenient({
+    blkio_config: blkio,
+    cgroup: optional(oneOf("host", "private")),
+    cgroup_parent: optional(text),
+    cgroupns_mode: optional(oneOf("host", "private")),
+    container_name: optional(scalarText),
+    cpu_period: optional(integer()),
+    depends_on: dependsOn,
+    device_cgroup_rules: list(text),
+    domainname: optional(scalarText),
+    expose: list(scalarText),
+    external_links: list(link),
+    gpus,
+    links: list(link),
+    mac_address: macAddress,
+    mem_swappiness: optional(integer(0, 100)),
+    network_mode: optional(text),
+    oom_kill_disable: bool,
+    post_start: list(hook),
+    pre_start: list(preStartHook),
+    pre_stop: list(hook),
+    pull_policy: optional(text),
+    runtime: optional(text),
+    use_api_socket: bool,
+    userns_mode: optional(text),
+    uts: optional(oneOf("host")),
+  }),
   build,
-  cgroup: optional(oneOf("host", "private")),
-  cgroup_parent: optional(text),
-  container_name: optional(scalarText),
-  cpu_period: optional(integer()),
   cpu_quota: optional(integer(-1)),
   cpu_shares: optional(integer()),
   cpus: optional(cpuCount),
   cpuset: optional(scalarText),
-  device_cgroup_rules: list(text),
-  domainname: optional(scalarText),
-  expose: list(scalarText),
-  external_links: list(link),
-  links: list(link),
   mem_limit: optional(sizeOrUnlimited),
   mem_reservation: optional(sizeText),
-  mem_swappiness: optional(integer(0, 100)),
   memswap_limit: optional(sizeOrUnlimited),
-  network_mode: optional(text),
-  oom_kill_disable: bool,
   pids_limit: optional(integer(-1)),
-  post_start: list(hook),
-  pre_stop: list(hook),
-  pull_policy: optional(text),
-  runtime: optional(text),
-  userns_mode: optional(text),
-  uts: optional(oneOf("host")),
   volumes_from: list(text),
   cap_add: list(text),
   cap_drop: list(text),
   command,
   configs: list(fileUse),
   credential_spec: object({ config: text, file: text, registry: text }),
-  depends_on: dependsOn,
   deploy,
   devices: list(device),
   dns: oneOrList(text),
@@ -238,7 +205,6 @@ const KEYS: Keys = {
   extends: readExtends,
   environment: keyValueMap<string | null>(null),
   extra_hosts: extraHosts,
-  gpus,
   group_add: list(scalarText),
   healthcheck,
   hostname: text,

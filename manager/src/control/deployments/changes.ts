@@ -10,6 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
+import { PRE_START_LABEL } from "@creel/shared/stack";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../../store/mod.ts";
 import { hasFailedRun } from "./runs.ts";
@@ -72,7 +73,11 @@ export function workOf(
   const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
   for (const service of content.services) {
     if (deployment.untouched.includes(service.spec!.name)) continue;
-    const { step, change } = stepOf(view, service, newValues, work.steps);
+    const hooked = content.services.find(
+      ({ spec }) => spec!.name === service.spec!.labels[PRE_START_LABEL],
+    )?.spec;
+    const precedes = hooked && getsNewTasks(view, hooked, newValues) ? hooked.name : undefined;
+    const { step, change } = stepOf(view, service, newValues, work.steps, precedes);
     work.steps.push(step);
     if (change) add({ kind: "service", name: step.service, ...change });
   }
@@ -107,11 +112,27 @@ export function withForceUpdate(spec: ServiceSpec, forceUpdate: number): Service
   return { ...spec, task: { ...spec.task!, forceUpdate } };
 }
 
+const replacesTasks = (differences: string[]): boolean =>
+  differences.some(
+    (field) =>
+      !/^(Labels|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
+  );
+
+function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
+  const current = view.serviceByName(spec.name);
+  if (!current) return true;
+  return replacesTasks(
+    targetOf(view, withForceUpdate(spec, current.spec!.task!.forceUpdate), current, newValues).differences,
+  );
+}
+
+/** `precedes`: the service whose new tasks this job has to run before. */
 function stepOf(
   view: StoreView,
   { spec, dependsOn }: StackService,
   newValues: NewValues,
   earlier: DeploymentStep[],
+  precedes: string | undefined,
 ): { step: DeploymentStep; change?: Partial<StackChange> } {
   const current = view.serviceByName(spec!.name);
   const step = DeploymentStep.fromPartial({ service: spec!.name, state: "waiting", changes: true });
@@ -128,6 +149,7 @@ function stepOf(
     : [
         ...(runsOnce && hasFailedRun(view, current) ? ["runs again, as it has failed"] : []),
         ...restarted.map(({ service }) => `restarts with ${service}`),
+        ...(precedes ? [`runs before ${precedes}`] : []),
       ];
   if (wantsJob !== isJob(current)) {
     // A service that runs once has done what the job would do: it becomes one with its next change.
@@ -143,13 +165,10 @@ function stepOf(
     return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
   }
   if (differences.length + again.length === 0) return { step: { ...step, changes: false } };
-  const replacesTasks = differences.some(
-    (field) =>
-      !/^(Labels|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
-  );
-  if (!replacesTasks && again.length > 0) step.forceUpdate++;
+  const isReplaced = replacesTasks(differences);
+  if (!isReplaced && again.length > 0) step.forceUpdate++;
   return {
     step,
-    change: { action: "update", details: replacesTasks ? differences : [...differences, ...again] },
+    change: { action: "update", details: isReplaced ? differences : [...differences, ...again] },
   };
 }

@@ -20,7 +20,14 @@ import {
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
-import { credentialsFor, MAX_VALUE_BYTES, RUN_LABEL, STACK_NAME, sentParts } from "@creel/shared/stack";
+import {
+  credentialsFor,
+  MAX_VALUE_BYTES,
+  PRE_START_LABEL,
+  RUN_LABEL,
+  STACK_NAME,
+  sentParts,
+} from "@creel/shared/stack";
 import { findPortClash, isJob, type StoreView, stackOf } from "../../store/mod.ts";
 import type { Proposal, RequestContext } from "../proposal.ts";
 import { checkSpecLimits } from "../spec-limits.ts";
@@ -160,13 +167,16 @@ function scopeOfFiles(
   const names = given.services.map(nameOf);
   const last = partial ? history.findLast(({ state }) => state !== "failed") : undefined;
   const before = contentOf(view, last?.content ?? "");
+  const isHookOfGiven = ({ spec }: Service | StackService) =>
+    names.includes(spec!.labels[PRE_START_LABEL] ?? "");
   const others = before.services.filter(
-    (each) => !names.includes(nameOf(each)) && view.serviceByName(nameOf(each)),
+    (each) => !names.includes(nameOf(each)) && !isHookOfGiven(each) && view.serviceByName(nameOf(each)),
   );
   const isObsolete = (service: Service) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
-    service.spec!.labels[RUN_LABEL] === undefined;
+    service.spec!.labels[RUN_LABEL] === undefined &&
+    ((prune && !partial) || isHookOfGiven(service));
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>
     before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));
@@ -185,7 +195,7 @@ function scopeOfFiles(
       ...others.map(nameOf),
       ...filesOf({ ...before, secrets, configs }).map(({ kind, name }) => `${kind.name} ${name}`),
     ],
-    remove: prune && !partial ? view.services().filter(isObsolete).map(nameOf) : [],
+    remove: view.services().filter(isObsolete).map(nameOf),
     rollbackTo: 0,
   };
 }

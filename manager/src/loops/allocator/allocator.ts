@@ -15,6 +15,7 @@ import {
   type VirtualIp,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
+import { ipv4Of } from "@creel/shared/overlay-addresses";
 import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import {
   type ChangeSet,
@@ -163,11 +164,14 @@ class Round {
   private requested({ spec }: Service, networkId: string): string | undefined {
     const network = this.view.network(networkId);
     const kept = network?.spec?.auxAddresses[spec!.name];
-    const addresses = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
+    const subnet = this.subnets.get(networkId) ?? "";
+    const addresses = (spec!.labels[ADDRESSES_LABEL]?.split(",") ?? []).map((address) =>
+      address.includes(":") ? ipv4Of({ subnet, spec: network?.spec }, address) : address,
+    );
     const isUnused = (address: string) =>
       addressOwner(this.view, networkId, address, spec!.name) === undefined;
     return addresses.find((address) =>
-      address === kept ? isUnused(address) : this.pool.claim(networkId, network?.subnet ?? "", address),
+      address === kept ? isUnused(address) : this.pool.claim(networkId, subnet, address),
     );
   }
 

@@ -52,6 +52,27 @@ export interface RunOptions {
   postStart: Hook[];
   /** before the stop signal */
   preStop: Hook[];
+  /** the socket of its node's creeld is mounted at /var/run/docker.sock */
+  apiSocket?:
+    | boolean
+    | undefined;
+  /** Each counts on the nodes that have the disk. */
+  blkioWeightDevice: DiskWeight[];
+  blkioDeviceReadBps: DiskRate[];
+  blkioDeviceWriteBps: DiskRate[];
+  blkioDeviceReadIOps: DiskRate[];
+  blkioDeviceWriteIOps: DiskRate[];
+}
+
+export interface DiskWeight {
+  path: string;
+  weight: number;
+}
+
+export interface DiskRate {
+  path: string;
+  /** bytes or operations a second */
+  rate: number;
 }
 
 /** A command that the node runs in a task's container. */
@@ -118,6 +139,12 @@ function createBaseRunOptions(): RunOptions {
     links: [],
     postStart: [],
     preStop: [],
+    apiSocket: undefined,
+    blkioWeightDevice: [],
+    blkioDeviceReadBps: [],
+    blkioDeviceWriteBps: [],
+    blkioDeviceReadIOps: [],
+    blkioDeviceWriteIOps: [],
   };
 }
 
@@ -191,6 +218,24 @@ export const RunOptions: MessageFns<RunOptions> = {
     }
     for (const v of message.preStop) {
       Hook.encode(v!, writer.uint32(186).fork()).join();
+    }
+    if (message.apiSocket !== undefined) {
+      writer.uint32(192).bool(message.apiSocket);
+    }
+    for (const v of message.blkioWeightDevice) {
+      DiskWeight.encode(v!, writer.uint32(202).fork()).join();
+    }
+    for (const v of message.blkioDeviceReadBps) {
+      DiskRate.encode(v!, writer.uint32(210).fork()).join();
+    }
+    for (const v of message.blkioDeviceWriteBps) {
+      DiskRate.encode(v!, writer.uint32(218).fork()).join();
+    }
+    for (const v of message.blkioDeviceReadIOps) {
+      DiskRate.encode(v!, writer.uint32(226).fork()).join();
+    }
+    for (const v of message.blkioDeviceWriteIOps) {
+      DiskRate.encode(v!, writer.uint32(234).fork()).join();
     }
     return writer;
   },
@@ -392,6 +437,54 @@ export const RunOptions: MessageFns<RunOptions> = {
             message.preStop.push(Hook.decode(reader, reader.uint32()));
             continue;
           }
+          case 24: {
+            if (tag !== 192) {
+              break;
+            }
+
+            message.apiSocket = reader.bool();
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.blkioWeightDevice.push(DiskWeight.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.blkioDeviceReadBps.push(DiskRate.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.blkioDeviceWriteBps.push(DiskRate.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 28: {
+            if (tag !== 226) {
+              break;
+            }
+
+            message.blkioDeviceReadIOps.push(DiskRate.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.blkioDeviceWriteIOps.push(DiskRate.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -511,6 +604,36 @@ export const RunOptions: MessageFns<RunOptions> = {
         : globalThis.Array.isArray(object?.pre_stop)
         ? object.pre_stop.map((e: any) => Hook.fromJSON(e))
         : [],
+      apiSocket: isSet(object.apiSocket)
+        ? globalThis.Boolean(object.apiSocket)
+        : isSet(object.api_socket)
+        ? globalThis.Boolean(object.api_socket)
+        : undefined,
+      blkioWeightDevice: globalThis.Array.isArray(object?.blkioWeightDevice)
+        ? object.blkioWeightDevice.map((e: any) => DiskWeight.fromJSON(e))
+        : globalThis.Array.isArray(object?.blkio_weight_device)
+        ? object.blkio_weight_device.map((e: any) => DiskWeight.fromJSON(e))
+        : [],
+      blkioDeviceReadBps: globalThis.Array.isArray(object?.blkioDeviceReadBps)
+        ? object.blkioDeviceReadBps.map((e: any) => DiskRate.fromJSON(e))
+        : globalThis.Array.isArray(object?.blkio_device_read_bps)
+        ? object.blkio_device_read_bps.map((e: any) => DiskRate.fromJSON(e))
+        : [],
+      blkioDeviceWriteBps: globalThis.Array.isArray(object?.blkioDeviceWriteBps)
+        ? object.blkioDeviceWriteBps.map((e: any) => DiskRate.fromJSON(e))
+        : globalThis.Array.isArray(object?.blkio_device_write_bps)
+        ? object.blkio_device_write_bps.map((e: any) => DiskRate.fromJSON(e))
+        : [],
+      blkioDeviceReadIOps: globalThis.Array.isArray(object?.blkioDeviceReadIOps)
+        ? object.blkioDeviceReadIOps.map((e: any) => DiskRate.fromJSON(e))
+        : globalThis.Array.isArray(object?.blkio_device_read_i_ops)
+        ? object.blkio_device_read_i_ops.map((e: any) => DiskRate.fromJSON(e))
+        : [],
+      blkioDeviceWriteIOps: globalThis.Array.isArray(object?.blkioDeviceWriteIOps)
+        ? object.blkioDeviceWriteIOps.map((e: any) => DiskRate.fromJSON(e))
+        : globalThis.Array.isArray(object?.blkio_device_write_i_ops)
+        ? object.blkio_device_write_i_ops.map((e: any) => DiskRate.fromJSON(e))
+        : [],
     };
   },
 
@@ -585,6 +708,24 @@ export const RunOptions: MessageFns<RunOptions> = {
     if (message.preStop?.length) {
       obj.preStop = message.preStop.map((e) => Hook.toJSON(e));
     }
+    if (message.apiSocket !== undefined) {
+      obj.apiSocket = message.apiSocket;
+    }
+    if (message.blkioWeightDevice?.length) {
+      obj.blkioWeightDevice = message.blkioWeightDevice.map((e) => DiskWeight.toJSON(e));
+    }
+    if (message.blkioDeviceReadBps?.length) {
+      obj.blkioDeviceReadBps = message.blkioDeviceReadBps.map((e) => DiskRate.toJSON(e));
+    }
+    if (message.blkioDeviceWriteBps?.length) {
+      obj.blkioDeviceWriteBps = message.blkioDeviceWriteBps.map((e) => DiskRate.toJSON(e));
+    }
+    if (message.blkioDeviceReadIOps?.length) {
+      obj.blkioDeviceReadIOps = message.blkioDeviceReadIOps.map((e) => DiskRate.toJSON(e));
+    }
+    if (message.blkioDeviceWriteIOps?.length) {
+      obj.blkioDeviceWriteIOps = message.blkioDeviceWriteIOps.map((e) => DiskRate.toJSON(e));
+    }
     return obj;
   },
 
@@ -616,6 +757,182 @@ export const RunOptions: MessageFns<RunOptions> = {
     message.links = object.links?.map((e) => e) || [];
     message.postStart = object.postStart?.map((e) => Hook.fromPartial(e)) || [];
     message.preStop = object.preStop?.map((e) => Hook.fromPartial(e)) || [];
+    message.apiSocket = object.apiSocket ?? undefined;
+    message.blkioWeightDevice = object.blkioWeightDevice?.map((e) => DiskWeight.fromPartial(e)) || [];
+    message.blkioDeviceReadBps = object.blkioDeviceReadBps?.map((e) => DiskRate.fromPartial(e)) || [];
+    message.blkioDeviceWriteBps = object.blkioDeviceWriteBps?.map((e) => DiskRate.fromPartial(e)) || [];
+    message.blkioDeviceReadIOps = object.blkioDeviceReadIOps?.map((e) => DiskRate.fromPartial(e)) || [];
+    message.blkioDeviceWriteIOps = object.blkioDeviceWriteIOps?.map((e) => DiskRate.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseDiskWeight(): DiskWeight {
+  return { path: "", weight: 0 };
+}
+
+export const DiskWeight: MessageFns<DiskWeight> = {
+  encode(message: DiskWeight, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.path !== "") {
+      writer.uint32(10).string(message.path);
+    }
+    if (message.weight !== 0) {
+      writer.uint32(16).uint32(message.weight);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiskWeight {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiskWeight();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.weight = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DiskWeight {
+    return {
+      path: isSet(object.path) ? globalThis.String(object.path) : "",
+      weight: isSet(object.weight) ? globalThis.Number(object.weight) : 0,
+    };
+  },
+
+  toJSON(message: DiskWeight): unknown {
+    const obj: any = {};
+    if (message.path !== "") {
+      obj.path = message.path;
+    }
+    if (message.weight !== 0) {
+      obj.weight = Math.round(message.weight);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DiskWeight>): DiskWeight {
+    return DiskWeight.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DiskWeight>): DiskWeight {
+    const message = createBaseDiskWeight();
+    message.path = object.path ?? "";
+    message.weight = object.weight ?? 0;
+    return message;
+  },
+};
+
+function createBaseDiskRate(): DiskRate {
+  return { path: "", rate: 0 };
+}
+
+export const DiskRate: MessageFns<DiskRate> = {
+  encode(message: DiskRate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.path !== "") {
+      writer.uint32(10).string(message.path);
+    }
+    if (message.rate !== 0) {
+      writer.uint32(16).uint64(message.rate);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DiskRate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDiskRate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.rate = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DiskRate {
+    return {
+      path: isSet(object.path) ? globalThis.String(object.path) : "",
+      rate: isSet(object.rate) ? globalThis.Number(object.rate) : 0,
+    };
+  },
+
+  toJSON(message: DiskRate): unknown {
+    const obj: any = {};
+    if (message.path !== "") {
+      obj.path = message.path;
+    }
+    if (message.rate !== 0) {
+      obj.rate = Math.round(message.rate);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DiskRate>): DiskRate {
+    return DiskRate.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DiskRate>): DiskRate {
+    const message = createBaseDiskRate();
+    message.path = object.path ?? "";
+    message.rate = object.rate ?? 0;
     return message;
   },
 };

@@ -1,0 +1,34 @@
+import { CONTAINER_NAME_LABEL } from "@creel/shared/stack";
+import { NAMESPACE } from "../../compose/convert/specs.ts";
+import { JOINING_KEYS, referencedService } from "../../compose/dependencies.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import { originOf } from "../../compose/problems.ts";
+import type { Context } from "../../context.ts";
+
+/** For each `container:NAME` that is not of this stack, the service that has this name, or has it as its `container_name`. */
+export async function foreignServices(
+  { client, warn }: Context,
+  stack: string,
+  { model, positions }: LoadedStack,
+): Promise<Map<string, string>> {
+  const wanted = Object.entries(model.services)
+    .flatMap(([key, service]) =>
+      JOINING_KEYS.map((kind) => [`services.${key}.${kind}`, service[kind] ?? ""] as const),
+    )
+    .filter(
+      ([, mode]) => mode.startsWith("container:") && referencedService(mode, model.services) === undefined,
+    );
+  const all = wanted.length > 0 ? await client.call("GET /services") : [];
+  const others = all.map(({ Spec }) => Spec).filter(({ Labels }) => Labels?.[NAMESPACE] !== stack);
+  const found = new Map<string, string>();
+  for (const [path, mode] of wanted) {
+    const name = mode.slice("container:".length);
+    const named = others.filter(({ Name, Labels }) => (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name);
+    if (named.length === 1) found.set(mode, named[0]!.Name);
+    else
+      warn(
+        `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${named.length || "no"} services have the name or container_name ${name}`,
+      );
+  }
+  return found;
+}

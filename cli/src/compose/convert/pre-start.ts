@@ -1,0 +1,60 @@
+// The hooks of `pre_start` become jobs that their service waits for.
+import { IMPLIED_JOB_LABEL, PRE_START_LABEL } from "@creel/shared/stack";
+import type { Model, PreStartHook } from "../model.ts";
+import type { DeployedService } from "./deployment.ts";
+import { clusterName } from "./names.ts";
+import { IMAGE, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+import { keepAsText } from "./text.ts";
+
+/** A job, with the image that its hook names instead of the service's. */
+export type PreStartJob = DeployedService & { ownImage: string | undefined };
+
+/** The jobs of a service's hooks, in their order. The service is changed to wait for the last one. */
+export function takePreStartJobs(service: DeployedService, model: Model, stack: string): PreStartJob[] {
+  return (model.services[service.key]!.pre_start ?? []).map((hook, i) => {
+    const Spec = jobSpec(clusterName(stack, `${service.key}-pre-start-${i + 1}`), service.Spec, hook);
+    const job = { ...service, Spec, MayKeepRunning: false, ownImage: hook.image };
+    service.DependsOn = [...(service.DependsOn ?? []), { Service: Spec.Name, Condition: "completed" }];
+    return job;
+  });
+}
+
+/** As with docker compose, a hook has the service's variables, files and networks, but neither its limits nor its entrypoint. */
+function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): StackServiceSpec {
+  const { ContainerSpec: container, Networks, Placement, LogDriver } = service.TaskTemplate;
+  const { Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig } = structuredClone(container);
+  const { NoNetwork, NetworkOf, Links, ApiSocket } = container.RunOptions ?? {};
+  const kept = Object.entries(service.Labels).filter(([name]) =>
+    [NAMESPACE, IMAGE, "creel.volumes"].includes(name),
+  );
+  const own = Object.entries(hook.environment ?? {}).filter(([, value]) => value !== null);
+  const inherited = container.Env?.filter((line) => !own.some(([name]) => line.split("=")[0] === name));
+  const isPerNode = "Global" in service.Mode || "GlobalJob" in service.Mode;
+  return {
+    Name,
+    Labels: {
+      ...Object.fromEntries(kept),
+      ...(hook.image && { [IMAGE]: hook.image }),
+      [IMPLIED_JOB_LABEL]: "true",
+      [PRE_START_LABEL]: service.Name,
+    },
+    Mode: isPerNode ? { GlobalJob: {} } : { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    TaskTemplate: {
+      ContainerSpec: {
+        ...{ Image, Mounts, SentFiles, Secrets, Configs, Hosts, DNSConfig },
+        Labels: { [NAMESPACE]: service.Labels[NAMESPACE] },
+        Args: hook.command,
+        Env: [...(inherited ?? []), ...own.map((pair) => keepAsText(pair.join("=")))],
+        User: hook.user ?? (hook.image ? undefined : container.User),
+        Dir: hook.working_dir ?? container.Dir,
+        Privileged: hook.privileged,
+        Healthcheck: { Test: ["NONE"] },
+        RunOptions: { NoNetwork, NetworkOf, Links, ApiSocket },
+      },
+      RestartPolicy: { Condition: "none" },
+      Networks: Networks.map(({ Target }) => ({ Target })),
+      Placement,
+      LogDriver,
+    },
+  };
+}

@@ -1,0 +1,44 @@
+import { isIP, isIPv4, isIPv6 } from "node:net";
+import { isMacAddress } from "@creel/shared/interface-options";
+import type { NetworkUse } from "../model.ts";
+import {
+  checked,
+  dictOf,
+  keyValueMap,
+  lenient,
+  list,
+  namesIn,
+  number,
+  object,
+  optional,
+  type Reader,
+  scalarText,
+  text,
+} from "./schema.ts";
+
+const textThat = (is: (value: string) => unknown, what: string): Reader<string> =>
+  optional(checked(scalarText, (value) => (is(value) ? undefined : `"${value}" is not ${what}`)));
+
+/** The key `mac_address`, of a service or of one of its networks. */
+export const macAddress = textThat(isMacAddress, "a MAC address of one interface (02:42:ac:11:65:43)");
+
+const networkUse = object<NetworkUse>({
+  aliases: list(text),
+  driver_opts: keyValueMap(""),
+  ...lenient({
+    ipv4_address: textThat(isIPv4, "an IPv4 address"),
+    ipv6_address: textThat(isIPv6, "an IPv6 address"),
+    link_local_ips: list(textThat(isIP, "an IP address")),
+    mac_address: macAddress,
+    interface_name: textThat(
+      (name) => /^(?!lo$)\w[\w.-]{0,14}$/.test(name),
+      "a name of up to 15 letters and digits",
+    ),
+    priority: number,
+    gw_priority: number,
+  }),
+});
+
+/** The key `networks` of a service: a list of names, or a mapping. */
+export const networks: Reader<Record<string, NetworkUse>> = (node, scope) =>
+  node.kind === "dict" ? dictOf(networkUse, () => ({}))(node, scope) : namesIn(node, scope);
