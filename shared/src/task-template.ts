@@ -1,12 +1,13 @@
-import { CreelError, isCreelError } from "./errors/mod.ts";
+import { CreelError } from "./errors/mod.ts";
 import type { NodeDescription, Task } from "./gen/creel/cluster/v1/objects.ts";
-import { limitWork } from "./limit-work.ts";
 import { TemplateError, type TemplateOptions, template } from "./template/mod.ts";
 
 /** The label of a task's container that holds the task's id. */
 export const TASK_LABEL = "com.docker.swarm.task.id";
 
 const MAX_STEPS = 100_000;
+/** The managers expand names for each task, so these may take no more than a fraction of a millisecond. */
+const MAX_NAME_WORK = 1_000;
 
 /** The data of templates: a task and the node that runs it. */
 export interface TemplateContext {
@@ -22,24 +23,26 @@ export function taskName(task: Task): string {
 
 /**
  * Expands Docker's templates (`{{.Service.Name}}`, `{{index .Service.Labels "key"}}`, …). Errors name `field`, and the cause
- * unless the template is secret (`hidden`): the cause may quote the template.
+ * unless the template is secret (`hidden`): the cause may quote the template. It can take long: run it in a slice (slices.ts).
  */
 export function expandTemplate(
   text: string,
   context: TemplateContext,
   field: string,
-  { functions = {}, hidden = false }: { functions?: TemplateOptions["functions"]; hidden?: boolean } = {},
+  { hidden = false, ...options }: TemplateOptions & { hidden?: boolean } = {},
 ): string {
   if (!text.includes("{{")) return text;
   try {
-    return limitWork("the template", () =>
-      template(text, { functions, maxSteps: MAX_STEPS })(templateData(context)),
-    );
+    return template(text, { maxSteps: MAX_STEPS, ...options })(templateData(context));
   } catch (error) {
-    const isShown = isCreelError(error, "too_complex") || (!hidden && error instanceof TemplateError);
-    const reason = isShown ? (error as Error).message : "the template is invalid";
+    const reason = !hidden && error instanceof TemplateError ? error.message : "the template is invalid";
     throw new CreelError("invalid_parameter", { message: `expanding ${field} failed: ${reason}` });
   }
+}
+
+/** The same for a host name or the source of a mount. It is always quick. */
+export function expandName(text: string, context: TemplateContext, field: string): string {
+  return expandTemplate(text, context, field, { maxWork: MAX_NAME_WORK });
 }
 
 function templateData({ task, nodeId, node }: TemplateContext) {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { NodeDescription, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { expandTemplate } from "@creel/shared/task-template";
+import { expandName, expandTemplate } from "@creel/shared/task-template";
+import { inOneSlice } from "../src/slices.ts";
 import { template } from "../src/template/mod.ts";
 
 const data = {
@@ -97,5 +98,24 @@ describe("a costly template", function () {
     ["empty loops", "{{range 9999}}{{range 999999}}{{end}}{{end}}", /too complex/],
   ];
   for (const [name, text, error] of refused)
-    it(`is refused: ${name}`, () => assert.throws(() => expandTemplate(text, context, "env"), error));
+    it(`is refused: ${name}`, () =>
+      assert.rejects(
+        inOneSlice("it", () => expandTemplate(text, context, "env")),
+        error,
+      ));
+
+  it("is refused at once in a name, which the managers expand for each task", () => {
+    const costly = [
+      "{{range 999999}}{{end}}",
+      "{{range 300}}{{range 300}}x{{end}}{{end}}",
+      '{{$a := printf "%9999d" 1}}{{range 100}}{{len (title $a)}}{{end}}',
+      "{{/* long */}}".repeat(50_000),
+    ];
+    for (const text of costly)
+      assert.throws(() => expandName(text, context, "hostname"), /too many steps|too long/);
+    assert.equal(
+      expandName('{{index .Service.Labels "a" | lower}}db-{{printf "%3s" .Task.Slot}}', context, "hostname"),
+      "db-  n",
+    );
+  });
 });

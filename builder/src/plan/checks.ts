@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import type { Steps } from "@creel/shared";
 import { IgnorePatterns, nearest } from "@creel/shared/text";
 import type { RuleName, RuleValues } from "../parse/checks/rules.ts";
 import { warning } from "../parse/checks/warning.ts";
@@ -39,7 +40,7 @@ export class PlanChecks {
   }
 
   /** Files that are copied from the context although .dockerignore excludes them. */
-  ignoredFiles({ stages }: Pick<Dockerfile, "stages">, built: PlannedStage[], patterns: string[]): void {
+  *ignoredFiles({ stages }: Pick<Dockerfile, "stages">, built: PlannedStage[], patterns: string[]): Steps {
     // with exceptions, an excluded directory can have files that are not
     if (patterns.some((pattern) => pattern.startsWith("!"))) return;
     const ignored = new IgnorePatterns(patterns);
@@ -51,6 +52,7 @@ export class PlanChecks {
         for (const action of step.actions) {
           if (action.kind !== "copy" || action.origin.kind !== "context") continue;
           for (const path of action.paths.map((each) => posix.normalize(each).slice(1))) {
+            yield;
             if (path === "" ? !all : !ignored.excludes(path)) continue;
             const verb = place?.name === "ADD" ? "Add" : "Copy";
             this.#report("CopyIgnoredFile", [verb, path || "."], place ?? { lines });

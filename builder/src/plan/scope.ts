@@ -1,3 +1,4 @@
+import { CreelError, type Steps } from "@creel/shared";
 import { DockerfileError } from "../parse/error.ts";
 import type { Dockerfile, LineRange } from "../parse/types.ts";
 import { type Platform, parsePlatform } from "../values/platform.ts";
@@ -5,6 +6,9 @@ import { automaticArguments } from "./arguments.ts";
 import { PlanChecks } from "./checks.ts";
 import type { PlanOptions } from "./types.ts";
 import { type Lookup, Words } from "./words.ts";
+
+/** For the copies of the image that stages and steps have. */
+const MAX_COPIED_BYTES = 256 << 20;
 
 /** What all stages of a Dockerfile share while they are planned. */
 export class Scope {
@@ -16,8 +20,26 @@ export class Scope {
   readonly globals: Map<string, string>;
   readonly words: Words;
   readonly checks: PlanChecks;
+  /** The memory of what {@link countCopy} has counted. */
+  copiedBytes = 0;
 
-  constructor(dockerfile: Dockerfile, options: PlanOptions) {
+  /** Creates a scope, with the arguments before the first `FROM`. */
+  static *create(dockerfile: Dockerfile, options: PlanOptions): Steps<Scope> {
+    const scope = new Scope(dockerfile, options);
+    const { globals } = scope;
+    for (const { args, lines } of dockerfile.globalArgs) {
+      for (const { key, value } of args) {
+        const expanded =
+          options.buildArgs[key] ??
+          (value === undefined ? undefined : scope.expand(value, (name) => globals.get(name), lines));
+        if (expanded !== undefined) globals.set(key, expanded);
+        yield;
+      }
+    }
+    return scope;
+  }
+
+  private constructor(dockerfile: Dockerfile, options: PlanOptions) {
     this.dockerfile = dockerfile;
     this.options = options;
     this.checks = new PlanChecks(dockerfile.checks);
@@ -25,20 +47,17 @@ export class Scope {
     this.platform = options.platform === "" ? options.node : parsePlatform(options.platform, options.node);
     const target = options.target || dockerfile.stages.at(-1)?.name || "";
     this.globals = automaticArguments(options.node, this.platform, target, options.buildArgs);
-    for (const { args, lines } of dockerfile.globalArgs) {
-      for (const { key, value } of args) {
-        const given = options.buildArgs[key];
-        const expanded =
-          given ??
-          (value === undefined ? undefined : this.expand(value, (name) => this.globals.get(name), lines));
-        if (expanded !== undefined) this.globals.set(key, expanded);
-      }
-    }
   }
 
   /** Expands the variables of a word and removes its quotes; a syntax error names the lines. */
   expand(word: string, variables: Lookup, lines: LineRange): string {
     return this.attempt(lines, () => this.words.expand(word, variables));
+  }
+
+  /** Counts a copy of an image, with about so much memory as each line of its history and each variable or label takes. */
+  countCopy(history: number, variables: number): void {
+    this.copiedBytes += 8 * history + 80 * variables;
+    if (this.copiedBytes > MAX_COPIED_BYTES) throw new CreelError("too_complex", { what: "the Dockerfile" });
   }
 
   /** An error that shows `lines` of the Dockerfile. */

@@ -1,3 +1,4 @@
+import type { Steps } from "@creel/shared";
 import { familiarName, formatReference, parseReference } from "@creel/shared/image-reference";
 import { parseOnbuild } from "../parse/onbuild.ts";
 import { didYouMean } from "../parse/text/suggest.ts";
@@ -22,11 +23,25 @@ export interface Selection {
  * Chooses the stages to build. The base images' `ONBUILD` instructions can need further stages and images: call it again
  * with the images that it asked for, until `externals` has no others.
  */
-export function selectStages(scope: Scope, images: KnownImages): Selection {
+export function selectStages(scope: Scope, images: KnownImages): Steps<Selection> {
   return new Selector(scope, images).select();
 }
 
 type StageBase = Pick<SelectedStage, "base" | "platform" | "replaced">;
+
+/** The visit of a stage: it yields the stages to visit before it goes on. */
+type Visit = Generator<number | undefined, void, void>;
+
+/** Visits stages depth first, without recursion: thousands may stand on each other. */
+function* depthFirst(roots: Iterable<number>, visit: (index: number) => Visit): Steps {
+  for (const root of roots) {
+    for (const open = [visit(root)]; open.length > 0; yield) {
+      const { done, value } = open.at(-1)!.next();
+      if (done) open.pop();
+      else if (value !== undefined) open.push(visit(value));
+    }
+  }
+}
 
 class Selector {
   readonly #scope: Scope;
@@ -34,7 +49,6 @@ class Selector {
   readonly #stages: Stage[];
   readonly #index: StageIndex;
   readonly #selected = new Map<number, SelectedStage>();
-  readonly #bases = new Map<Stage, StageBase>();
   readonly #externals = new Map<string, ExternalSource>();
 
   constructor(scope: Scope, images: KnownImages) {
@@ -44,11 +58,12 @@ class Selector {
     this.#index = new StageIndex(this.#stages);
   }
 
-  select(): Selection {
+  *select(): Steps<Selection> {
     const target = this.#target();
-    this.#rejectCycles();
-    if (this.#scope.options.allStages) for (const index of this.#stages.keys()) this.#add(index);
-    else this.#add(target);
+    yield* this.#rejectCycles();
+    yield* depthFirst(this.#scope.options.allStages ? this.#stages.keys() : [target], (index) =>
+      this.#add(index),
+    );
     const stages = [...this.#selected.values()].sort((a, b) => a.index - b.index);
     const source: Selection["source"] = (name, { index, platform }, lines) =>
       this.#source(name, index, platform, lines);
@@ -66,7 +81,7 @@ class Selector {
   }
 
   /** Selects a stage with all that it needs. */
-  #add(index: number): void {
+  *#add(index: number): Visit {
     if (this.#selected.has(index)) return;
     const stage = this.#stages[index]!;
     const { base, platform, replaced } = this.#base(stage);
@@ -82,46 +97,50 @@ class Selector {
       noCache: Array.isArray(noCache) ? noCache.some((name) => name.toLowerCase() === stage.name) : noCache,
     };
     this.#selected.set(index, selected);
-    if (base.kind === "stage") this.#add(base.index);
+    if (base.kind === "stage") yield base.index;
     if (replaced) return;
     selected.triggers = this.#triggers(stage, base);
     for (const instruction of [...selected.triggers, ...stage.instructions]) {
       for (const name of namedSources(instruction)) {
         const source = this.#source(name, index, platform, instruction.lines);
-        if (source.kind === "stage") this.#add(source.index);
+        yield source.kind === "stage" ? source.index : undefined;
       }
     }
   }
 
   #base(stage: Stage): StageBase {
-    if (!this.#bases.has(stage)) this.#bases.set(stage, this.#findBase(stage));
-    return this.#bases.get(stage)!;
-  }
-
-  #findBase(stage: Stage): StageBase {
-    const scope = this.#scope;
     const { from } = stage;
-    const global = (name: string) => scope.globals.get(name);
-    const name = scope.expand(from.image, global, from.lines);
-    if (name === "") throw scope.error(`base name (${from.image}) should not be blank`, from.lines);
-    let { platform } = scope;
-    if (from.platform !== "") {
-      const text = scope.expand(from.platform, global, from.lines);
-      if (text === "") throw scope.error(`empty platform value from expression ${from.platform}`, from.lines);
-      platform = scope.attempt(from.lines, () => parsePlatform(text, scope.options.node));
-    }
-    const replacement = stage.name === "" ? undefined : this.#context(stage.name, platform, from.lines);
+    const name = this.#expand(from.image, stage);
+    if (name === "") throw this.#scope.error(`base name (${from.image}) should not be blank`, from.lines);
+    const platform = this.#platform(stage);
+    const replacement = this.#replacement(stage);
     if (replacement) return { base: replacement, platform, replaced: true };
     const earlier = this.#index.byName(name, stage.index);
-    if (earlier === undefined)
-      return { base: this.#external(name, platform, from.lines), platform, replaced: false };
-    return { base: this.#stage(earlier), platform, replaced: false };
+    const base = earlier === undefined ? this.#external(name, platform, from.lines) : this.#stage(earlier);
+    return { base, platform, replaced: false };
+  }
+
+  /** Expands a word of a stage's `FROM`. */
+  #expand(word: string, { from }: Stage): string {
+    return this.#scope.expand(word, (name) => this.#scope.globals.get(name), from.lines);
+  }
+
+  #platform(stage: Stage): Platform {
+    const scope = this.#scope;
+    const { platform, lines } = stage.from;
+    if (platform === "") return scope.platform;
+    const text = this.#expand(platform, stage);
+    if (text === "") throw scope.error(`empty platform value from expression ${platform}`, lines);
+    return scope.attempt(lines, () => parsePlatform(text, scope.options.node));
+  }
+
+  #replacement(stage: Stage): Base | undefined {
+    return stage.name === "" ? undefined : this.#context(stage.name, this.#platform(stage), stage.from.lines);
   }
 
   /** A stage as a source; or the context that replaces it, of which only what is read has to be there. */
   #stage(index: number): Base {
-    const { base, replaced } = this.#base(this.#stages[index]!);
-    return replaced ? base : { kind: "stage", index };
+    return this.#replacement(this.#stages[index]!) ?? { kind: "stage", index };
   }
 
   #source(name: string, before: number, platform: Platform, lines: LineRange): Base {
@@ -206,10 +225,9 @@ class Selector {
 
   /** Whether the names of steps need no name of a stage. */
   #isAlone(): boolean {
-    const [only, ...others] = this.#stages;
     return (
-      others.length === 0 &&
-      !only!.instructions.some(
+      this.#stages.length === 1 &&
+      !this.#stages[0]!.instructions.some(
         (each) => namedSources(each).length > 0 || (each.name === "RUN" && each.mounts.length > 0),
       )
     );
@@ -219,19 +237,22 @@ class Selector {
     return this.#stages[index]!.name || `stage-${index}`;
   }
 
-  #rejectCycles(): void {
-    const finished = new Set<number>();
-    const visit = (index: number, path: number[]): void => {
-      if (finished.has(index)) return;
-      const { from, instructions } = this.#stages[index]!;
-      if (path.includes(index))
-        throw this.#scope.error(`circular dependency detected on stage: ${this.#nameOf(index)}`, from.lines);
-      const global = (name: string) => this.#scope.globals.get(name);
-      const base = this.#index.byName(this.#scope.expand(from.image, global, from.lines), index);
-      const sources = instructions.flatMap(namedSources).map((name) => this.#index.find(name));
-      for (const next of [base, ...sources]) if (next !== undefined) visit(next, [...path, index]);
-      finished.add(index);
-    };
-    for (const { index } of this.#stages) visit(index, []);
+  #rejectCycles(): Steps {
+    const states = new Map<number, "open" | "finished">();
+    return depthFirst(this.#stages.keys(), (index) => this.#follow(index, states));
+  }
+
+  *#follow(index: number, states: Map<number, "open" | "finished">): Visit {
+    if (states.get(index) === "finished") return;
+    const stage = this.#stages[index]!;
+    if (states.has(index))
+      throw this.#scope.error(
+        `circular dependency detected on stage: ${this.#nameOf(index)}`,
+        stage.from.lines,
+      );
+    states.set(index, "open");
+    yield this.#index.byName(this.#expand(stage.from.image, stage), index);
+    for (const name of stage.instructions.flatMap(namedSources)) yield this.#index.find(name);
+    states.set(index, "finished");
   }
 }

@@ -3,16 +3,17 @@ import type { Instruction, Stage } from "../parse/types.ts";
 /** Finds stages by the names that `FROM`, `COPY --from`, `--mount=from=` and `--target` use. */
 export class StageIndex {
   readonly #stages: Stage[];
+  readonly #byName: Map<string, Stage[]>;
 
   constructor(stages: Stage[]) {
     this.#stages = stages;
+    this.#byName = Map.groupBy(stages, ({ name }) => name);
   }
 
   /** The last stage of this name, of those before `end`. */
   byName(name: string, end = this.#stages.length): number | undefined {
-    const wanted = name.toLowerCase();
-    const index = this.#stages.findLastIndex((stage) => stage.index < end && stage.name === wanted);
-    return wanted === "" || index < 0 ? undefined : index;
+    if (name === "") return undefined;
+    return this.#byName.get(name.toLowerCase())?.findLast(({ index }) => index < end)?.index;
   }
 
   /** A stage by its number or name. */

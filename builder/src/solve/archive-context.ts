@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { limitWork } from "@creel/shared";
+import { inOneSlice } from "@creel/shared";
 import { IgnorePatterns, parseIgnoreFile } from "@creel/shared/text";
 import { readFile } from "./definition.ts";
 import { type EngineFiles, imageSource, literal, NO_FILES } from "./engine-files.ts";
@@ -14,7 +14,7 @@ export async function withoutBuildFiles(context: SolveContext, files: EngineFile
   const text = await readFile(context, files, ".dockerignore");
   if (text === undefined) return files;
   const names = [".dockerignore", posix.resolve("/", request.filename || "Dockerfile").slice(1)];
-  const exclude = limitWork(".dockerignore", () => {
+  const exclude = await inOneSlice(".dockerignore", () => {
     const ignored = new IgnorePatterns(parseIgnoreFile(text));
     return names.filter((name) => ignored.excludes(name)).map(literal);
   });

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError, limitWork } from "@creel/shared";
+import { CreelError, inOneSlice } from "@creel/shared";
 import { parseIgnoreFile } from "@creel/shared/text";
 import type { ContextSource } from "../types.ts";
 import { type ContextFiles, isDirectory } from "./context-files.ts";
@@ -41,7 +41,7 @@ export async function loadDefinition(context: SolveContext, files: ContextFiles)
       return {
         name,
         text,
-        ignore: ignore && limitWork(ignoreFile, () => parseIgnoreFile(ignore, ignoreFile)),
+        ignore: ignore && (await inOneSlice(ignoreFile, () => parseIgnoreFile(ignore, ignoreFile))),
         step: report.digest,
       };
     }
@@ -63,7 +63,7 @@ export async function loadIgnoreFile(
   return await report.during(async () => {
     const filter = { exclude: [], follow: [".dockerignore"], keepAs: "" };
     const text = await readFile(context, await files.load(source, filter, report), ".dockerignore");
-    return text === undefined ? [] : limitWork(".dockerignore", () => parseIgnoreFile(text));
+    return text === undefined ? [] : await inOneSlice(".dockerignore", () => parseIgnoreFile(text));
   });
 }
 

@@ -1,4 +1,4 @@
-import { limitWork } from "@creel/shared";
+import { inSlices, type Steps } from "@creel/shared";
 import type { Dockerfile, DockerfileWarning } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
 import { type Plan, planBuild } from "../plan/plan.ts";
@@ -14,11 +14,11 @@ export function createScope(
   dockerfile: Dockerfile,
   request: BuildRequest & { allStages?: boolean },
   node: Platform,
-): Scope {
+): Promise<Scope> {
   const { target, allStages, buildArgs, labels, platform, noCache } = request;
   const contexts = [...request.namedContexts.keys()];
   const options = { target, allStages, buildArgs, labels, platform, node, noCache, contexts };
-  return limitWork("the Dockerfile", () => new Scope(dockerfile, options));
+  return inSlices("the Dockerfile", () => Scope.create(dockerfile, options));
 }
 
 /**
@@ -31,18 +31,18 @@ export async function plan(
 ): Promise<Plan> {
   const images = new Map<string, Image | undefined>();
   for (;;) {
-    const selection: Selection = limitIn(scope, () => selectStages(scope, images));
+    const selection: Selection = await runIn(scope, () => selectStages(scope, images));
     const missing = [...selection.externals.values()].filter(({ key }) => !images.has(key));
-    if (missing.length === 0) return limitIn(scope, () => planBuild(scope, selection, images));
+    if (missing.length === 0) return await runIn(scope, () => planBuild(scope, selection, images));
     const found = await Promise.all(missing.map(configuration));
     for (const [index, { key }] of missing.entries()) images.set(key, found[index]);
   }
 }
 
 /** Runs a part of the planning, which is begun again without the warnings of an attempt that was ended. */
-function limitIn<T>({ checks: { warnings } }: Scope, work: () => T): T {
+function runIn<T>({ checks: { warnings } }: Scope, work: () => Steps<T>): Promise<T> {
   const known = warnings.length;
-  return limitWork("the Dockerfile", () => {
+  return inSlices("the Dockerfile", () => {
     warnings.length = known;
     return work();
   });
@@ -72,7 +72,7 @@ export async function warningsOf(
   );
   if (reads) {
     const patterns = await sourceLoader.ignorePatterns();
-    limitIn(scope, () => checks.ignoredFiles(dockerfile, stages, patterns));
+    await runIn(scope, () => checks.ignoredFiles(dockerfile, stages, patterns));
   }
   const built = new Set(stages.map(({ selected }) => selected.index));
   return [...dockerfile.warnings, ...checks.warnings].filter(

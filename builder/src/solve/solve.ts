@@ -1,5 +1,5 @@
 import type { Semaphore } from "@creel/shared";
-import { CreelError, limitWork, messageOf } from "@creel/shared";
+import { CreelError, inSlices, messageOf } from "@creel/shared";
 import { warningsError } from "../parse/checks/warning.ts";
 import { parseDockerfile } from "../parse/dockerfile.ts";
 import { DockerfileError } from "../parse/error.ts";
@@ -98,15 +98,18 @@ async function prepare(context: SolveContext, allStages = false): Promise<Prepar
   );
   const files = new ContextFiles(context, images);
   const definition = await loadDefinition(context, files);
-  const scope = createScope(readDockerfile(definition, context), { ...request, allStages }, node);
+  const scope = await createScope(await readDockerfile(definition, context), { ...request, allStages }, node);
   const sourceLoader = new SourceLoader(context, files, images, definition.ignore);
   return { scope, images, sourceLoader, step: definition.step };
 }
 
 /** Parses the Dockerfile. If it has an error, the warnings for the lines before it are reported too. */
-function readDockerfile(definition: Definition, { request, progress }: SolveContext): Dockerfile {
+async function readDockerfile(
+  definition: Definition,
+  { request, progress }: SolveContext,
+): Promise<Dockerfile> {
   try {
-    return limitWork("the Dockerfile", () =>
+    return await inSlices("the Dockerfile", () =>
       parseDockerfile(definition.text, definition.name, request.buildArgs),
     );
   } catch (error) {

@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
-import { setImmediate } from "node:timers/promises";
-import { append } from "@creel/shared";
+import { append, inTurn } from "@creel/shared";
 import type { StepResult } from "@creel/shared/gen/engine/v1/build.ts";
 import type { Dockerfile } from "../parse/types.ts";
 import type { Image } from "../plan/image.ts";
@@ -17,8 +16,6 @@ import type { StepReport } from "./progress.ts";
 import type { SolveContext } from "./solve-context.ts";
 import type { SourceLoader } from "./source-loader.ts";
 import type { StepRunner } from "./steps.ts";
-
-const SLICE_MS = 20;
 
 /** A stage's files after an instruction. */
 interface Layers {
@@ -45,8 +42,6 @@ export class StageRunner {
   readonly #results = new Map<object, StepResult>();
   /** SOURCE_DATE_EPOCH as RFC 3339. */
   readonly #epoch: string | undefined;
-  #sliceEnd = performance.now() + SLICE_MS;
-  #pause: Promise<void> | undefined;
 
   constructor(
     context: SolveContext,
@@ -87,22 +82,9 @@ export class StageRunner {
 
   async #runStage(stage: PlannedStage): Promise<Layers> {
     let layers = await this.#begin(stage);
-    for (const [index, instruction] of stage.instructions.entries()) {
-      await this.#share();
+    for (const [index, instruction] of stage.instructions.entries())
       layers = await this.#runInstruction(stage, index, instruction, layers);
-    }
     return layers;
-  }
-
-  /** Lets the thread do other work: instructions that only change the configuration wait for nothing. */
-  async #share(): Promise<void> {
-    while (performance.now() > this.#sliceEnd) {
-      this.#pause ??= setImmediate().then(() => {
-        this.#pause = undefined;
-        this.#sliceEnd = performance.now() + SLICE_MS;
-      });
-      await this.#pause;
-    }
   }
 
   /** Provides what `FROM` names. */
@@ -118,8 +100,10 @@ export class StageRunner {
     const report = this.#context.progress.step(name, details, `stage ${index}`);
     const layers =
       base.kind === "stage" ? await this.#stage(base.index) : await this.#external(stage, loaded, report);
-    const image = layers.image === "" ? undefined : this.#imageId(baseImage, layers.diffIds);
-    report.after(layers.step).complete({ cached: digest === "", ...(image && { image }) });
+    await inTurn(() => {
+      const image = layers.image === "" ? undefined : this.#imageId(baseImage, layers.diffIds);
+      report.after(layers.step).complete({ cached: digest === "", ...(image && { image }) });
+    });
     return {
       ...layers,
       step: baseName === "" ? layers.step : report.digest,
@@ -168,7 +152,12 @@ export class StageRunner {
     const identity = `stage ${selected.index} instruction ${index}`;
     const report = this.#context.progress.step(step?.name ?? text, details, identity).after(below.step);
     if (!step) {
-      report.complete({ cached: below.cached, ...(image && { image: this.#imageId(image, below.diffIds) }) });
+      await inTurn(() =>
+        report.complete({
+          cached: below.cached,
+          ...(image && { image: this.#imageId(image, below.diffIds) }),
+        }),
+      );
       return below;
     }
     try {
@@ -180,7 +169,7 @@ export class StageRunner {
       };
       const { result, cached, entries } = await this.#steps.run(step, start, report);
       this.#results.set(step, result);
-      report.complete({ cached, image: this.#imageId(image!, result.diffIds) });
+      await inTurn(() => report.complete({ cached, image: this.#imageId(image!, result.diffIds) }));
       return {
         image: result.image,
         diffIds: result.diffIds,

@@ -1,4 +1,5 @@
 import { equal, ok, rejects } from "node:assert/strict";
+import { longestHold } from "../../../shared/test/support/longest-hold.ts";
 import { TestBuilder } from "./support.ts";
 
 describe("a Dockerfile that is very large or costly", function () {
@@ -20,9 +21,20 @@ describe("a Dockerfile that is very large or costly", function () {
       ok(user < 5_000_000, `${user / 1000} ms`);
     });
 
-  it("is built with 1,000 stages, each on the one before", async () => {
-    await test.build(["FROM alpine AS s0", ...times(1_000, (i) => `FROM s${i} AS s${i + 1}`), "ENV a=b"]);
+  it("is built with 5,000 stages, each on the one before", async () => {
+    await test.build(["FROM alpine AS s0", ...times(5_000, (i) => `FROM s${i} AS s${i + 1}`), "ENV a=b"]);
     equal((test.engine.created[0]!.config.history as unknown[]).length, 2);
+  });
+
+  it("is built with a here-document of 15 MB", async () => {
+    await test.build(["FROM alpine", "COPY <<END /file", ...times(250, () => "x".repeat(60_000)), "END"]);
+    equal(test.engine.created.length, 1);
+  });
+
+  it("is refused if each of thousands of steps would copy thousands of variables, and the thread goes on meanwhile", async () => {
+    const lines = ["FROM alpine", ...times(4_900, (i) => `ENV v${i}=${i}\nRUN echo ${i}`)];
+    const hold = await longestHold(() => rejects(test.build(lines), /the Dockerfile is too complex/));
+    ok(hold < 300, `${hold} ms`);
   });
 
   it("is refused if its variables make it too large for an image", async () => {
@@ -33,7 +45,7 @@ describe("a Dockerfile that is very large or costly", function () {
     );
   });
 
-  it("is refused after a second if a pattern of .dockerignore would take for ever", async () => {
+  it("is refused if a pattern of .dockerignore would take for ever", async () => {
     const name = "a".repeat(200);
     test.engine.directories.context = { [name]: "", ".dockerignore": `${"*a".repeat(20)}b` };
     await rejects(test.build(["FROM alpine", `COPY ${name} /`]), /the Dockerfile is too complex/);

@@ -9,7 +9,7 @@ import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
-import { expandTemplate, taskName } from "@creel/shared/task-template";
+import { expandName, taskName } from "@creel/shared/task-template";
 import {
   acceptsTraffic,
   type ChangeSet,
@@ -52,7 +52,7 @@ function ownNames(record: TaskRecord, view: StoreView): string[] {
   const hostname = record.spec.container?.hostname ?? "";
   try {
     const node = description ?? NodeDescription.fromPartial({});
-    const expanded = expandTemplate(hostname, { task, nodeId: task.nodeId, node }, "hostname");
+    const expanded = expandName(hostname, { task, nodeId: task.nodeId, node }, "hostname");
     return [taskName(task), expanded || record.containerId.slice(0, SHORT_ID)].filter((name) => name !== "");
   } catch {
     // such a task is refused by its node

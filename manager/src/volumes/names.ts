@@ -1,6 +1,6 @@
 import { NodeDescription, type Service, type TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import { expandTemplate } from "@creel/shared/task-template";
+import { expandName } from "@creel/shared/task-template";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { isJob, isPerNode, type StoreView, type TaskGroup, type TaskRecord } from "../store/mod.ts";
 
@@ -47,7 +47,7 @@ export function dataVolumes(view: StoreView, task: TaskRecord): string[] {
 function expand(names: string[], record: TaskRecord): string[] {
   const context = { task: record.toTask(), nodeId: record.nodeId, node: NodeDescription.fromPartial({}) };
   try {
-    return names.map((text) => expandTemplate(text, context, "mount source"));
+    return names.map((text) => expandName(text, context, "mount source"));
   } catch {
     // such a task is refused by its node
     return [];

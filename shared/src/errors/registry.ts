@@ -57,7 +57,7 @@ export const ERRORS = {
   too_complex: {
     status: 400,
     grpc: INVALID,
-    text: "{what} is too complex: it takes more than a second to process, or is nested too deeply",
+    text: "{what} is too complex: it takes too much time or memory, or is nested too deeply",
   },
   headers_too_large: {
     status: 431,

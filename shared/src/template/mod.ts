@@ -1,7 +1,7 @@
 import { TemplateError } from "./error.ts";
 import type { Fn } from "./functions.ts";
 import { parse } from "./parse.ts";
-import { run } from "./run.ts";
+import { CHARACTERS_PER_WORK, run } from "./run.ts";
 
 export { TemplateError } from "./error.ts";
 export { json, show } from "./print.ts";
@@ -14,10 +14,14 @@ export interface TemplateOptions {
   functions?: Record<string, Fn>;
   /** The maximum number of nodes to execute; unlimited by default. */
   maxSteps?: number;
+  /** A stricter limit: nodes, calls and rounds of loops count 1, as do 16 characters of the source or of a value. */
+  maxWork?: number;
 }
 
 /** Parses a template. Both this and executing it throw {@link TemplateError}. */
 export function template(source: string, options: TemplateOptions = {}): Template {
+  if (source.length / CHARACTERS_PER_WORK > (options.maxWork ?? Number.POSITIVE_INFINITY))
+    throw new TemplateError("the template is too long");
   const nodes = withErrorPrefix("template parsing error: ", () => parse(source));
   return (data) => withErrorPrefix("template parsing error: executing: ", () => run(nodes, data, options));
 }

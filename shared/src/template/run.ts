@@ -7,13 +7,13 @@ import { show } from "./print.ts";
 class Scope {
   readonly #own = new Map<string, unknown>();
   readonly #outer: Scope | undefined;
-  readonly functions: Record<string, Fn>;
-  constructor(functions: Record<string, Fn>, outer?: Scope) {
-    this.functions = functions;
+  readonly state: State;
+  constructor(state: State, outer?: Scope) {
+    this.state = state;
     this.#outer = outer;
   }
   inner(): Scope {
-    return new Scope(this.functions, this);
+    return new Scope(this.state, this);
   }
   declare(name: string, value: unknown): void {
     this.#own.set(name, value);
@@ -32,9 +32,14 @@ class Scope {
 
 type Stop = "break" | "continue" | undefined;
 interface State {
+  functions: Record<string, Fn>;
   out: string[];
   stepsLeft: number;
+  workLeft: number;
 }
+
+/** See `maxWork`. */
+export const CHARACTERS_PER_WORK = 16;
 
 const MAX_RANGE = 1_000_000;
 /** Of a variable, which may be doubled again and again. */
@@ -47,63 +52,86 @@ export function run(
   {
     functions: more = {},
     maxSteps = Number.POSITIVE_INFINITY,
-  }: { functions?: Record<string, Fn>; maxSteps?: number },
+    maxWork = Number.POSITIVE_INFINITY,
+  }: { functions?: Record<string, Fn>; maxSteps?: number; maxWork?: number },
 ): string {
-  const state: State = { out: [], stepsLeft: maxSteps };
-  const scope = new Scope({ ...functions, ...more });
+  const state: State = {
+    functions: { ...functions, ...more },
+    out: [],
+    stepsLeft: maxSteps,
+    workLeft: maxWork,
+  };
+  const scope = new Scope(state);
   scope.declare("$", data);
-  walk(nodes, data, scope, state);
+  walk(nodes, data, scope);
   return state.out.join("");
 }
 
-function walk(nodes: Node[], dot: unknown, scope: Scope, state: State): Stop {
+function spend(state: State, work: number): void {
+  state.workLeft -= work;
+  if (state.stepsLeft < 0 || state.workLeft < 0) throw new TemplateError("the template takes too many steps");
+}
+
+/** Counts a value that was made or passed on as work. */
+function counted<T>(state: State, value: T): T {
+  spend(
+    state,
+    1 +
+      (typeof value === "string"
+        ? value.length / CHARACTERS_PER_WORK
+        : Array.isArray(value)
+          ? value.length
+          : 0),
+  );
+  return value;
+}
+
+function walk(nodes: Node[], dot: unknown, scope: Scope): Stop {
   for (const node of nodes) {
-    const stop = step(node, dot, scope, state);
+    const stop = step(node, dot, scope);
     if (stop !== undefined) return stop;
   }
   return undefined;
 }
 
-function step(node: Node, dot: unknown, scope: Scope, state: State): Stop {
-  if (--state.stepsLeft < 0) throw new TemplateError("the template takes too many steps");
+function step(node: Node, dot: unknown, scope: Scope): Stop {
+  const { state } = scope;
+  state.stepsLeft--;
+  spend(state, 1);
   switch (node.kind) {
     case "text":
-      state.out.push(node.text);
+      state.out.push(counted(state, node.text));
       return undefined;
     case "action": {
       const value = evaluate(node.pipe, dot, scope);
-      if (node.pipe.variables.length === 0) state.out.push(show(value));
+      if (node.pipe.variables.length === 0) state.out.push(counted(state, show(value)));
       return undefined;
     }
     case "break":
     case "continue":
       return node.kind;
     case "range":
-      return range(node, dot, scope, state);
+      return range(node, dot, scope);
     default: {
       const inner = scope.inner();
       const value = evaluate(node.pipe, dot, inner);
-      if (!truth(value)) return walk(node.otherwise, dot, inner, state);
-      return walk(node.body, node.kind === "with" ? value : dot, inner, state);
+      if (!truth(value)) return walk(node.otherwise, dot, inner);
+      return walk(node.body, node.kind === "with" ? value : dot, inner);
     }
   }
 }
 
-function range(
-  node: Node & { kind: "if" | "with" | "range" },
-  dot: unknown,
-  scope: Scope,
-  state: State,
-): Stop {
+function range(node: Node & { kind: "if" | "with" | "range" }, dot: unknown, scope: Scope): Stop {
   const value = evaluate({ ...node.pipe, variables: [] }, dot, scope);
-  const entries = entriesOf(value);
-  if (entries.length === 0) return walk(node.otherwise, dot, scope, state);
+  if (typeof value === "number" && value > 0) spend(scope.state, value);
+  const entries = counted(scope.state, entriesOf(value));
+  if (entries.length === 0) return walk(node.otherwise, dot, scope);
   for (const [key, each] of entries) {
     const inner = scope.inner();
     const names = node.pipe.variables;
     if (names.length > 0) inner.declare(names.at(-1)!, each);
     if (names.length > 1) inner.declare(names[0]!, key);
-    if (walk(node.body, each, inner, state) === "break") break;
+    if (walk(node.body, each, inner) === "break") break;
   }
   return undefined;
 }
@@ -124,7 +152,7 @@ function entriesOf(value: unknown): [unknown, unknown][] {
 function evaluate(pipe: Pipe, dot: unknown, scope: Scope): unknown {
   let value: unknown;
   pipe.commands.forEach((command, i) => {
-    value = call(command, dot, scope, i > 0 ? [value] : []);
+    value = counted(scope.state, call(command, dot, scope, i > 0 ? [value] : []));
   });
   for (const name of pipe.variables) {
     if (typeof value === "string" && value.length > MAX_LENGTH)
@@ -139,9 +167,11 @@ function call(command: Term[], dot: unknown, scope: Scope, piped: unknown[]): un
   const [head, ...rest] = command as [Term, ...Term[]];
   if (head.kind === "function") {
     if (head.name === "and" || head.name === "or") return shortCircuit(head.name, rest, dot, scope, piped);
-    const known = Object.hasOwn(scope.functions, head.name) ? scope.functions[head.name] : undefined;
+    const known = Object.hasOwn(scope.state.functions, head.name)
+      ? scope.state.functions[head.name]
+      : undefined;
     if (known === undefined) throw new TemplateError(`function "${head.name}" not defined`);
-    return known(...rest.map((term) => resolveTerm(term, dot, scope)), ...piped);
+    return known(...rest.map((term) => counted(scope.state, resolveTerm(term, dot, scope))), ...piped);
   }
   const args = [...rest.map((term) => resolveTerm(term, dot, scope)), ...piped];
   const value = head.kind === "fields" ? fields(head, dot, scope, args) : resolveTerm(head, dot, scope);

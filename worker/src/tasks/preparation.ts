@@ -1,11 +1,17 @@
-import { CreelError, isCreelError, sleep } from "@creel/shared";
+import { CreelError, inOneSlice, isCreelError, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
 import type { RunnerEnvironment } from "./environment.ts";
 import { withHostPaths } from "./host-paths.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
-import { secretAndConfigFiles, valueKeys, withDriverSecrets, withSentFiles } from "./secret-files.ts";
+import {
+  hasTemplates,
+  secretAndConfigFiles,
+  valueKeys,
+  withDriverSecrets,
+  withSentFiles,
+} from "./secret-files.ts";
 import { containerSpec } from "./spec.ts";
 import { checkVolumes } from "./volumes.ts";
 
@@ -49,8 +55,11 @@ export class Preparation {
     const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
-    const own = containerSpec(context, networks, secretAndConfigFiles(context, values));
     const container = this.#run.task().spec!.container!;
+    const convert = () => containerSpec(context, networks, secretAndConfigFiles(context, values));
+    const own = hasTemplates(container, values)
+      ? await inOneSlice("a template of the task", convert)
+      : convert();
     const spec = withHostPaths(
       withNeighbours(own, container, neighbours),
       container.runOptions,

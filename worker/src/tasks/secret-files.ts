@@ -70,6 +70,15 @@ export async function withDriverSecrets(
   };
 }
 
+/** Whether a task has templates that can take long to expand. */
+export function hasTemplates({ env, mounts, secrets, configs }: ContainerSpec, values: Values): boolean {
+  const texts = [...env, ...mounts.map(({ target }) => target)];
+  return (
+    texts.some((text) => text.includes("{{")) ||
+    [...secrets, ...configs].some((ref) => values.get(ref)?.template)
+  );
+}
+
 /** A task's secrets and configs as files of its container, with expanded templates. The node must have all values. */
 export function secretAndConfigFiles(context: TemplateContext, values: Values): File[] {
   const { secrets, configs } = context.task.spec!.container!;

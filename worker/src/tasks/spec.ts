@@ -3,7 +3,13 @@ import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
-import { expandTemplate, TASK_LABEL, type TemplateContext, taskName } from "@creel/shared/task-template";
+import {
+  expandName,
+  expandTemplate,
+  TASK_LABEL,
+  type TemplateContext,
+  taskName,
+} from "@creel/shared/task-template";
 import type { NetworkKinds } from "./networks.ts";
 
 /** The bridge that connects tasks on overlay networks to the outside. The engine creates it. */
@@ -65,7 +71,7 @@ export function containerSpec(
     workingDir: container.dir,
     user: container.user,
     groups: container.groups,
-    hostname: expand("hostname")(container.hostname),
+    hostname: expandName(container.hostname, context, "hostname"),
     domainname: options?.domainname,
     tty: container.tty,
     stdinOnce: options?.startedByClient,
@@ -84,7 +90,7 @@ export function containerSpec(
     healthcheck: container.healthcheck,
     mounts: container.mounts.map((mount) => ({
       ...mount,
-      source: expand("mount")(mount.source),
+      source: expandName(mount.source, context, "mount"),
       target: expand("mount")(mount.target),
     })),
     files,

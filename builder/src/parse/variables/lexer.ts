@@ -27,6 +27,7 @@ interface Piece {
 }
 
 const MAX_DEPTH = 100;
+const PLAIN = /[^$<'"\\`}/]*/y;
 const NAME = /[\p{L}\p{Nd}_]*/uy;
 const DIGITS = /\p{Nd}+/uy;
 /** https://pubs.opengroup.org/onlinepubs/9799919799/utilities/V3_chap02.html#tag_19_05_02: never set in a Dockerfile. */
@@ -61,8 +62,8 @@ class Lexer {
     const { escapeToken, quotes } = this.#options;
     for (;;) {
       const from = this.#at;
-      let char = this.#text[this.#at];
-      while (char !== undefined && !this.#isSpecial(char, stop)) char = this.#text[++this.#at];
+      let char = this.#skipPlain();
+      for (; char !== undefined && !this.#isSpecial(char, stop); char = this.#skipPlain()) this.#at++;
       if (this.#at > from) add(this.#text.slice(from, this.#at), false);
       if (char === undefined) {
         if (stop !== undefined) {
@@ -95,6 +96,14 @@ class Lexer {
     if (length > maxLength) {
       throw invalid(`with its variables replaced, the text has more than ${maxLength} characters`);
     }
+  }
+
+  /** Goes to the next character that may be special, and returns it. */
+  #skipPlain(): string | undefined {
+    PLAIN.lastIndex = this.#at;
+    PLAIN.test(this.#text);
+    this.#at = PLAIN.lastIndex;
+    return this.#text[this.#at];
   }
 
   #isSpecial(char: string, stop: string | undefined): boolean {
