@@ -60,6 +60,20 @@ describe("one fault", function () {
     await on("node1").ok("service", "rm", "pinned", "free", "other");
   });
 
+  it("150,000 replicas by a typo leave the nodes time for other services, and for their removal", async () => {
+    const onNode2 = ["--constraint", "node.hostname==node2"];
+    const containers = async () =>
+      (await on("node2").ok("ps", "-aq", "-f", "name=typo")).match(/\w+/g)?.length ?? 0;
+    await create("typo", "--replicas", "150000", ...onNode2);
+    await until("the first ones exist", async () => (await containers()) > 0);
+    await create("beside", ...onNode2);
+    await runs("beside", 1);
+    assert.match(await creel(fixture.lab).ok("why", "typo"), /typo: \d+ of 150000 tasks? runs?/);
+    await on("node1").ok("service", "rm", "typo", "beside");
+    await until("they are gone", async () => (await containers()) === 0, 120_000);
+    assert.doesNotMatch(readFileSync(join(fixture.lab.dir, "node2/creeld.log"), "utf8"), /has not answered/);
+  });
+
   it("a manager that starts or is cut off does not say that a network does not exist", async () => {
     const { lab } = fixture;
     const status = async (path: string) => (await raw(lab.socket("node2"), "GET", path)).status;

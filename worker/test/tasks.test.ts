@@ -66,6 +66,29 @@ describe("tasks", () => {
     );
   });
 
+  it("creates only some containers of a service at a time, while others start and waiting ones can be stopped", async () => {
+    const engine = new SimulatedEngine();
+    const create = engine.createContainer.bind(engine);
+    const held: (() => void)[] = [];
+    engine.createContainer = async (name, spec) => {
+      if (name.startsWith("web.") && held.length < 32)
+        await new Promise<void>((resolve) => held.push(resolve));
+      return await create(name, spec);
+    };
+    const { tasks, reached, reports } = setUp(engine);
+    for (let i = 0; i < 100; i++) tasks.set(task({ id: `t${i}` }));
+    tasks.set(task({ id: "other", serviceId: "s2", serviceName: "other" }));
+    await reached(TaskState.TASK_STATE_RUNNING);
+    assert.deepEqual([held.length, engine.records.size], [32, 1]);
+    tasks.set(task({ id: "t99", desiredState: TaskState.TASK_STATE_SHUTDOWN }));
+    await reached(TaskState.TASK_STATE_SHUTDOWN);
+    for (const release of held) release();
+    await until(
+      "all run",
+      () => reports.filter(({ state }) => state === TaskState.TASK_STATE_RUNNING).length === 100,
+    );
+  });
+
   const withHooks = (postStart: string, preStop: string) => {
     const runOptions = { postStart: [{ command: [postStart] }], preStop: [{ command: [preStop] }] };
     return { spec: { container: { image: "app:1", runOptions, stopGracePeriod: 1000 } } };

@@ -33,7 +33,7 @@ export function createLoops(): NamedLoop[] {
     { name: "restart", run: restart },
     { name: "updater", run: updater },
     { name: "rebalance", run: rebalance },
-    { name: "replicated", run: replicated },
+    { name: "replicated", run: replicated() },
     { name: "global", run: global },
     { name: "jobs", run: jobs },
     { name: "schedules", run: schedules() },

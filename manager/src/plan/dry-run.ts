@@ -1,5 +1,6 @@
 import { type Clock, type Millis, type Random, sleep } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { allLoops } from "../deployments/loop.ts";
 import { loopContext, runLoops } from "../loops/mod.ts";
 import {
@@ -19,6 +20,8 @@ const HORIZON_MS = 12 * 3_600_000;
 const MAX_ROUNDS = 20_000;
 /** Real time that one dry run may take. */
 const MAX_WORK_MS = 8_000;
+/** Simulated nodes start any number of tasks at once, and each round takes longer with them. */
+const MAX_STARTED = 10_000;
 /** Other work of the manager gets a turn this often. */
 const MAX_SLICE_MS = 15;
 
@@ -66,10 +69,14 @@ export class DryRun {
   async runToEnd(): Promise<boolean> {
     const end = this.#clock.now() + MAX_WORK_MS;
     const horizon = this.#now + HORIZON_MS;
+    const started = () =>
+      this.view.countInState(TaskState.TASK_STATE_RUNNING) +
+      this.view.countInState(TaskState.TASK_STATE_COMPLETE);
+    const mostStarted = started() + MAX_STARTED;
     let sliceStart = this.#clock.now();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const now = this.#clock.now();
-      if (now >= end) return false;
+      if (now >= end || started() > mostStarted) return false;
       if (now - sliceStart >= MAX_SLICE_MS) {
         await sleep(this.#clock, 0);
         sliceStart = this.#clock.now();

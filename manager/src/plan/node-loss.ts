@@ -20,10 +20,9 @@ export async function simulateNodeLosses(
   let checked = 0;
   for (const node of nodes) {
     if (checked > 0 && environment.clock.now() >= end) break;
-    const unplacedTasks = unplacedWithout(store, node, environment);
+    const unplacedTasks = await unplacedWithout(store, node, environment);
     if (unplacedTasks.length > 0) losses.push({ nodeId: node.id, unplaced: unplacedTasks });
     checked++;
-    await sleep(environment.clock, 0);
   }
   return { fits: losses.length === 0, checked, nodes: nodes.length, losses };
 }
@@ -38,12 +37,13 @@ function busyNodes(view: StoreView): Node[] {
     .map(({ node }) => node);
 }
 
-function unplacedWithout(
+async function unplacedWithout(
   store: Store,
   node: Node,
   environment: { clock: Clock; random: Random },
-): Unplaced[] {
+): Promise<Unplaced[]> {
   const before = new Set(unplaced(store.view()).map((task) => task.id));
+  let rounds = 0;
   const dryRun = new DryRun(store.fork(), environment);
   dryRun.apply([
     {
@@ -58,7 +58,8 @@ function unplacedWithout(
       },
     },
   ]);
-  for (let round = 0; round < MAX_ROUNDS && dryRun.runRound() === undefined; round++);
+  do await sleep(environment.clock, 0);
+  while (dryRun.runRound() === undefined && ++rounds < MAX_ROUNDS);
   const found = new Map<string, Unplaced>();
   for (const task of unplaced(dryRun.view)) {
     if (before.has(task.id)) continue;

@@ -22,21 +22,39 @@ export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
   return { kind: "task", id: task.id, name: taskName(view, task), now, summary, stuck: "", causes };
 }
 
+/** What the explanations of one service's tasks share. */
+export class Findings {
+  readonly slots: SlotFinder;
+  /** Why tasks have no place, by their version and what the scheduler has said. */
+  readonly unplaced = new Map<string, string>();
+
+  constructor(view: StoreView) {
+    this.slots = new SlotFinder(view);
+  }
+}
+
 /** Why a task does not run, or on which node it runs. */
-export function presentCauses(view: StoreView, task: TaskRecord, now: Millis): WhyCause[] {
+export function presentCauses(
+  view: StoreView,
+  task: TaskRecord,
+  now: Millis,
+  findings = new Findings(view),
+): WhyCause[] {
   if (isFinished(task)) return endCauses(view, task);
   const on = nodeName(view, task.nodeId);
   const at = task.statusAt;
   if (!isWanted(task)) return [];
   if (task.state <= TaskState.TASK_STATE_PENDING) {
     if (task.state === TaskState.TASK_STATE_PENDING && task.err !== "") {
-      return [newCause("no-place", at, unplacedText(view, task, now))];
+      const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
+      if (!findings.unplaced.has(key)) findings.unplaced.set(key, unplacedText(view, task, now));
+      return [newCause("no-place", at, findings.unplaced.get(key)!)];
     }
     return task.err === "" ? [] : [newCause("no-address", at, task.err)];
   }
   if (unavailableText(view.node(task.nodeId)) === "is down")
     return [newCause("node-state", at, `${on} is down`)];
-  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task)];
+  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task, findings.slots)];
   switch (task.state) {
     case TaskState.TASK_STATE_RUNNING:
       if (task.err !== "") return [newCause("unhealthy", at, `${failureText(task.err)} on ${on}`)];
@@ -57,8 +75,8 @@ function startingText(task: TaskRecord, on: string): string {
 }
 
 /** A task in desired state READY waits for the restart delay, or for the previous task to stop. */
-function waitCause(view: StoreView, task: TaskRecord): WhyCause {
-  const until = startTimeOf(view, new SlotFinder(view), task);
+function waitCause(view: StoreView, task: TaskRecord, slots: SlotFinder): WhyCause {
+  const until = startTimeOf(view, slots, task);
   const { createdAt } = task;
   if (task.madeBy?.kind === CauseKind.CAUSE_RESTART && Number.isFinite(until)) {
     return newCause("restart-delay", createdAt, "waits for the restart delay to pass", { until });

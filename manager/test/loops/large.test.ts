@@ -1,15 +1,47 @@
 import assert from "node:assert/strict";
+import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { createTasks, newCause } from "../../src/loops/actions.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 
 describe("a service with 150,000 replicas", function () {
   this.timeout(180_000);
 
-  it("is removed, and other services get their tasks afterwards", () => {
+  it("gets 2,000 tasks at a time while they do not run, as does a job", () => {
     const sim = new Sim();
     sim.cluster();
-    const typo = aServiceSpec("typo", 150_000);
-    sim.service("typo", typo);
+    const mode = {
+      $case: "replicatedJob",
+      value: { maxConcurrent: 150_000, totalCompletions: 150_000 },
+    } as const;
+    sim.service("typo", aServiceSpec("typo", 150_000));
+    sim.service("job", aServiceSpec("job", 1, { mode }));
+    sim.run(5_000);
+    assert.deepEqual(
+      ["typo", "job"].map((id) => sim.view.recordsOfService(id).length),
+      [2_000, 2_000],
+    );
+  });
+
+  it("gets the others as these run", () => {
+    const sim = new Sim();
+    sim.nodes("a");
+    sim.service("large", aServiceSpec("large", 7_000));
+    sim.run(20_000);
+    assert.equal(sim.view.countInState(TaskState.TASK_STATE_RUNNING), 7_000);
+  });
+
+  it("is removed if an earlier release has made all its tasks, and other services get theirs afterwards", () => {
+    const sim = new Sim();
+    sim.cluster();
+    sim.service("typo", aServiceSpec("typo", 150_000));
+    const tasks = Array.from({ length: 150_000 }, (_, i) => ({
+      id: `${i}`.padStart(25, "0"),
+      slot: i + 1,
+      nodeId: "",
+      desiredState: TaskState.TASK_STATE_RUNNING,
+    }));
+    for (const action of createTasks("typo", tasks, newCause(CauseKind.CAUSE_MODE))) sim.apply(action);
     sim.settle();
     assert.equal(sim.view.recordsOfService("typo").length, 150_000);
     sim.apply({ kind: { $case: "removeService", value: "typo" } });

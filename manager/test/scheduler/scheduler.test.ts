@@ -117,7 +117,7 @@ describe("scheduler", () => {
 
   it("spreads tasks evenly over several rounds", () => {
     const sim = nodes("n1", "n2", "n3");
-    for (let i = 0; i < 30; i++) sim.service(`s${i}`, aServiceSpec(`s${i}`, i === 0 ? 12_000 : 4));
+    for (let i = 0; i < 30; i++) sim.service(`s${i}`, aServiceSpec(`s${i}`, i < 6 ? 2_000 : 4));
     sim.settle();
     assert.equal(sim.view.countInState(TaskState.TASK_STATE_PENDING), 0);
     const perNode = ["n1", "n2", "n3"].map((id) => sim.view.recordsOnNode(id).length);

@@ -22,6 +22,8 @@ const MAX_HEALTH_OUTPUT = 200;
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
 
+const UNWANTED = Symbol("the task is to stop");
+
 /** How a container's process has ended. */
 interface Exit {
   exitCode: number;
@@ -52,6 +54,8 @@ const failed = (message: string, err: string): End => ({ state: TaskState.TASK_S
 export class TaskRunner {
   readonly #env: RunnerEnvironment;
   readonly #preparation: Preparation;
+  /** Aborts when the task is to stop. */
+  readonly #unwanted = new AbortController();
   #task: Task;
   #state: TaskState;
   #status: TaskStatus | undefined;
@@ -95,6 +99,7 @@ export class TaskRunner {
   /** The managers have changed the task, for example its desired state. */
   update(task: Task): void {
     this.#task = task;
+    if (this.#isUnwanted) this.#unwanted.abort(UNWANTED);
     // Managers that were restored from a backup have forgotten reports which they had acknowledged.
     if (this.#status && (task.status?.state ?? 0) < this.#state) this.#env.report(task.id, this.#status);
     this.#changed();
@@ -109,6 +114,7 @@ export class TaskRunner {
   /** Stops the task and removes its container. */
   async remove(): Promise<void> {
     this.#removed = true;
+    this.#unwanted.abort(UNWANTED);
     this.#changed();
     await this.done;
     if (this.#containerId !== "") await this.#removeContainer();
@@ -140,10 +146,30 @@ export class TaskRunner {
   async #runToEnd(existing: Container | undefined): Promise<End> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
       return failed("failed", "the task's container no longer exists");
-    const end =
-      (existing ? undefined : await this.#prepare()) ??
-      (neverStarted(existing) ? await this.#start() : undefined);
+    const inTurn = <T>(step: () => Promise<T>) =>
+      this.#isUnwanted ? step() : this.#env.turns.run(this.#task, step, this.#unwanted.signal);
+    let needsStart = neverStarted(existing);
+    const prepare = async (): Promise<End | undefined> => {
+      const end = await this.#prepare();
+      if (end || this.#awaitsManagers || this.#writesVolumes) return end;
+      needsStart = false;
+      return await this.#start();
+    };
+    let end = existing ? undefined : await inTurn(prepare);
+    if (!end && needsStart) {
+      while (this.#awaitsManagers) await this.#nextChange();
+      if (this.#writesVolumes) await this.#waitForVolumes();
+      end = await inTurn(() => this.#start());
+    }
     return end ?? (await this.#watch());
+  }
+
+  get #awaitsManagers(): boolean {
+    return !this.#removed && this.#task.desiredState < TaskState.TASK_STATE_RUNNING;
+  }
+
+  get #writesVolumes(): boolean {
+    return writtenVolumes(this.#task.spec?.container?.mounts).length > 0;
   }
 
   /** Brings the task to READY, unless it ends. */
@@ -182,11 +208,9 @@ export class TaskRunner {
     if (!this.#ending) this.#stopping ??= this.#stop("the task whose namespaces it shares has ended");
   }
 
-  /** Starts the container once the managers allow it and its volumes are free, unless the task ends. */
+  /** Starts the container, unless the task ends. */
   async #start(): Promise<End | undefined> {
     const { engine, calls } = this.#env;
-    while (!this.#removed && this.#task.desiredState < TaskState.TASK_STATE_RUNNING) await this.#nextChange();
-    if (writtenVolumes(this.#task.spec?.container?.mounts).length > 0) await this.#waitForVolumes();
     if (this.#isUnwanted) return shutdownBefore("started");
     const { sent, runOptions } = this.#task.spec?.container ?? {};
     let attempts = 0;
@@ -388,7 +412,8 @@ export class TaskRunner {
 
   async #removeContainer(): Promise<void> {
     try {
-      await this.#env.calls.retry(() => this.#env.engine.removeContainer(this.#containerId));
+      const { calls, engine, turns } = this.#env;
+      await turns.run(this.#task, () => calls.retry(() => engine.removeContainer(this.#containerId)));
     } catch (error) {
       if (!isCreelError(error, "no_such_container")) {
         this.#log("warn", { error: messageOf(error) }, "could not remove the task's container");

@@ -11,6 +11,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
+import { roomBeside } from "../fill-slots.ts";
 import { endedByItself, mayRestart, runsOnce } from "../restart-policy.ts";
 import { type SlotKey, slotsOf } from "../slots.ts";
 
@@ -53,7 +54,8 @@ export function emptySlots(
     ([slot, tasks]) => Number(slot) < totalCompletions && tasks.some(isActive),
   );
   const empty: number[] = [];
-  for (let slot = 0; slot < totalCompletions && active.length + empty.length < maxConcurrent; slot++)
+  const room = Math.min(maxConcurrent - active.length, roomBeside(active.flatMap(([, tasks]) => tasks)));
+  for (let slot = 0; slot < totalCompletions && empty.length < room; slot++)
     if (isEmpty(slot)) empty.push(slot);
   return empty;
 }

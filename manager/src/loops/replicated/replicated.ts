@@ -3,23 +3,32 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isReplicated, isUnavailable, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
-import { servicesToReconcile } from "../changed-services.ts";
-import { fillSlots } from "../fill-slots.ts";
+import { changedServices, servicesToReconcile } from "../changed-services.ts";
+import { fillSlots, MAX_WAITING, roomBeside } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { endedByItself, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
 
 /** Keeps as many slots filled as the service has replicas. */
-export const replicated: Loop = (view, changed, context) => {
-  const actions: Action[] = [];
-  for (const id of servicesToReconcile(view, changed)) {
-    const service = view.service(id);
-    if (service && isReplicated(service)) append(actions, reconcile(view, service, context));
-  }
-  return { actions };
-};
+export function replicated(): Loop {
+  /** The services whose empty slots wait for other tasks to run. */
+  const heldBack = new Set<string>();
+  return (view, changed, context) => {
+    const ids = servicesToReconcile(view, changed);
+    const progressed = heldBack.size > 0 ? changedServices(view, changed) : new Set<string>();
+    for (const id of heldBack)
+      if (progressed.has(id) && roomBeside(view.recordsOfService(id)) >= MAX_WAITING / 2) ids.add(id);
+    const actions: Action[] = [];
+    for (const id of ids) {
+      const service = view.service(id);
+      heldBack.delete(id);
+      if (service && isReplicated(service)) append(actions, reconcile(view, service, context, heldBack));
+    }
+    return { actions };
+  };
+}
 
-function reconcile(view: StoreView, service: Service, context: LoopContext): Action[] {
+function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
   const mode = service.spec!.mode!;
   const replicas = mode.$case === "replicated" ? mode.value.replicas : 0;
   const filled = new Map<number, TaskRecord[]>();
@@ -30,7 +39,11 @@ function reconcile(view: StoreView, service: Service, context: LoopContext): Act
   }
 
   if (filled.size < replicas) {
-    const slots = freeSlots(filled, replicas - filled.size);
+    const slots = freeSlots(
+      filled,
+      Math.min(replicas - filled.size, roomBeside(view.recordsOfService(service.id))),
+    );
+    if (filled.size + slots.length < replicas) heldBack.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
   const surplus = filled.size > replicas ? pickSurplus(filled, filled.size - replicas) : [];
