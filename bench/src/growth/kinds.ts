@@ -1,3 +1,5 @@
+import { joinCluster } from "@creel/manager";
+import { Availability } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { buildImage } from "../../../tools/src/image.ts";
 import type { Rest } from "../../../tools/src/rest.ts";
 
@@ -38,6 +40,23 @@ export const IMAGES: Kind = {
   },
 };
 
+/** Nodes that have joined and never connect: fifty creelds would measure this machine. */
+const NODES: Kind = {
+  name: "nodes",
+  usual: 10,
+  list: "/nodes",
+  async create(rest) {
+    const { JoinTokens } = await rest.get<{ JoinTokens: { Worker: string } }>("/swarm");
+    const self = await rest.get<{ ManagerStatus: { Addr: string } }>("/nodes/self");
+    const { identity } = await joinCluster({
+      remoteAddrs: [self.ManagerStatus.Addr],
+      token: JoinTokens.Worker,
+      availability: Availability.AVAILABILITY_ACTIVE,
+    });
+    return `/nodes/${identity.nodeId}?force=1`;
+  },
+};
+
 const data = (Name: string) => ({ Name, Data: Buffer.from(Name).toString("base64") });
 
 export const KINDS: Kind[] = [
@@ -52,4 +71,5 @@ export const KINDS: Kind[] = [
   })),
   plain("secrets", 100, data),
   plain("configs", 100, data),
+  NODES,
 ];

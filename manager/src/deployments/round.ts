@@ -39,7 +39,11 @@ export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>)
   for (const warning of warnings) round.warnings.push(warning);
 }
 
+const byName = new WeakMap<StackContent, Map<string, StackService>>();
+
 /** The service of this name among the deployment's objects. */
 export function serviceIn({ content }: Round, name: string): StackService {
-  return content.services.find(({ spec }) => spec!.name === name)!;
+  if (!byName.has(content))
+    byName.set(content, new Map(content.services.map((each) => [each.spec!.name, each])));
+  return byName.get(content)!.get(name)!;
 }

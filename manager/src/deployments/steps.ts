@@ -18,8 +18,9 @@ const MAX_ATTEMPTS = 5;
 export function advanceSteps(round: Round): void {
   const { steps } = round.deployment;
   const progress = new Map<string, Progress>();
+  const byService = new Map(steps.map((step) => [step.service, step]));
   for (const step of steps) {
-    if (step.state === "waiting") awaitDependencies(round, step, progress);
+    if (step.state === "waiting") awaitDependencies(round, step, byService, progress);
     if (step.state === "applied") confirm(round, step);
     if (step.state === "running") watch(round, step, progress);
   }
@@ -41,10 +42,15 @@ export function stopsAll(round: Round, step: DeploymentStep): boolean {
   return isJob({ spec }) || (isUpdate && spec!.update?.failureAction !== "continue");
 }
 
-function awaitDependencies(round: Round, step: DeploymentStep, progress: Map<string, Progress>): void {
+function awaitDependencies(
+  round: Round,
+  step: DeploymentStep,
+  steps: Map<string, DeploymentStep>,
+  progress: Map<string, Progress>,
+): void {
   let isDue = true;
   for (const { service, condition } of serviceIn(round, step.service).dependsOn) {
-    const other = round.deployment.steps.find((each) => each.service === service);
+    const other = steps.get(service);
     if (other?.state === "failed" || other?.state === "skipped") {
       step.state = "skipped";
       return;

@@ -1,5 +1,11 @@
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { type Cause, CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Cause,
+  CauseKind,
+  type Service,
+  ServiceSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isWanted, type TaskRecord } from "../store/mod.ts";
 import { createTasks, newCause } from "./actions.ts";
 import type { LoopContext } from "./loop.ts";
@@ -8,11 +14,31 @@ import type { LoopContext } from "./loop.ts";
  * Of one service's tasks so many may be on their way to running. Its other slots stay empty until then, so that a typo in the
  * number of replicas makes no more tasks than the nodes can run, and these.
  */
-export const MAX_WAITING = 2_000;
+const MAX_WAITING = 2_000;
+/** What a task costs grows with its spec, and most with its mounts, networks and ports: these tasks have at most so much together. */
+const MAX_TOGETHER = { bytes: 8 << 20, items: 10_000 };
+/** A mount whose source is a template counts so many times. */
+const TEMPLATE_WEIGHT = 5;
 
-/** How many more tasks a service with these may get now. */
-export function roomBeside(tasks: TaskRecord[]): number {
-  let room = MAX_WAITING;
+const windows = new WeakMap<ServiceSpec, number>();
+
+/** How many tasks of the service may be on their way to running. */
+export function windowOf({ spec }: Service): number {
+  if (!windows.has(spec!)) {
+    const mounts = spec!.task?.container?.mounts ?? [];
+    const templates = mounts.filter(({ source }) => source.includes("{{"));
+    const others = spec!.task!.networks.length + (spec!.endpoint?.ports.length ?? 0);
+    const items = mounts.length + (TEMPLATE_WEIGHT - 1) * templates.length + others;
+    const bytes = ServiceSpec.encode(spec!).finish().length;
+    const most = Math.min(MAX_WAITING, MAX_TOGETHER.bytes / bytes, MAX_TOGETHER.items / items);
+    windows.set(spec!, Math.ceil(most));
+  }
+  return windows.get(spec!)!;
+}
+
+/** How many more tasks the service may get now, beside these. */
+export function roomBeside(service: Service, tasks: TaskRecord[]): number {
+  let room = windowOf(service);
   for (const task of tasks) if (task.state < TaskState.TASK_STATE_RUNNING && isWanted(task)) room--;
   return Math.max(0, room);
 }

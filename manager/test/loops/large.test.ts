@@ -23,6 +23,27 @@ describe("a service with 150,000 replicas", function () {
     );
   });
 
+  it("gets fewer if each has a large specification or many mounts", () => {
+    const sim = new Sim();
+    sim.cluster();
+    const mounts = Array.from({ length: 500 }, (_, i) => ({
+      type: "volume",
+      source: `v${i}-{{.Task.Slot}}`,
+      target: `/${i}`,
+    }));
+    const containers = {
+      mounted: { image: "a", mounts },
+      large: { image: "a", env: [`A=${"a".repeat(900_000)}`] },
+    };
+    for (const [name, container] of Object.entries(containers))
+      sim.service(name, aServiceSpec(name, 150_000, { task: aTaskSpec({ container }) }));
+    sim.settle();
+    assert.deepEqual(
+      ["mounted", "large"].map((id) => sim.view.recordsOfService(id).length),
+      [4, 10],
+    );
+  });
+
   it("gets the others as these run", () => {
     const sim = new Sim();
     sim.nodes("a");

@@ -54,7 +54,13 @@ export function emptySlots(
     ([slot, tasks]) => Number(slot) < totalCompletions && tasks.some(isActive),
   );
   const empty: number[] = [];
-  const room = Math.min(maxConcurrent - active.length, roomBeside(active.flatMap(([, tasks]) => tasks)));
+  const room = Math.min(
+    maxConcurrent - active.length,
+    roomBeside(
+      job,
+      active.flatMap(([, tasks]) => tasks),
+    ),
+  );
   for (let slot = 0; slot < totalCompletions && empty.length < room; slot++)
     if (isEmpty(slot)) empty.push(slot);
   return empty;
