@@ -8,9 +8,9 @@ export type Steps<T = void> = Generator<void, T, void>;
 
 /** After so much work of all callers together, the thread turns to other things. */
 const SLICE_MS = 10;
-/** Of processor time, as the next. What users bring takes milliseconds in all. */
+/** Processor time between two yields. */
 const MAX_STEP_MS = 150;
-/** It also bounds the memory that the work can take. */
+/** Processor time in all. What users bring takes milliseconds. */
 const MAX_TOTAL_MS = 3_000;
 
 /** The work since the last pause. */
@@ -37,7 +37,7 @@ export async function inSlices<T>(what: string, start: () => Steps<T>): Promise<
     total += used;
     if (result) continue;
     // A busy machine may have given it less, and once the time may have been the garbage collector's.
-    if (used < 0.6 * MAX_STEP_MS) timeout *= 2;
+    if (used < 0.9 * MAX_STEP_MS) timeout = Math.ceil(timeout * Math.min(2, MAX_STEP_MS / used));
     else if (wasEnded) break;
     else wasEnded = true;
     [steps, total] = [start(), 0];

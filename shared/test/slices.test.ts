@@ -27,7 +27,7 @@ describe("work in slices", function () {
       ]),
     );
     assert.deepEqual(order, ["7", ...Array(5).fill("refused")]);
-    assert.ok(hold < 400, `${hold} ms`);
+    assert.ok(hold < 700, `${hold} ms`);
   });
 
   it("begins again after one long step, as a garbage collection makes it", async () => {

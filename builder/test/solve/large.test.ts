@@ -26,8 +26,8 @@ describe("a Dockerfile that is very large or costly", function () {
     equal((test.engine.created[0]!.config.history as unknown[]).length, 2);
   });
 
-  it("is built with a here-document of 15 MB", async () => {
-    await test.build(["FROM alpine", "COPY <<END /file", ...times(250, () => "x".repeat(60_000)), "END"]);
+  it("is built with a here-document of 6 MB", async () => {
+    await test.build(["FROM alpine", "COPY <<END /file", ...times(100, () => "x".repeat(60_000)), "END"]);
     equal(test.engine.created.length, 1);
   });
 

@@ -194,10 +194,13 @@ services:
         1,
       );
     }
-    const { warnings, model } = one("services:\n  a: {image: a, links: [b, 'b c'], build: {targt: x}}");
+    const { warnings, model } = one(
+      "services:\n  a: {image: a, links: [b, 'b c'], build: {targt: x}, pre_stop: [{command: ''}]}",
+    );
     assert.deepEqual(model.services.a, { image: "a" });
     assert.deepEqual(warnings, [
       'a.yaml:2:28: services.a.links[1]: "b c" is not NAME or NAME:ALIAS (services.a.links is ignored)',
+      "a.yaml:2:76: services.a.pre_stop[0].command: is empty (services.a.pre_stop is ignored)",
       "a.yaml:2:44: services.a.build.targt: unknown key; did you mean target? (services.a.build is ignored)",
     ]);
   });

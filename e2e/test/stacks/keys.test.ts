@@ -8,6 +8,8 @@ import { takeOffline } from "../../src/offline.ts";
 import { Project } from "../../src/project.ts";
 import { until } from "../../src/wait.ts";
 
+type Task = { CreatedAt: string; NodeID: string; Status: { State: string } };
+
 const IDLE = "image: busybox, command: sleep 1000, stop_signal: SIGKILL";
 const SERVER =
   "image: busybox, stop_signal: SIGKILL, command: [sh, -c, 'hostname > /tmp/index.html; exec busybox httpd -f -h /tmp']";
@@ -94,6 +96,16 @@ networks:
       await named.write(file(node)).ok("up", "-q");
       await answers();
     }
+    await named.ok("service", "update", "-q", "--constraint-rm", "node.hostname == node1", "named_fixed");
+    await named.ok("node", "update", "--availability", "drain", "node1");
+    const moved = await until("it has moved", async () => {
+      const tasks = await fixture.lab.rest("node1").get<Task[]>(`/tasks?filters={"service":["named_fixed"]}`);
+      const [last, before] = tasks.sort((a, b) => b.CreatedAt.localeCompare(a.CreatedAt));
+      return last!.NodeID !== before!.NodeID && last!.Status.State === "running" && before;
+    });
+    assert.equal(moved.Status.State, "shutdown", "two tasks have the address");
+    await named.ok("node", "update", "--availability", "active", "node1");
+    await answers();
     assert.match(
       await named.fails("service", "scale", "named_fixed=2"),
       /only one task can have the MAC address/,

@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import { isFinished, isReplicated, isUnavailable, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { dataMounts } from "../volumes/mod.ts";
@@ -29,8 +30,9 @@ export function replacementState({ spec }: Service): TaskState {
   const writesToPlugin = spec?.task?.container?.mounts.some(
     (mount) => isNamedVolume(mount) && !mount.readOnly && !["", "local"].includes(mount.volumeDriver),
   );
+  const hasMac = spec?.task?.networks.some(({ driverOptions }) => driverOptions[MAC_ADDRESS]);
   const stopFirst =
-    spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(spec).length > 0 || writesToPlugin;
+    spec?.labels[ORDER_LABEL] === "stop-first" || dataMounts(spec).length > 0 || writesToPlugin || hasMac;
   return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
 }
 

@@ -124,7 +124,11 @@ const HOOK: Keys = {
   working_dir: text,
   environment: keyValueMap<string | null>(null),
 };
-const hook = object<Hook>(HOOK, { required: ["command"] });
+const someCommand: Reader<string[]> = (node, scope) => {
+  const words = command(node, scope);
+  return words?.length === 0 ? scope.fail(node, "is empty") : words;
+};
+const hook = object<Hook>({ ...HOOK, command: someCommand }, { required: ["command"] });
 const preStartHook = object<PreStartHook>({ ...HOOK, image: optional(text), per_replica: bool });
 
 const link = checked(text, (value) =>
