@@ -35,7 +35,6 @@ describe("the query of POST /build", () => {
     assert.deepEqual(rest, {
       subdirectory: "",
       filename: ".dockerfile.1",
-      namedContexts: new Map(),
       session: "",
       target: "test",
       buildArgs: { A: "1" },

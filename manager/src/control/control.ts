@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import {
   type Clock,
   CreelError,
@@ -65,7 +66,7 @@ export class Control {
    * same port.
    */
   readonly #publishing = new Semaphore(1, MAX_QUEUED);
-  readonly #nodeVersions = new SpecVersions<Node>(() => false);
+  readonly #nodeVersions = new SpecVersions<Node>(isDeepStrictEqual);
   readonly #serviceVersions = new SpecVersions<Service>(isSameServiceSpec);
 
   constructor(options: ControlOptions) {

@@ -54,7 +54,13 @@ describe("membership", function () {
   async function demote(agent: TestAgent): Promise<void> {
     const node = cluster.nodes.pop()!;
     await setRole(node.id, WORKER);
+    const { manager } = await cluster.leader();
+    const { meta, spec } = manager.view().node(node.id)!;
     assert.equal(await node.manager.closed, undefined);
+    await until("it has left the group", () => !manager.view().node(node.id)!.manager);
+    // that is no change of its spec
+    const value = { id: node.id, version: meta!.version, spec: { ...spec!, labels: { a: "b" } } };
+    await manager.control({ kind: { $case: "updateNode", value } });
     await node.stop();
     await until("the worker role", () => agent.role === WORKER);
     assert.equal((await renewIdentity(node.live, cluster.addrs())).role, WORKER);
