@@ -27,7 +27,7 @@ export function checkModel(
     checkService(`services.${name}`, service, fail);
     checkVolumesFrom(`services.${name}`, service, model, fail);
     const warn = (path: string, text: string) =>
-      problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
+      problems.ignore(path, `${originOf(path, positions)}: ${path} ${text}`);
     for (const key of IGNORED.filter((each) => each in service))
       warn(`services.${name}.${key}`, "is ignored: the nodes have no means for it");
     if (!hasOneTask(service)) {

@@ -36,6 +36,8 @@ export interface LoadedStack extends Pick<Sources, "localPaths"> {
   /** Where each key is: services.web.ports[0]. */
   positions: ReadonlyMap<string, SourcePosition>;
   warnings: string[];
+  /** The keys that are wrong but only ignored, each with its warning. */
+  ignored: Map<string, string>;
 }
 
 /** Reads a stack's files and merges them in order. Throws one error with all problems, by file, line and key. */
@@ -82,6 +84,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     positions,
     localPaths,
     warnings: [...problems.warnings],
+    ignored: problems.ignored,
   };
 }
 

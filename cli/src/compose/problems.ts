@@ -15,6 +15,13 @@ export class Problems {
   readonly #found: { position: SourcePosition | undefined; text: string }[] = [];
   /** Warnings, such as ignored keys and unset variables. */
   readonly warnings = new Set<string>();
+  /** The keys that are wrong but only ignored, because released versions accepted them. Each with its warning. */
+  readonly ignored = new Map<string, string>();
+
+  ignore(path: string, warning: string): void {
+    this.ignored.set(path, warning);
+    this.warnings.add(warning);
+  }
 
   /** `path`: the key, such as services.web.ports[0]. */
   add(position: SourcePosition | undefined, path: string, message: string, hint = ""): undefined {

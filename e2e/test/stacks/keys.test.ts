@@ -61,6 +61,16 @@ describe("the rarer keys of compose files", function () {
       await hooks.write(file(3, "echo no schema; exit 5")).fails("up", "-q"),
       /compose\.yaml:3: service hooks_app-pre-start-2 failed on node\d: exit 5\n[\s\S]*no schema[\s\S]*Left as they were: hooks_app/,
     );
+    const kept = "\nNothing was changed, as the running stack relies on that";
+    for (const [right, wrong, error] of [
+      ["{image: busybox, command", "{image: busybox, comand", "did you mean command\\? .*"],
+      ["service_healthy", "service_helthy", "did you mean service_healthy\\? .*"],
+      ["hostname: the-db", "hostname: the-db, depends_on: [app]", "db in turn depends on app"],
+    ]) {
+      const files = file(3);
+      hooks.write({ ...files, "compose.yaml": files["compose.yaml"].replace(right!, wrong!) });
+      assert.match(await hooks.fails("up", "-q"), new RegExp(`compose\\.yaml:\\d+:.*${error}${kept}`));
+    }
     assert.match(await log(), /^2\n/);
     assert.match(await hooks.write(file(2, "")).ok("up", "-q"), /Removing service hooks_app-pre-start-2/);
     await hooks.ok("down", "-v", "--force");
@@ -123,8 +133,9 @@ networks:
       /\ncompose\.yaml:3: services\.lost\.pid is ignored, .*: no services have the name/,
     );
     assert.equal(await beside.sh("side", "wget -qO- 127.0.0.1"), "fixed");
-    await beside.ok("down");
     await named.ok("down");
+    assert.match(await beside.fails("up", "-q"), /no services have .* the-fixed\nNothing was changed/);
+    await beside.ok("down");
   });
 
   it("use_api_socket reaches the task's node, and a disk is limited where it exists", async () => {
@@ -182,6 +193,12 @@ networks:
     await built.ok("up");
     assert.equal(await built.sh("app", "cat /base /shared/*; test -e /shell"), "base\nfirst");
     assert.match(await built.ok("up", "-q"), /^Nothing to change/);
+    await built.write({ Dockerfile: "FROM base\nCOPY --from=shared . /shared\n" }).ok("up", "-q");
+    // this manager's cache has neither build
+    built.node = "node2";
+    assert.match(await built.ok("up", "-q"), /^Nothing to change/);
+    await built.write({ "base/Dockerfile": "FROM busybox\nRUN echo new > /base\n" }).ok("up", "-q");
+    assert.equal(await built.sh("app", "cat /base"), "new");
     await built.write({ "../shared/text": "second" }).ok("up", "-q", "app");
     assert.equal(await built.sh("app", "cat /shared/*"), "second");
     await built.ok("down");

@@ -237,6 +237,15 @@ networks: {lan: {driver: bridge, ipam: {config: [{subnet: 10.77.0.0/24}]}}}
       /compose\.yaml:3: service bad_db did not become healthy: .*no disk\nLeft as they were: bad_web/,
     );
     assert.equal(await task(), before);
+    const typo = project("typo", file(`  db: {${IDLE}}`, ", links: [db], depends_on: db"));
+    for (const _ of [1, 2])
+      assert.match(await typo.ok("up", "-q"), /compose\.yaml:2:\d+: .*must be a list.*depends_on is ignored/);
+    typo.write({ "compose.yaml": "services: {web: {image: busybox, scale: 150000}}" });
+    assert.match(
+      await typo.run(["plan", "up"]).then(({ stdout, stderr }) => stdout + stderr),
+      /no address is left[\s\S]*Fits: no[\s\S]*150000 replicas: the plan shows only/,
+    );
+    await typo.ok("down");
     bad.write(file("", `, post_start: [{command: "sh -c 'echo no key; exit 4'"}]`));
     assert.match(
       await bad.fails("up", "-q"),

@@ -17,9 +17,11 @@ export function differences(before: StoreView, after: StoreView): PlannedService
   return found;
 }
 
-/** Tasks that no node can run. */
+/** Tasks that get no address, or that no node can run. */
 export function unplaced(view: StoreView): TaskRecord[] {
-  return view.recordsInState(TaskState.TASK_STATE_PENDING).filter((task) => isLive(task) && task.err !== "");
+  return [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING]
+    .flatMap((state) => view.recordsInState(state))
+    .filter((task) => isLive(task) && task.err !== "");
 }
 
 export function nameOf(service: Service): string {
@@ -64,7 +66,7 @@ function bySlot(tasks: TaskRecord[], counts: (task: TaskRecord) => boolean): Map
 
 function compare(was: TaskRecord | undefined, is: TaskRecord | undefined): PlannedTask {
   const [from, to] = [was?.nodeId ?? "", is?.nodeId ?? ""];
-  const waits = is?.state === TaskState.TASK_STATE_PENDING && is.err !== "";
+  const waits = is !== undefined && is.state <= TaskState.TASK_STATE_PENDING && is.err !== "";
   return {
     action: waits ? "wait" : action(was, is, from, to),
     slot: (is ?? was)!.slot,

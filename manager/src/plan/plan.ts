@@ -3,8 +3,9 @@ import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
 import { proposalFor } from "../control/control.ts";
+import { windowOf } from "../loops/fill-slots.ts";
 import { routeChanges } from "../routes/claims.ts";
-import type { Store, StoreView } from "../store/mod.ts";
+import { isWanted, type Store, type StoreView } from "../store/mod.ts";
 import { differences, unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
 import { simulateNodeLosses } from "./node-loss.ts";
@@ -79,9 +80,19 @@ export class ChangePlan {
       fits,
       withoutANode: { ...without, fits: fits && without.fits },
       complete,
-      warnings: this.#warnings,
+      warnings: [...this.#warnings, ...[...changed].flatMap((id) => missingTasksText(after, id) ?? [])],
     };
   }
+}
+
+/** A service whose tasks do not run gets only the first ones. */
+function missingTasksText(view: StoreView, id: string): string | undefined {
+  const service = view.service(id);
+  const mode = service?.spec?.mode;
+  if (mode?.$case !== "replicated" || mode.value.replicas <= windowOf(service!)) return undefined;
+  const count = view.recordsOfService(id).filter(isWanted).length;
+  if (count >= mode.value.replicas) return undefined;
+  return `service ${service!.spec!.name} has ${mode.value.replicas} replicas: the plan shows only the first ${count}`;
 }
 
 function namesOf(view: StoreView): Record<string, string> {

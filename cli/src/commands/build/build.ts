@@ -143,6 +143,8 @@ interface Exchange {
   /** Where the output goes unless it is drawn on a terminal. */
   output?: NodeJS.WriteStream;
   observe?: (text: string) => void;
+  /** Gets the digest of each further context that is a directory. */
+  onContext?: (name: string, digest: string) => void;
 }
 
 /** Has the daemon build an image, shows that, and returns its id. */
@@ -169,10 +171,11 @@ async function requestBuild(
   source: BuildContext,
   o: BuildOptions,
   session: string | undefined,
-  { output = process.stdout, observe }: Omit<Exchange, "attachables">,
+  { output = process.stdout, observe, onContext }: Omit<Exchange, "attachables">,
 ): Promise<string> {
-  const buildcontexts =
-    o.buildContext && JSON.stringify(await namedContexts(context, o.buildContext, o.platform));
+  const buildcontexts = o.buildContext?.length
+    ? JSON.stringify(await namedContexts(context, o, onContext))
+    : undefined;
   const query = { ...buildQuery(o, source, addressOf(context.client.host)), session, buildcontexts };
   const live = !o.quiet && isLive(o.progress);
   const { client, warn } = context;
@@ -199,11 +202,11 @@ async function requestBuild(
 /** The sources of `--build-context` by name. A request has only one archive, so each directory is made an image first. */
 async function namedContexts(
   context: Context,
-  options: string[],
-  platform: string | undefined,
+  { buildContext = [], platform }: BuildOptions,
+  onContext: Exchange["onContext"],
 ): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
-  for (const option of options) {
+  for (const option of buildContext) {
     const [name, where] = option.split(/=(.*)/s);
     if (!name || !where) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
     found[name] = where;
@@ -217,6 +220,7 @@ async function namedContexts(
       {},
     );
     found[name] = `docker-image://${image}`;
+    onContext?.(name, files.digest!());
   }
   return found;
 }

@@ -12,6 +12,7 @@ export class BuildInputs {
   readonly #source: BuildContext;
   readonly #stages: string[];
   readonly #bases: string[] = [];
+  readonly #contexts: string[] = [];
   #awaitsBase = false;
 
   constructor(source: BuildContext) {
@@ -20,6 +21,12 @@ export class BuildInputs {
       ([, name]) => name!.toLowerCase(),
     );
   }
+
+  /** Before the build: a further context with the digest of what it is made of. It counts as a stage, not as an image. */
+  readonly addContext = (name: string, digest: string): void => {
+    this.#stages.push(name.toLowerCase());
+    this.#contexts.push(`${name}=${digest}`);
+  };
 
   /** Takes the ids of the base images from the build's output. */
   readonly observe = (text: string): void => {
@@ -33,11 +40,16 @@ export class BuildInputs {
   /** After the build. Undefined if it may take anything from elsewhere: from a URL, or from an image that is not its base. */
   digest(options: object): string | undefined {
     const { source, digest } = this.#source;
-    if (!source || !digest || this.#bases.length === 0 || /^[ \t]*ADD\b/im.test(source.text))
+    if (
+      !source ||
+      !digest ||
+      this.#bases.length + this.#contexts.length === 0 ||
+      /^[ \t]*ADD\b/im.test(source.text)
+    )
       return undefined;
     const others = [...source.text.matchAll(/from=([^\s,]+)/gi)].map(([, name]) => name!.toLowerCase());
     if (others.some((name) => !this.#stages.includes(name) && !/^\d+$/.test(name))) return undefined;
-    const all = [digest(), this.#source.dockerfile, this.#bases.sort(), options];
+    const all = [digest(), this.#source.dockerfile, [...this.#bases, ...this.#contexts].sort(), options];
     return createHash("sha256").update(JSON.stringify(all)).digest("hex");
   }
 }

@@ -30,6 +30,13 @@ export interface Built {
   inputs: string | undefined;
 }
 
+/** An entry of `additional_contexts`; one of a service has what went into that one's build. */
+interface NamedContext {
+  name: string;
+  where: string;
+  inputs: string | undefined;
+}
+
 /** Builds the images of those of these services that need it, on the daemon. Returns each by the service's key. */
 export async function buildImages(
   context: Context,
@@ -52,8 +59,8 @@ export async function buildImages(
   const ids = new Map<string, Built>();
   const pending = new Set<string>();
   /** Builds the service with those of its group, after the services that it has as contexts. */
-  const buildService = async (key: string): Promise<string> => {
-    if (ids.has(key)) return ids.get(key)!.id;
+  const buildService = async (key: string): Promise<Built> => {
+    if (ids.has(key)) return ids.get(key)!;
     const { build, platform } = services[key] ?? {};
     if (!build) throw invalid(`service:${key} is no active service with a build`);
     if (pending.has(key)) throw invalid(`service:${key} needs this build in turn`);
@@ -67,12 +74,16 @@ export async function buildImages(
       ]),
     ];
     try {
-      const buildContext: string[] = [];
+      const contexts: NamedContext[] = [];
       for (const [named, where] of Object.entries(build.additional_contexts ?? {})) {
-        const other = /^service:(.*)/.exec(where)?.[1];
-        buildContext.push(
-          `${named}=${other === undefined ? where : `docker-image://${await buildService(other)}`}`,
-        );
+        const other = where.startsWith("service:")
+          ? await buildService(where.slice("service:".length))
+          : undefined;
+        contexts.push({
+          name: named,
+          where: other ? `docker-image://${other.id}` : where,
+          inputs: other?.inputs,
+        });
       }
       if (!o.quiet) context.warn(`Building ${group.join(", ")}`);
       const built = await buildOne(
@@ -83,11 +94,11 @@ export async function buildImages(
         {
           ...o,
           attachables: attachablesOf(build, stack),
-          buildContext,
+          contexts,
         },
       );
       for (const each of group) ids.set(each, built);
-      return built.id;
+      return built;
     } catch (error) {
       const path = `services.${group[0]}.build`;
       throw invalid(`${originOf(path, stack.positions)}: ${path}: ${(error as Error).message}`);
@@ -145,7 +156,7 @@ async function buildOne(
   build: Build & { context: string },
   tag: string[],
   platform: string | undefined,
-  o: BuildOptions & { attachables: Attachables; buildContext: string[] },
+  o: BuildOptions & { attachables: Attachables; contexts: NamedContext[] },
 ): Promise<Built> {
   const { dockerfile, dockerfile_inline: inline } = build;
   const folder = inline === undefined ? undefined : mkdtempSync(join(tmpdir(), "creel-"));
@@ -167,7 +178,6 @@ async function buildOne(
     const allow = [...(build.entitlements ?? []), ...(build.privileged ? ["security.insecure"] : [])];
     const options = {
       ...(allow.length > 0 && { allow }),
-      ...(o.buildContext.length > 0 && { buildContext: o.buildContext }),
       tag,
       target: build.target,
       buildArg: pairs(build.args),
@@ -184,15 +194,23 @@ async function buildOne(
     } as const;
     const source = await openContext(build.context, file || undefined);
     const inputs = new BuildInputs(source);
-    const id = await sendBuild(context, source, options, {
-      attachables: o.attachables,
-      output: process.stderr,
-      observe: inputs.observe,
-    });
+    for (const each of o.contexts) if (each.inputs) inputs.addContext(each.name, each.inputs);
+    const buildContext = o.contexts.map(({ name, where }) => `${name}=${where}`);
+    const id = await sendBuild(
+      context,
+      source,
+      { ...options, buildContext },
+      {
+        onContext: inputs.addContext,
+        attachables: o.attachables,
+        output: process.stderr,
+        observe: inputs.observe,
+      },
+    );
     const { tag: _tag, quiet: _quiet, ...rest } = options;
     return {
       id,
-      inputs: build.no_cache || o.build || o.buildContext.length > 0 ? undefined : inputs.digest(rest),
+      inputs: build.no_cache || o.build ? undefined : inputs.digest(rest),
     };
   } finally {
     if (folder) rmSync(folder, { recursive: true, force: true });

@@ -9,7 +9,7 @@ import type { Context } from "../../context.ts";
 export async function foreignServices(
   { client, warn }: Context,
   stack: string,
-  { model, positions }: LoadedStack,
+  { model, positions, ignored }: LoadedStack,
 ): Promise<Map<string, string>> {
   const wanted = Object.entries(model.services)
     .flatMap(([key, service]) =>
@@ -25,10 +25,14 @@ export async function foreignServices(
     const name = mode.slice("container:".length);
     const named = others.filter(({ Name, Labels }) => (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name);
     if (named.length === 1) found.set(mode, named[0]!.Name);
-    else
-      warn(
-        `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${named.length || "no"} services have the name or container_name ${name}`,
+    else {
+      const cause = `${named.length || "no"} services have the name or container_name ${name}`;
+      ignored.set(
+        path,
+        `${originOf(path, positions)}: ${path} is ignored, so the task has a namespace of its own: ${cause}`,
       );
+      warn(ignored.get(path)!);
+    }
   }
   return found;
 }

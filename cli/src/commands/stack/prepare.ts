@@ -20,6 +20,7 @@ import { registryAuthOf } from "../image/pull.ts";
 import { type BuildOptions, buildImages, builtAs } from "./builds.ts";
 import { unlessOlderDaemon } from "./files.ts";
 import { foreignServices } from "./foreign-services.ts";
+import { checkIgnoredKeys } from "./ignored-keys.ts";
 import { ImageLookups } from "./images.ts";
 import { fetchObjects } from "./objects.ts";
 
@@ -81,6 +82,8 @@ export async function prepare(
       .Mounts ?? [];
   const places = placePaths(name, stack, { ...paths, mountsOf });
   checkExternal(stackSpecs(name, stack), objects);
+  const foreign = await foreignServices(context, name, stack);
+  await checkIgnoredKeys(context, name, stack, keys);
 
   const lookups = new ImageLookups(context, objects.services, o);
   const built = await buildImages(context, name, stack, keys, lookups, o);
@@ -104,14 +107,7 @@ export async function prepare(
   if (o.withRegistryAuth) shareCredentials(context, stack);
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
-  const services = deployedServices(
-    specs,
-    stack,
-    keys,
-    places,
-    values,
-    await foreignServices(context, name, stack),
-  );
+  const services = deployedServices(specs, stack, keys, places, values, foreign);
   for (const [i, service] of services.entries()) {
     service.Spec.TaskTemplate.ContainerSpec.Image = images[i]!;
     service.ImageID = built.get(service.key)?.id;

@@ -32,7 +32,7 @@ const networkUse = object<NetworkUse>({
     mac_address: macAddress,
     interface_name: textThat(
       (name) => /^(?!lo$)\w[\w.-]{0,14}$/.test(name),
-      "a name of up to 15 letters and digits",
+      "a name of up to 15 letters and digits, other than lo",
     ),
     priority: number,
     gw_priority: number,

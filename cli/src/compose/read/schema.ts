@@ -183,7 +183,7 @@ export function lenient(keys: Keys): Keys {
     (node, scope) => {
       const { value, error } = scope.attempt(read, node);
       if (error === undefined) return value;
-      scope.problems.warnings.add(ignoredText(scope.path, error));
+      scope.problems.ignore(scope.path, ignoredText(scope.path, error));
       return undefined;
     };
   return Object.fromEntries(Object.entries(keys).map(([key, read]) => [key, tolerate(read)]));

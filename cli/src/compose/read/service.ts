@@ -135,6 +135,12 @@ const link = checked(text, (value) =>
   /^[\w.-]+(:[\w.-]+)?$/.test(value) ? undefined : `"${value}" is not NAME or NAME:ALIAS`,
 );
 
+const networkMode = checked(text, (value) =>
+  /^(host|none|bridge|default|(service|container):.+)$/.test(value)
+    ? undefined
+    : `"${value}" is not host, none, bridge, service:NAME or container:NAME`,
+);
+
 const disks = (key: string, value: Reader<number>): Reader<object[]> =>
   list(object({ path: text, [key]: value }, { required: ["path", key] }));
 
@@ -173,7 +179,7 @@ const KEYS: Keys = {
     links: list(link),
     mac_address: macAddress,
     mem_swappiness: optional(integer(0, 100)),
-    network_mode: optional(text),
+    network_mode: optional(networkMode),
     oom_kill_disable: bool,
     post_start: list(hook),
     pre_start: list(preStartHook),

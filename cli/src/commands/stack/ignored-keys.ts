@@ -1,0 +1,70 @@
+// Released versions accepted wrong values for some keys, so these are only ignored. That must not take from a running service what
+// it relies on: a typo would let new code run without its migration, or outside of its VPN.
+import type { RunOptions } from "@creel/shared/api/task-options";
+import { PRE_START_LABEL } from "@creel/shared/stack";
+import { clusterName } from "../../compose/convert/names.ts";
+import { dependenciesOf } from "../../compose/dependencies.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { stackFilter } from "./objects.ts";
+
+const OPTIONS: Record<string, (keyof RunOptions)[]> = {
+  post_start: ["PostStart"],
+  pre_stop: ["PreStop"],
+  network_mode: ["NetworkOf", "NoNetwork"],
+  pid: ["PidOf"],
+  ipc: ["IpcOf"],
+};
+
+/** Refuses to ignore a key of one of these services if the service has its order, hooks or namespaces now. */
+export async function checkIgnoredKeys(
+  { client }: Context,
+  stack: string,
+  { model, ignored }: LoadedStack,
+  keys: string[],
+): Promise<void> {
+  if (ignored.size === 0) return;
+  const [services, history] = await Promise.all([
+    client.call("GET /services", { query: stackFilter(stack) }),
+    client.call("GET /creel/deployments", { query: { stack } }),
+  ]);
+  const steps = history.filter(({ State }) => State !== "failed").flatMap(({ Steps }) => Steps);
+  const inUse = (key: string): string[] => {
+    const name = clusterName(stack, key);
+    const options = services.find(({ Spec }) => Spec.Name === name)?.Spec.TaskTemplate.ContainerSpec
+      .RunOptions;
+    const awaited = steps.find(({ Service }) => Service === name)?.DependsOn ?? [];
+    const { depends_on = {}, pre_start } = model.services[key]!;
+    const hooks = services
+      .filter(({ Spec }) => Spec.Labels?.[PRE_START_LABEL] === name)
+      .map(({ Spec }) => Spec.Name);
+    const kept = [...dependenciesOf(model.services[key]!, model.services).keys()].map((other) =>
+      clusterName(stack, other),
+    );
+    // stack files for Swarm have cycles, but no conditions
+    const conditions = Object.keys(depends_on).filter(
+      (other) =>
+        (depends_on[other]!.condition ?? "service_started") !== "service_started" &&
+        Object.hasOwn(model.services, other),
+    );
+    return [
+      ...Object.keys(OPTIONS).filter((each) => OPTIONS[each]!.some((option) => options?.[option])),
+      ...(hooks.length > 0 && !pre_start ? ["pre_start"] : []),
+      ...(awaited.some((other) => !hooks.includes(other) && !kept.includes(other)) ? ["depends_on"] : []),
+      ...conditions
+        .filter((other) => awaited.includes(clusterName(stack, other)))
+        .map((other) => `depends_on.${other}`),
+    ];
+  };
+  const lost = keys.flatMap((key) =>
+    inUse(key).flatMap((each) => ignored.get(`services.${key}.${each}`) ?? []),
+  );
+  if (lost.length > 0)
+    throw invalid(
+      [
+        ...lost,
+        "Nothing was changed, as the running stack relies on that: correct it, or remove the key",
+      ].join("\n"),
+    );
+}
