@@ -211,7 +211,7 @@ async function namedContexts(
     if (!name || !where) throw invalid(`invalid build context "${option}": use NAME=SOURCE`);
     found[name] = where;
     if (/^([a-z-]+:\/\/|git@)/.test(where)) continue;
-    const files = await openFiles(where);
+    const files = openFiles(where);
     const image = await requestBuild(
       context,
       files,
