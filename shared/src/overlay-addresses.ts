@@ -18,6 +18,11 @@ export function ipv4Of({ subnet, spec }: Subnets, address: string): string {
   return translate(address, spec?.subnet6 ?? "", subnet);
 }
 
+/** The IPv4 address to allocate for a requested address of either version; empty if there is none. */
+export function toAllocate(network: Subnets, address: string): string {
+  return address.includes(":") ? ipv4Of(network, address) : address;
+}
+
 /** The addresses that users see for an allocated one: at least one, IPv4 first. */
 export function addressesOf(network: Subnets | undefined, address: string): [string, ...string[]] {
   const ipv6 = network ? ipv6Of(network, address) : "";

@@ -53,7 +53,7 @@ export class StageState {
       this.variables.set(name, value);
       if (!this.#envIndex.has(name)) this.#envIndex.set(name, index);
     }
-    scope.countCopy(image.history.length, this.variables.size + Object.keys(image.config.Labels).length);
+    this.#countCopy();
     const { stage, triggers, base } = selected;
     const makesLayer = ({ name }: Instruction) => ["ADD", "COPY", "RUN", "WORKDIR"].includes(name);
     const begins = base.kind === "external" && base.source.kind === "image";
@@ -82,11 +82,13 @@ export class StageState {
 
   /** The image so far. Later instructions do not change it. */
   snapshot(): Image {
-    this.scope.countCopy(
-      this.image.history.length,
-      this.variables.size + Object.keys(this.image.config.Labels).length,
-    );
+    this.#countCopy();
     return copyOf(this.image);
+  }
+
+  #countCopy(): void {
+    const { history, config } = this.image;
+    this.scope.countCopy(history.length, this.variables.size + Object.keys(config.Labels).length);
   }
 
   configure(change: Partial<ImageConfig>): void {

@@ -1,7 +1,7 @@
 import { CreelError, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
-import { ipv4Of } from "@creel/shared/overlay-addresses";
+import { toAllocate } from "@creel/shared/overlay-addresses";
 import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import { withAwaitedPorts } from "../control/awaited-ports.ts";
 import { withForceUpdate } from "../control/deployments/changes.ts";
@@ -120,10 +120,7 @@ function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
   const wanted = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
   const missing = wanted.filter(
     (each) =>
-      !virtualIps.some(
-        ({ networkId, address }) =>
-          address === (each.includes(":") ? ipv4Of(view.network(networkId)!, each) : each),
-      ),
+      !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
   );
   const position = missing.some((each) => each.includes(":")) ? ", at the position of its IPv4 address" : "";
   return missing.length === 0

@@ -213,11 +213,11 @@ export class Endpoints {
     for (const { networkId, address } of task.attachments()) {
       const key = keyOf(node, view.network(networkId));
       const chosen = driverOptionsOf(task.spec, networkId)[MAC_ADDRESS];
-      // all tasks of the service have it, so it is not announced for one that waits for its turn or is lost
-      const isAside =
+      // the service's tasks share a fixed MAC address, so a task that is not started yet or whose node is down gets no FDB entry
+      const isWithheld =
         chosen !== undefined && (task.desiredState < TaskState.TASK_STATE_RUNNING || isDown(node));
       const peer = { address, mac: chosen ?? macOf(address), vtep, node: false, key };
-      const peers = vtep === "" || address === "" || isAside ? [] : [peer];
+      const peers = vtep === "" || address === "" || isWithheld ? [] : [peer];
       this.#tables.get(networkId)?.setPeers(task.id, task.nodeId, peers);
     }
   }

@@ -7,38 +7,39 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isWanted, type TaskRecord } from "../store/mod.ts";
+import { isTemplate } from "../volumes/mod.ts";
 import { createTasks, newCause } from "./actions.ts";
 import type { LoopContext } from "./loop.ts";
 
 /**
- * Of one service's tasks so many may be on their way to running. Its other slots stay empty until then, so that a typo in the
- * number of replicas makes no more tasks than the nodes can run, and these.
+ * The most tasks of one service that may be pending or starting. Its other slots are filled as these reach RUNNING, so a typo in
+ * the number of replicas does not flood the store.
  */
 const MAX_WAITING = 2_000;
-/** What a task costs grows with its spec, and most with its mounts, networks and ports: these tasks have at most so much together. */
+/** The limits for these tasks together: the size of their specs, and the number of their mounts, networks and ports. */
 const MAX_TOGETHER = { bytes: 8 << 20, items: 10_000 };
 /** A mount whose source is a template counts so many times. */
 const TEMPLATE_WEIGHT = 5;
 
-const windows = new WeakMap<ServiceSpec, number>();
+const limits = new WeakMap<ServiceSpec, number>();
 
-/** How many tasks of the service may be on their way to running. */
-export function windowOf({ spec }: Service): number {
-  if (!windows.has(spec!)) {
+/** How many tasks of the service may be pending or starting. */
+export function maxWaitingTasks({ spec }: Service): number {
+  if (!limits.has(spec!)) {
     const mounts = spec!.task?.container?.mounts ?? [];
-    const templates = mounts.filter(({ source }) => source.includes("{{"));
+    const templates = mounts.filter(({ source }) => isTemplate(source));
     const others = spec!.task!.networks.length + (spec!.endpoint?.ports.length ?? 0);
     const items = mounts.length + (TEMPLATE_WEIGHT - 1) * templates.length + others;
     const bytes = ServiceSpec.encode(spec!).finish().length;
     const most = Math.min(MAX_WAITING, MAX_TOGETHER.bytes / bytes, MAX_TOGETHER.items / items);
-    windows.set(spec!, Math.ceil(most));
+    limits.set(spec!, Math.ceil(most));
   }
-  return windows.get(spec!)!;
+  return limits.get(spec!)!;
 }
 
 /** How many more tasks the service may get now, beside these. */
-export function roomBeside(service: Service, tasks: TaskRecord[]): number {
-  let room = windowOf(service);
+export function roomForTasks(service: Service, tasks: TaskRecord[]): number {
+  let room = maxWaitingTasks(service);
   for (const task of tasks) if (task.state < TaskState.TASK_STATE_RUNNING && isWanted(task)) room--;
   return Math.max(0, room);
 }

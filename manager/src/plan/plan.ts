@@ -3,7 +3,7 @@ import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
 import { proposalFor } from "../control/control.ts";
-import { windowOf } from "../loops/fill-slots.ts";
+import { maxWaitingTasks } from "../loops/fill-slots.ts";
 import { routeChanges } from "../routes/claims.ts";
 import { isWanted, type Store, type StoreView } from "../store/mod.ts";
 import { differences, unplaced } from "./difference.ts";
@@ -89,7 +89,7 @@ export class ChangePlan {
 function missingTasksText(view: StoreView, id: string): string | undefined {
   const service = view.service(id);
   const mode = service?.spec?.mode;
-  if (mode?.$case !== "replicated" || mode.value.replicas <= windowOf(service!)) return undefined;
+  if (mode?.$case !== "replicated" || mode.value.replicas <= maxWaitingTasks(service!)) return undefined;
   const count = view.recordsOfService(id).filter(isWanted).length;
   if (count >= mode.value.replicas) return undefined;
   return `service ${service!.spec!.name} has ${mode.value.replicas} replicas: the plan shows only the first ${count}`;

@@ -18,7 +18,7 @@ import { deploymentCauses } from "./deployment.ts";
 import { failureText, newCause, nodeName, taskName } from "./format.ts";
 import { scheduleCauses } from "./jobs.ts";
 import { awaitedPortText, stuckText } from "./stuck.ts";
-import { Findings, movesTasks, pastCauses, presentCauses } from "./task.ts";
+import { movesTasks, pastCauses, presentCauses, WhyCache } from "./task.ts";
 import { volumeCauses } from "./volumes.ts";
 
 const TASKS_NAMED = 3;
@@ -30,10 +30,10 @@ const RUNNING = TaskState.TASK_STATE_RUNNING;
 export function whyService(view: StoreView, service: Service, now: Millis): Why {
   const tasks = view.recordsOfService(service.id);
   const live = tasks.filter(isLive);
-  const findings = new Findings(view);
+  const cache = new WhyCache(view);
   const causes = mergeCauses(
     live.flatMap((task) =>
-      taskCauses(view, task, now, findings).map((cause) => ({ ...cause, tasks: [taskName(view, task)] })),
+      taskCauses(view, task, now, cache).map((cause) => ({ ...cause, tasks: [taskName(view, task)] })),
     ),
   );
   causes.push(
@@ -58,8 +58,8 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
 }
 
 /** Why a live task does not run, and whether it was restarted or moved. */
-function taskCauses(view: StoreView, task: TaskRecord, now: Millis, findings: Findings): WhyCause[] {
-  const present = task.state === RUNNING && task.err === "" ? [] : presentCauses(view, task, now, findings);
+function taskCauses(view: StoreView, task: TaskRecord, now: Millis, cache: WhyCache): WhyCause[] {
+  const present = task.state === RUNNING && task.err === "" ? [] : presentCauses(view, task, now, cache);
   const made = task.madeBy?.kind ?? CauseKind.CAUSE_UNKNOWN;
   const past = pastCauses(view, task).filter(
     ({ code }) =>

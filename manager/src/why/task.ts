@@ -23,7 +23,7 @@ export function whyTask(view: StoreView, task: TaskRecord, now: Millis): Why {
 }
 
 /** What the explanations of one service's tasks share. */
-export class Findings {
+export class WhyCache {
   readonly slots: SlotFinder;
   /** Why tasks have no place, by their version and what the scheduler has said. */
   readonly unplaced = new Map<string, string>();
@@ -38,7 +38,7 @@ export function presentCauses(
   view: StoreView,
   task: TaskRecord,
   now: Millis,
-  findings = new Findings(view),
+  cache = new WhyCache(view),
 ): WhyCause[] {
   if (isFinished(task)) return endCauses(view, task);
   const on = nodeName(view, task.nodeId);
@@ -47,14 +47,14 @@ export function presentCauses(
   if (task.state <= TaskState.TASK_STATE_PENDING) {
     if (task.state === TaskState.TASK_STATE_PENDING && task.err !== "") {
       const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
-      if (!findings.unplaced.has(key)) findings.unplaced.set(key, unplacedText(view, task, now));
-      return [newCause("no-place", at, findings.unplaced.get(key)!)];
+      if (!cache.unplaced.has(key)) cache.unplaced.set(key, unplacedText(view, task, now));
+      return [newCause("no-place", at, cache.unplaced.get(key)!)];
     }
     return task.err === "" ? [] : [newCause("no-address", at, task.err)];
   }
   if (unavailableText(view.node(task.nodeId)) === "is down")
     return [newCause("node-state", at, `${on} is down`)];
-  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task, findings.slots)];
+  if (task.desiredState === TaskState.TASK_STATE_READY) return [waitCause(view, task, cache.slots)];
   switch (task.state) {
     case TaskState.TASK_STATE_RUNNING:
       if (task.err !== "") return [newCause("unhealthy", at, `${failureText(task.err)} on ${on}`)];

@@ -74,15 +74,8 @@ function spend(state: State, work: number): void {
 
 /** Counts a value that was made or passed on as work. */
 function counted<T>(state: State, value: T): T {
-  spend(
-    state,
-    1 +
-      (typeof value === "string"
-        ? value.length / CHARACTERS_PER_WORK
-        : Array.isArray(value)
-          ? value.length
-          : 0),
-  );
+  const items = Array.isArray(value) ? value.length : 0;
+  spend(state, 1 + (typeof value === "string" ? value.length / CHARACTERS_PER_WORK : items));
   return value;
 }
 

@@ -146,8 +146,8 @@ export class TaskRunner {
   async #runToEnd(existing: Container | undefined): Promise<End> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
       return failed("failed", "the task's container no longer exists");
-    const inTurn = <T>(step: () => Promise<T>) =>
-      this.#isUnwanted ? step() : this.#env.turns.run(this.#task, step, this.#unwanted.signal);
+    const throttled = <T>(step: () => Promise<T>) =>
+      this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
     const prepare = async (): Promise<End | undefined> => {
       const end = await this.#prepare();
@@ -155,11 +155,11 @@ export class TaskRunner {
       needsStart = false;
       return await this.#start();
     };
-    let end = existing ? undefined : await inTurn(prepare);
+    let end = existing ? undefined : await throttled(prepare);
     if (!end && needsStart) {
       while (this.#awaitsManagers) await this.#nextChange();
       if (this.#writesVolumes) await this.#waitForVolumes();
-      end = await inTurn(() => this.#start());
+      end = await throttled(() => this.#start());
     }
     return end ?? (await this.#watch());
   }
@@ -412,8 +412,8 @@ export class TaskRunner {
 
   async #removeContainer(): Promise<void> {
     try {
-      const { calls, engine, turns } = this.#env;
-      await turns.run(this.#task, () => calls.retry(() => engine.removeContainer(this.#containerId)));
+      const { calls, engine, throttle } = this.#env;
+      await throttle.run(this.#task, () => calls.retry(() => engine.removeContainer(this.#containerId)));
     } catch (error) {
       if (!isCreelError(error, "no_such_container")) {
         this.#log("warn", { error: messageOf(error) }, "could not remove the task's container");

@@ -7,7 +7,7 @@ import { EngineCalls } from "./engine-calls.ts";
 import type { RunnerEnvironment, TaskEnvironment } from "./environment.ts";
 import { DEFAULT_GRACE_SECONDS } from "./spec.ts";
 import { TaskRunner } from "./task.ts";
-import { Turns } from "./turns.ts";
+import { ServiceThrottle } from "./throttle.ts";
 
 /** For the final statuses of containers that ended before the worker's start. */
 const ENDED_TIMEOUT_MS = 2_000;
@@ -25,7 +25,7 @@ export class Tasks {
     this.#env = {
       ...env,
       calls: new EngineCalls(env),
-      turns: new Turns(),
+      throttle: new ServiceThrottle(),
       intentOf: ({ spec }) => this.#runners.get(spec?.labels[TASK_LABEL] ?? "")?.intent ?? "stopping",
     };
     this.#engine = env.engine;

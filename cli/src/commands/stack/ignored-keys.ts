@@ -2,12 +2,12 @@
 // it relies on: a typo would let new code run without its migration, or outside of its VPN.
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { PRE_START_LABEL } from "@creel/shared/stack";
+import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { dependenciesOf } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
-import { stackFilter } from "./objects.ts";
 
 const OPTIONS: Record<string, (keyof RunOptions)[]> = {
   post_start: ["PostStart"],
@@ -23,12 +23,10 @@ export async function checkIgnoredKeys(
   stack: string,
   { model, ignored }: LoadedStack,
   keys: string[],
+  { services }: StackObjects,
 ): Promise<void> {
   if (ignored.size === 0) return;
-  const [services, history] = await Promise.all([
-    client.call("GET /services", { query: stackFilter(stack) }),
-    client.call("GET /creel/deployments", { query: { stack } }),
-  ]);
+  const history = await client.call("GET /creel/deployments", { query: { stack } });
   const steps = history.filter(({ State }) => State !== "failed").flatMap(({ Steps }) => Steps);
   const inUse = (key: string): string[] => {
     const name = clusterName(stack, key);

@@ -17,7 +17,7 @@ import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { registryAuthOf } from "../image/pull.ts";
-import { type BuildOptions, buildImages, builtAs } from "./builds.ts";
+import { type BuildOptions, type Built, buildImages, builtAs } from "./builds.ts";
 import { unlessOlderDaemon } from "./files.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
@@ -83,7 +83,7 @@ export async function prepare(
   const places = placePaths(name, stack, { ...paths, mountsOf });
   checkExternal(stackSpecs(name, stack), objects);
   const foreign = await foreignServices(context, name, stack);
-  await checkIgnoredKeys(context, name, stack, keys);
+  await checkIgnoredKeys(context, name, stack, keys, objects);
 
   const lookups = new ImageLookups(context, objects.services, o);
   const built = await buildImages(context, name, stack, keys, lookups, o);
@@ -108,20 +108,17 @@ export async function prepare(
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
   const services = deployedServices(specs, stack, keys, places, values, foreign);
-  for (const [i, service] of services.entries()) {
-    service.Spec.TaskTemplate.ContainerSpec.Image = images[i]!;
-    service.ImageID = built.get(service.key)?.id;
-    service.BuildInputs = built.get(service.key)?.inputs;
-    if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(images[i]!);
-  }
+  const setImage = (service: DeployedService, image: string, build: Built | undefined): void => {
+    service.Spec.TaskTemplate.ContainerSpec.Image = image;
+    service.ImageID = build?.id;
+    service.BuildInputs = build?.inputs;
+    if (o.withRegistryAuth) service.RegistryAuth = registryAuthOf(image);
+  };
+  for (const [i, service] of services.entries()) setImage(service, images[i]!, built.get(service.key));
   for (const { ownImage, ...job } of services.flatMap((each) => takePreStartJobs(each, model, name))) {
     if (ownImage) {
-      const made = builtAs(ownImage, built, name, model);
-      const image = made ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage);
-      job.Spec.TaskTemplate.ContainerSpec.Image = image;
-      job.ImageID = made?.id;
-      job.BuildInputs = made?.inputs;
-      job.RegistryAuth = o.withRegistryAuth ? registryAuthOf(image) : undefined;
+      const build = builtAs(ownImage, built, name, model);
+      setImage(job, build ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage), build);
     }
     services.push(job);
   }

@@ -15,7 +15,7 @@ import {
   type VirtualIp,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
-import { ipv4Of } from "@creel/shared/overlay-addresses";
+import { toAllocate } from "@creel/shared/overlay-addresses";
 import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import {
   type ChangeSet,
@@ -166,7 +166,7 @@ class Round {
     const kept = network?.spec?.auxAddresses[spec!.name];
     const subnet = this.subnets.get(networkId) ?? "";
     const addresses = (spec!.labels[ADDRESSES_LABEL]?.split(",") ?? []).map((address) =>
-      address.includes(":") ? ipv4Of({ subnet, spec: network?.spec }, address) : address,
+      toAllocate({ subnet, spec: network?.spec }, address),
     );
     const isUnused = (address: string) =>
       addressOwner(this.view, networkId, address, spec!.name) === undefined;

@@ -11,7 +11,7 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
-import { roomBeside } from "../fill-slots.ts";
+import { roomForTasks } from "../fill-slots.ts";
 import { endedByItself, mayRestart, runsOnce } from "../restart-policy.ts";
 import { type SlotKey, slotsOf } from "../slots.ts";
 
@@ -56,7 +56,7 @@ export function emptySlots(
   const empty: number[] = [];
   const room = Math.min(
     maxConcurrent - active.length,
-    roomBeside(
+    roomForTasks(
       job,
       active.flatMap(([, tasks]) => tasks),
     ),

@@ -4,7 +4,7 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import { isReplicated, isUnavailable, isWanted, type StoreView, type TaskRecord } from "../../store/mod.ts";
 import { newCause, setDesiredState } from "../actions.ts";
 import { changedServices, servicesToReconcile } from "../changed-services.ts";
-import { fillSlots, roomBeside, windowOf } from "../fill-slots.ts";
+import { fillSlots, maxWaitingTasks, roomForTasks } from "../fill-slots.ts";
 import type { Loop, LoopContext } from "../loop.ts";
 import { endedByItself, mayRestart } from "../restart-policy.ts";
 import { slotsOf } from "../slots.ts";
@@ -18,7 +18,8 @@ export function replicated(): Loop {
     const progressed = heldBack.size > 0 ? changedServices(view, changed) : new Set<string>();
     for (const id of heldBack) {
       const service = progressed.has(id) && view.service(id);
-      if (service && roomBeside(service, view.recordsOfService(id)) >= windowOf(service) / 2) ids.add(id);
+      if (service && roomForTasks(service, view.recordsOfService(id)) >= maxWaitingTasks(service) / 2)
+        ids.add(id);
     }
     const actions: Action[] = [];
     for (const id of ids) {
@@ -43,7 +44,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
   if (filled.size < replicas) {
     const slots = freeSlots(
       filled,
-      Math.min(replicas - filled.size, roomBeside(service, view.recordsOfService(service.id))),
+      Math.min(replicas - filled.size, roomForTasks(service, view.recordsOfService(service.id))),
     );
     if (filled.size + slots.length < replicas) heldBack.add(service.id);
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
