@@ -8,8 +8,8 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { creationText, stopText, taskName } from "./causes/format.ts";
 import { type Change, type ChangeSet, isFinished, type StoreView, type TaskRecord } from "./store/mod.ts";
-import { creationText, stopText, taskName } from "./why/format.ts";
 
 /** A change of an object, as users see it in `docker events`. */
 export interface ClusterEvent {

@@ -4,11 +4,11 @@ import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/share
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
+import { DirectAlerts } from "./alerts/direct.ts";
+import { createControllers } from "./all-controllers.ts";
 import { VolumeAdmin } from "./backups/admin.ts";
 import { CertificateAuthority } from "./ca/service.ts";
-import { Control } from "./control/control.ts";
-import { DirectAlerts } from "./controllers/alerts/direct.ts";
-import { createControllers } from "./controllers/mod.ts";
+import { stuckText } from "./causes/stuck.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import { findPaths } from "./grpc/find-paths.ts";
@@ -26,7 +26,8 @@ import { Orchestrator } from "./orchestrator.ts";
 import { ChangePlan } from "./plan/plan.ts";
 import { Replica } from "./replica/replica.ts";
 import { withTimeout } from "./replica/with-timeout.ts";
-import { RouteQueries } from "./routes/queries.ts";
+import { Control } from "./requests.ts";
+import { RouteQueries } from "./sites/queries.ts";
 import { dependenciesOf } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";
 import { newMember, readMember } from "./startup/raft-member.ts";
@@ -34,7 +35,6 @@ import { openRaftServer } from "./startup/raft-server.ts";
 import { Startup } from "./startup/startup.ts";
 import { Monitor } from "./status/monitor.ts";
 import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./store/mod.ts";
-import { stuckText } from "./why/stuck.ts";
 import { why } from "./why/why.ts";
 
 const TRANSFER_TIMEOUT_MS = 1_000;
@@ -234,7 +234,9 @@ export class Manager {
   async routes(): Promise<RouteQueries> {
     const { identity, clock } = this.#options;
     const { web } = dependenciesOf(this.#options);
-    return new RouteQueries(await this.#replica.linearizableView(), { identity, web, clock });
+    const view = await this.#replica.linearizableView();
+    const whyService = (id: string) => why(view, "service", id, clock.now());
+    return new RouteQueries(view, { identity, web, clock, whyService });
   }
 
   /** Why a service cannot reach its desired state without intervention; empty while it can. */

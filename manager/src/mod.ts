@@ -12,8 +12,9 @@ export {
 export { parseUnlockKey } from "./ca/unlock-key.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";
+export { describeJobs } from "./jobs/describe.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";
-export { listRoutes } from "./routes/list.ts";
+export { listRoutes } from "./sites/list.ts";
 export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";
@@ -23,4 +24,3 @@ export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
 export { withoutUser, withUser } from "./users/directory.ts";
-export { describeJobs } from "./why/jobs.ts";

@@ -1,12 +1,12 @@
 import { type Clock, CreelError, type Logger, messageOf, type Random, type Timer } from "@creel/shared";
-import type { Control } from "./control/control.ts";
+import { allLoops } from "./all-loops.ts";
 import type { ControllerContext, NamedController } from "./controllers/controller.ts";
 import { ControllerRunner } from "./controllers/runner.ts";
-import { allLoops } from "./deployments/loop.ts";
 import { Failures, isolateLoops } from "./loops/isolation.ts";
 import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
+import type { Control } from "./requests.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "./store/mod.ts";
 
 /** Delay after a round whose proposals failed. */

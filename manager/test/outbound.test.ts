@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { webhookCaller } from "../src/alerts/webhook.ts";
 import { proxyFor } from "../src/outbound.ts";
-import { systemWeb } from "../src/routes/web.ts";
-import { webhookCaller } from "../src/webhook.ts";
+import { systemWeb } from "../src/sites/web.ts";
 
 describe("a manager's connections to the Internet", () => {
   it("leave out the proxy as Docker does", () => {

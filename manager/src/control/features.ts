@@ -4,6 +4,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  requireFeatures,
   SCHEDULES,
   STORED_KINDS,
   VOLUME_RECORDS,
@@ -11,8 +12,14 @@ import {
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { StoreView } from "../store/mod.ts";
 
+/** Refuses a request that begins to use what some nodes lack. */
+export function checkFeatures(request: ControlRequest, view: StoreView): void {
+  const features = featuresOfRequest(request, view);
+  if (features.length > 0) requireFeatures(features, view.nodes());
+}
+
 /** The features that a request begins to use. */
-export function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
+function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[] {
   const added = (after: Feature[], before: Feature[]) => after.filter((each) => !before.includes(each));
   switch (kind?.$case) {
     case "createService":

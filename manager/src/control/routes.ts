@@ -11,7 +11,7 @@ import {
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
-import { wildcardText } from "../routes/certificates.ts";
+import { wildcardText } from "../sites/certificates.ts";
 import {
   type Claim,
   claimsOf,
@@ -21,8 +21,8 @@ import {
   publisherOf,
   publishes,
   routesOfService,
-} from "../routes/claims.ts";
-import { currentValue, readSecrets, secretNamed } from "../routes/secrets.ts";
+} from "../sites/claims.ts";
+import { currentValue, readSecrets, secretNamed } from "../sites/secrets.ts";
 import { listenersOn, type StoreView } from "../store/mod.ts";
 import { invalid } from "./validation.ts";
 

@@ -18,11 +18,11 @@ import {
   withRequestedPorts,
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
-import { checkSchedule } from "./jobs.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
 import { checkRoutes } from "./routes.ts";
+import { checkSchedule } from "./schedule.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
 import { invalid } from "./validation.ts";

@@ -1,6 +1,6 @@
 import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type RoutingTable, RoutingTracker } from "../routes/table.ts";
+import { type RoutingTable, RoutingTracker } from "../sites/table.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { dataVolumes, isNeeded } from "../volumes/mod.ts";
 import type { Endpoints } from "./endpoints.ts";

@@ -30,7 +30,7 @@ import { errorStatus } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { Batcher } from "../replica/batcher.ts";
 import type { Replica } from "../replica/replica.ts";
-import { RoutingTable } from "../routes/table.ts";
+import { RoutingTable } from "../sites/table.ts";
 import {
   type ChangeSet,
   changesOf,

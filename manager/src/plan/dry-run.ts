@@ -1,7 +1,7 @@
 import { type Clock, type Millis, type Random, sleep } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { allLoops } from "../deployments/loop.ts";
+import { allLoops } from "../all-loops.ts";
 import { loopContext, runLoops } from "../loops/mod.ts";
 import {
   type ChangeSet,

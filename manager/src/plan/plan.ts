@@ -2,9 +2,9 @@ import { append, type Clock, CreelError, isCreelError, type Plan, type Random } 
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
-import { proposalFor } from "../control/control.ts";
 import { maxWaitingTasks } from "../loops/fill-slots.ts";
-import { routeChanges } from "../routes/claims.ts";
+import { proposalFor } from "../requests.ts";
+import { routeChanges } from "../sites/claims.ts";
 import { isWanted, type Store, type StoreView } from "../store/mod.ts";
 import { differences, unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";

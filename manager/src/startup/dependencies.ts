@@ -1,9 +1,9 @@
 import { type IdentitySource, type NodeConnector, tlsNodeConnector } from "@creel/shared/tls";
 import type { RaftOptions } from "node-raft-server";
+import { type CallWebhook, webhookCaller } from "../alerts/webhook.ts";
 import { issueCertificate } from "../ca/certificates.ts";
 import { NO_PROXIES, type Proxies } from "../outbound.ts";
-import { systemWeb, type Web } from "../routes/web.ts";
-import { type CallWebhook, webhookCaller } from "../webhook.ts";
+import { systemWeb, type Web } from "../sites/web.ts";
 import { diskFiles, type Files } from "./files.ts";
 
 /** What a manager uses of the outside world, besides its node's port; a simulation replaces it. */

@@ -4,6 +4,8 @@ import type { Subject } from "@creel/shared/api/status";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { MAX_ACTIVITY } from "@creel/shared/overview";
+import { serviceSubject } from "../causes/finding.ts";
+import { endText, nodeName, taskName } from "../causes/format.ts";
 import {
   type Change,
   type ChangeSet,
@@ -13,8 +15,6 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
-import { endText, nodeName, taskName } from "../why/format.ts";
-import { serviceSubject } from "./finding.ts";
 import { nodeSubject } from "./nodes.ts";
 
 const MAX_TEXT = 500;

@@ -1,13 +1,13 @@
 import type { Millis } from "@creel/shared";
 import type { ClusterStatus, Severity } from "@creel/shared/api/status";
+import { backupFindings, servicesOnHold } from "../backups/status.ts";
+import { type Finding, toProblem } from "../causes/finding.ts";
+import { nodeName } from "../causes/format.ts";
+import { routeFindings } from "../sites/status.ts";
+import { deploymentFindings } from "../stacks/status.ts";
 import { hasLeft, isJob, isReady, type StoreView } from "../store/mod.ts";
-import { nodeName } from "../why/format.ts";
-import { deploymentFindings } from "./deployments.ts";
-import { type Finding, toProblem } from "./finding.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
-import { routeFindings } from "./routes.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
-import { backupFindings, servicesOnHold } from "./volumes.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;

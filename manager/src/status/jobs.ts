@@ -3,13 +3,13 @@ import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
-import { openRun } from "../loops/schedules/runs.ts";
+import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
+import { endText, taskName } from "../causes/format.ts";
+import { type Replicas, START_MS } from "../causes/replicas.ts";
+import { scheduleCauses } from "../jobs/describe.ts";
+import { openRun } from "../jobs/runs.ts";
 import type { StoreView } from "../store/mod.ts";
-import { endText, taskName } from "../why/format.ts";
-import { scheduleCauses } from "../why/jobs.ts";
 import { whyService } from "../why/service.ts";
-import { causeLines, type Finding, serviceSubject } from "./finding.ts";
-import { type Replicas, START_MS } from "./replicas.ts";
 
 /** A failure lasts until a run succeeds. */
 export function jobFinding(

@@ -3,10 +3,10 @@ import { plural } from "@creel/shared/amounts";
 import type { Subject, Tally } from "@creel/shared/api/status";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { causeLines, type Finding } from "../causes/finding.ts";
+import { nodeName } from "../causes/format.ts";
 import { hasLeft, isDown, isDrained, isReady, type StoreView } from "../store/mod.ts";
-import { nodeName } from "../why/format.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
-import { causeLines, type Finding } from "./finding.ts";
 
 /** Nodes that are lost together are found within this time, and make one message. */
 const PATIENCE_MS = 5_000;

@@ -2,13 +2,13 @@ import { type Millis, minOf, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
+import { endText, taskName } from "../causes/format.ts";
+import { type Replicas, replicasOf, START_MS } from "../causes/replicas.ts";
 import { isJob, isUpdating, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
-import { endText, taskName } from "../why/format.ts";
 import { whyService } from "../why/service.ts";
-import { causeLines, type Finding, serviceSubject } from "./finding.ts";
 import { jobFinding, jobState } from "./jobs.ts";
 import { nodeDownId } from "./nodes.ts";
-import { type Replicas, replicasOf, START_MS } from "./replicas.ts";
 
 /** A replica that is back within this time is worth no alert. */
 const PATIENCE_MS = 30_000;

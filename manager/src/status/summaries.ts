@@ -1,6 +1,7 @@
 import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
 import { CauseKind, type Node, TaskState, taskStateToJSON } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { failureText, taskName } from "../causes/format.ts";
 import {
   isDown,
   isFinished,
@@ -11,7 +12,6 @@ import {
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
-import { failureText, taskName } from "../why/format.ts";
 import type { Health } from "./health.ts";
 import type { ServiceHealth } from "./services.ts";
 

@@ -12,9 +12,9 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import { PLOTTED, RESOLUTIONS } from "@creel/shared/usage-series";
 import { status } from "@grpc/grpc-js";
+import { taskName } from "../causes/format.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { hasLeft, isDown, type StoreView } from "../store/mod.ts";
-import { taskName } from "../why/format.ts";
 
 const TIMEOUT_MS = 8_000;
 /** A connection to a node is closed when it was not used for so long. */

@@ -2,11 +2,11 @@ import type { Millis, Why, WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { volumeCauses } from "../backups/why.ts";
+import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
+import { unavailableText } from "../causes/placement.ts";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { failureText, newCause, stopText, taskName } from "./format.ts";
-import { unavailableText } from "./placement.ts";
-import { volumeCauses } from "./volumes.ts";
 
 const TASKS_NAMED = 3;
 

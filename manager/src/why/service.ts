@@ -3,6 +3,12 @@ import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule } from "@creel/shared/schedule";
+import { volumeCauses } from "../backups/why.ts";
+import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
+import { awaitedPortText, stuckText } from "../causes/stuck.ts";
+import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { scheduleCauses } from "../jobs/describe.ts";
+import { deploymentCauses } from "../stacks/why.ts";
 import {
   hasFailed,
   isFinished,
@@ -14,12 +20,6 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
-import { deploymentCauses } from "./deployment.ts";
-import { failureText, newCause, nodeName, taskName } from "./format.ts";
-import { scheduleCauses } from "./jobs.ts";
-import { awaitedPortText, stuckText } from "./stuck.ts";
-import { movesTasks, pastCauses, presentCauses, WhyCache } from "./task.ts";
-import { volumeCauses } from "./volumes.ts";
 
 const TASKS_NAMED = 3;
 /** Of one answer, the newest first. */

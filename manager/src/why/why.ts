@@ -1,8 +1,8 @@
 import { CreelError, loopFailureText, type Millis, type Why, type WhyCause } from "@creel/shared";
+import { whyTask } from "../causes/task.ts";
 import type { StoreView } from "../store/mod.ts";
 import { whyNode } from "./node.ts";
 import { whyService } from "./service.ts";
-import { whyTask } from "./task.ts";
 
 /** Explains the state of a service, task or node from what the store holds. */
 export function why(view: StoreView, kind: Why["kind"], id: string, now: Millis): Why {

@@ -4,7 +4,7 @@ import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Network, NodeDescription, NodeRole, PortConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { defineKind, write } from "@creel/shared/kind";
 import type { RaftStatus } from "node-raft-server";
-import { proposalFor } from "../../src/control/control.ts";
+import { proposalFor } from "../../src/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

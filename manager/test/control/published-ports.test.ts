@@ -4,11 +4,11 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
-import { Control } from "../../src/control/control.ts";
+import { stuckText } from "../../src/causes/stuck.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import type { Replica } from "../../src/replica/replica.ts";
+import { Control } from "../../src/requests.ts";
 import { Store } from "../../src/store/mod.ts";
-import { stuckText } from "../../src/why/stuck.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aPort, aServiceSpec, putNetwork, putNode } from "../support/specs.ts";
 

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
+import { allLoops } from "../../src/all-loops.ts";
 import { Failures, isolateLoops } from "../../src/loops/isolation.ts";
-import { createLoops, type NamedLoop } from "../../src/loops/mod.ts";
+import type { NamedLoop } from "../../src/loops/mod.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
@@ -18,7 +19,7 @@ describe("a loop that throws", () => {
         throw new TypeError("a bug");
       },
     });
-    const create = () => createLoops().map((loop) => (loop.name === name ? broken(loop) : loop));
+    const create = () => allLoops().map((loop) => (loop.name === name ? broken(loop) : loop));
     const sim = new Sim(1, () => isolateLoops(create, new Failures(createLogger("fatal"))));
     sim.cluster();
     sim.nodes("a");

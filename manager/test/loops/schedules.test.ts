@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { checkSchedule, runJob } from "../../src/control/jobs.ts";
+import { checkSchedule } from "../../src/control/schedule.ts";
+import { describeJob } from "../../src/jobs/describe.ts";
+import { runJob } from "../../src/jobs/requests.ts";
 import { isLive, occupiesNode } from "../../src/store/mod.ts";
-import { describeJob } from "../../src/why/jobs.ts";
 import { Sim } from "../support/sim.ts";
 import { aTaskSpec } from "../support/specs.ts";
 

@@ -3,8 +3,8 @@ import { type Plan, seededRandom, systemClock } from "@creel/shared";
 import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
-import { proposalFor } from "../../src/control/control.ts";
 import { ChangePlan } from "../../src/plan/plan.ts";
+import { proposalFor } from "../../src/requests.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
-import { proposalFor } from "../../src/control/control.ts";
+import { proposalFor } from "../../src/requests.ts";
 import { LEFT } from "../../src/store/mod.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";

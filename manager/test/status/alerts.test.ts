@@ -9,13 +9,13 @@ import { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts
 import { write } from "@creel/shared/kind";
 import { ALERT_MESSAGES, ALERT_RECEIVERS, ALERT_SILENCES, ALERTS } from "@creel/shared/kinds/alerts";
 import type { NodeConnector } from "@creel/shared/tls";
-import { Alerts } from "../../src/controllers/alerts/alerts.ts";
-import { DirectAlerts } from "../../src/controllers/alerts/direct.ts";
-import { alertMessage, webhookRequest } from "../../src/controllers/alerts/formats.ts";
+import { Alerts } from "../../src/alerts/alerts.ts";
+import { DirectAlerts } from "../../src/alerts/direct.ts";
+import { alertMessage, webhookRequest } from "../../src/alerts/formats.ts";
+import { type CallWebhook, webhookCaller } from "../../src/alerts/webhook.ts";
 import { ControllerRunner } from "../../src/controllers/runner.ts";
 import type { Failures } from "../../src/loops/isolation.ts";
 import { NO_PROXIES } from "../../src/outbound.ts";
-import { type CallWebhook, webhookCaller } from "../../src/webhook.ts";
 import { HandClock } from "../support/hand-clock.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 import { Cluster } from "./support.ts";

@@ -11,7 +11,8 @@ import {
   type TaskStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { expandTemplate } from "@creel/shared/task-template";
-import { createLoops, loopContext, runLoops } from "../../src/loops/mod.ts";
+import { allLoops } from "../../src/all-loops.ts";
+import { loopContext, runLoops } from "../../src/loops/mod.ts";
 import {
   type ChangeSet,
   fullChange,
@@ -54,13 +55,13 @@ export class Sim {
   onApply: (view: StoreView, changed: ChangeSet) => void = () => {};
   /** Share of rounds whose actions are partly lost, as after a change of the leader. */
   lossRate = 0;
-  private readonly newLoops: typeof createLoops;
-  private loops: ReturnType<typeof createLoops>;
+  private readonly newLoops: typeof allLoops;
+  private loops: ReturnType<typeof allLoops>;
   private pending: ChangeSet = fullChange(0, this.now);
   private wakeAt: number | undefined;
   private index = 0;
 
-  constructor(seed = 1, newLoops = createLoops) {
+  constructor(seed = 1, newLoops = allLoops) {
     this.newLoops = newLoops;
     this.loops = newLoops();
     this.random = seededRandom(seed);

@@ -25,13 +25,13 @@ export interface AlertReceiver {
   url: string;
   /** the user: json, slack, discord, ntfy, heartbeat */
   format: string;
-  /** controllers/alerts: the number of the last message that it has accepted */
+  /** manager/alerts: the number of the last message that it has accepted */
   delivered: number;
-  /** controllers/alerts: why the last request failed */
+  /** manager/alerts: why the last request failed */
   error: string;
 }
 
-/** Written by the user, and removed by controllers/alerts when it is over. */
+/** Written by the user, and removed by manager/alerts when it is over. */
 export interface AlertSilence {
   /** the subject's name, or "*" */
   id: string;
@@ -39,7 +39,7 @@ export interface AlertSilence {
   until: number;
 }
 
-/** A problem that has had its first message. Written by controllers/alerts, in one entry with that message. */
+/** A problem that has had its first message. Written by manager/alerts, in one entry with that message. */
 export interface AlertRecord {
   /** the problem's */
   id: string;
@@ -56,7 +56,7 @@ export interface AlertRecord {
   returns: number;
 }
 
-/** A message that some receiver has not accepted yet. Written by controllers/alerts. */
+/** A message that some receiver has not accepted yet. Written by manager/alerts. */
 export interface QueuedAlertMessage {
   /** random */
   id: string;

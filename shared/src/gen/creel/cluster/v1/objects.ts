@@ -873,7 +873,7 @@ export interface JobStatus {
   iteration: number;
   /** time of that change */
   lastExecution: number;
-  /** loops/schedules. With it, `iteration` counts runs and not changes. */
+  /** manager/jobs. With it, `iteration` counts runs and not changes. */
   schedule: JobSchedule | undefined;
 }
 

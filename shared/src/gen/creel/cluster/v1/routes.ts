@@ -43,7 +43,7 @@ export interface HttpSettings {
   trustedProxies: string[];
 }
 
-/** The cluster's CA for sites, which nodes do not trust. Written by controllers/cluster-certificates. There is one. */
+/** The cluster's CA for sites, which nodes do not trust. Written by sites/cluster-certificates. There is one. */
 export interface SiteAuthority {
   id: string;
   meta:
@@ -67,7 +67,7 @@ export interface SignedCertificate {
   renewAt: number;
 }
 
-/** Written by controllers/cluster-certificates. */
+/** Written by sites/cluster-certificates. */
 export interface ClusterCertificate {
   /** the host */
   id: string;
@@ -75,7 +75,7 @@ export interface ClusterCertificate {
   signed: SignedCertificate | undefined;
 }
 
-/** Written by controllers/acme. */
+/** Written by sites/acme. */
 export interface AcmeAccount {
   /** the URL of the directory */
   id: string;
@@ -91,7 +91,7 @@ export interface AcmeAccount {
   orderedAt: number[];
 }
 
-/** Written by controllers/acme. */
+/** Written by sites/acme. */
 export interface AcmeCertificate {
   /** the host */
   id: string;

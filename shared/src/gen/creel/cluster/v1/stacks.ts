@@ -24,7 +24,7 @@ export const protobufPackage = "creel.cluster.v1";
 
 export const protobufFileName = "creel/cluster/v1/stacks.proto";
 
-/** Deployments of stacks. manager/control/deployments accepts them, and manager/deployments carries them through. */
+/** Deployments of stacks. manager/stacks accepts them, and manager/stacks/deployments carries them through. */
 
 /** All objects of a stack, as the user wants them. Specs name networks, secrets and configs by name. */
 export interface StackContent {

@@ -143,7 +143,7 @@ export interface Operation {
   fromNodeId: string;
   /** restore, move: gets it */
   toNodeId: string;
-  /** the controller; STOPPING, SWITCHING and STARTING are ended by loops/volume-holds */
+  /** the controller; STOPPING, SWITCHING and STARTING are ended by backups/volume-holds */
   phase: Phase;
   phaseSince: number;
   /** progress, the result, or the cause of the failure */

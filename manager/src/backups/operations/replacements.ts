@@ -1,0 +1,173 @@
+// The operations that give volumes other content or another node: restore, move. loops/volume-holds does the phases between these.
+import { messageOf } from "@creel/shared";
+import { timeText } from "@creel/shared/cron";
+import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { nodeAddress } from "../../grpc/addresses.ts";
+import type { StoreView } from "../../store/mod.ts";
+import { nodeName } from "../../task-texts.ts";
+import { concerns, ended, Locations, operationsIn } from "../../volumes/mod.ts";
+import { holdingsNamed, recordedHoldings } from "../inventory.ts";
+import { dumpOf, mountsOf } from "../labels.ts";
+import type { Work } from "./work.ts";
+
+/** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
+const SHORT_PASS_MS = 2_000;
+const MAX_PASSES = 6;
+
+const PHASES: Partial<Record<Phase, (work: Work) => Promise<void>>> = {
+  [Phase.PHASE_RUNNING]: fill,
+  [Phase.PHASE_FINISHING]: finish,
+  [Phase.PHASE_INSTALLING]: install,
+  [Phase.PHASE_RELEASING]: release,
+};
+
+/** Whether the controller has work in this phase of a restore or a move. */
+export function hasWork({ phase }: Operation): boolean {
+  return PHASES[phase] !== undefined;
+}
+
+/** Does the operation's current phase. A failure ends the operation, which lets the tasks start again. */
+export async function runPhase(work: Work): Promise<void> {
+  try {
+    await PHASES[work.phase]!(work);
+  } catch (error) {
+    const { fromNodeId, toNodeId } = work.operation;
+    const isUnsure = work.phase === Phase.PHASE_INSTALLING && fromNodeId === toNodeId;
+    const state = isUnsure
+      ? "the volume has either all of its former content, or all of the backup"
+      : "the data is where it was";
+    await work.update((operation) =>
+      ended(operation, false, `${messageOf(error)}; ${state}`, work.context.clock.now()),
+    );
+  }
+}
+
+async function fill(work: Work): Promise<void> {
+  const { kind, toNodeId, snapshot, volumes } = work.operation;
+  const { clock } = work.context;
+  if (kind === "restore") {
+    const dump = dumpOf(servicesOf(work.view, snapshot!.volume), snapshot!.volume);
+    const value = { snapshot, volume: volumes[0]!.name, dump, trial: false, prefetch: containersOf(work) };
+    await work.persist(() => work.step(toNodeId, { $case: "unpack", value }));
+  }
+  for (let passes = 0, before = Number.POSITIVE_INFINITY; kind === "move" && passes < MAX_PASSES; passes++) {
+    const began = clock.now();
+    await pass(work, false);
+    const took = clock.now() - began;
+    if (took < SHORT_PASS_MS || took > 0.7 * before) break;
+    before = took;
+  }
+  await work.enter(Phase.PHASE_STOPPING, { stoppedAt: clock.now() });
+}
+
+async function finish(work: Work): Promise<void> {
+  await pass(work, true);
+  await work.enter(Phase.PHASE_INSTALLING);
+}
+
+/** Copies what has changed in each volume. */
+async function pass(work: Work, last: boolean): Promise<void> {
+  const { fromNodeId, toNodeId, volumes } = work.operation;
+  for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
+    const copiedAt = await work.persist(async () => {
+      const offer = { volume, createdAt, toNodeId, changedSince, last };
+      const { offered } = await work.step(fromNodeId, { $case: "offer", value: offer });
+      const fromAddr = nodeAddress(work.view.node(fromNodeId)!);
+      const first = changedSince === 0;
+      const value = {
+        volume,
+        fromNodeId,
+        fromAddr,
+        offered,
+        first,
+        last,
+        prefetch: first ? containersOf(work) : [],
+      };
+      await work.step(toNodeId, { $case: "copy", value });
+      return offered!.at;
+    });
+    await work.update((operation) => ({
+      ...operation,
+      volumes: operation.volumes.map((each) => (each.name === volume ? { ...each, copiedAt } : each)),
+    }));
+  }
+}
+
+async function install(work: Work): Promise<void> {
+  const { kind, toNodeId, volumes, meta } = work.operation;
+  const names = volumes.map(({ name }) => name);
+  const suffix = `replaced-${timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
+  const mounts =
+    kind === "restore" ? servicesOf(work.view, names[0]!).flatMap((each) => mountsOf(each, names[0]!)) : [];
+  const value = { volumes: names, suffix, labels: mounts[0]?.volumeLabels ?? {} };
+  const { numbers, message: kept } = await work.persist(() =>
+    work.step(toNodeId, { $case: "install", value }),
+  );
+  await work.enter(Phase.PHASE_SWITCHING, {
+    kept,
+    volumes: volumes.map((each) => ({ ...each, toCreatedAt: numbers[each.name]! })),
+  });
+}
+
+/** The data is in use at its new place, so nothing here is a failure. */
+async function release(work: Work): Promise<void> {
+  const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
+  const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
+  const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
+  const untidy = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
+  const notes = kept ? [`what it has replaced is in volume ${kept} of ${to}`] : [];
+  if (kind === "move") {
+    const problem = volumes.every(({ name }) => isSafeWithout(work.view, name, fromNodeId))
+      ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
+      : "the new one is not sure to be there";
+    if (problem) notes.push(`${from} keeps its old copy (${problem})`);
+  } else if (fromNodeId !== "" && fromNodeId !== toNodeId && work.view.node(fromNodeId)) {
+    notes.push(`${from} keeps its volume, which no service uses any more`);
+  }
+  const done =
+    kind === "move"
+      ? `moved from ${from} to ${to}`
+      : `restored on ${to} from backup ${snapshot!.id.slice(0, 8)} of ${timeText(snapshot!.time).slice(0, 19)}Z`;
+  await work.update((operation) => ({
+    ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
+    untidyNodeIds: untidy ? [toNodeId] : [],
+  }));
+}
+
+/** Has a node remove what an operation that has ended has left there. */
+export async function tidy(work: Work, nodeId: string): Promise<void> {
+  const { id, kind, phase, volumes } = work.operation;
+  const later = operationsIn(work.view).filter(
+    (each) => Number(each.id) > Number(id) && each.phase > Phase.PHASE_WAITING,
+  );
+  const isUnwanted = (name: string) =>
+    isSafeWithout(work.view, name, nodeId) &&
+    !later.some((each) => each.toNodeId === nodeId && concerns(each, name));
+  const uninstall =
+    kind === "move" && phase === Phase.PHASE_FAILED ? volumes.map(({ name }) => name).filter(isUnwanted) : [];
+  await work.step(nodeId, { $case: "tidy", value: { uninstall } });
+  await work.update((operation) => ({
+    ...operation,
+    untidyNodeIds: operation.untidyNodeIds.filter((each) => each !== nodeId),
+  }));
+}
+
+/** Whether the volume's data is on other nodes, which are up and have it. */
+function isSafeWithout(view: StoreView, name: string, nodeId: string): boolean {
+  const holdings = recordedHoldings(view, name);
+  return holdings.length > 0 && holdings.every((each) => each.nodeId !== nodeId && each.state === "present");
+}
+
+function servicesOf(view: StoreView, name: string) {
+  return [
+    ...new Set([
+      ...holdingsNamed(view, name).flatMap(({ services }) => services),
+      ...Locations.of(view).servicesOf(name),
+    ]),
+  ];
+}
+
+function containersOf({ view, operation }: Work) {
+  const services = new Set(operation.volumes.flatMap(({ name }) => servicesOf(view, name)));
+  return [...services].flatMap(({ spec }) => spec?.task?.container ?? []);
+}

@@ -1,0 +1,123 @@
+import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Operation, Phase, Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { ControllerContext } from "../../controllers/controller.ts";
+import { isDown, type StoreView } from "../../store/mod.ts";
+import { nodeName } from "../../task-texts.ts";
+import { requireConfig } from "../settings.ts";
+import { doStep } from "../steps.ts";
+
+/** A creeld or an engine that restarts is back within these attempts. */
+const ATTEMPTS = 8;
+const RETRY_MS = 3_000;
+const PROGRESS_MS = 3_000;
+const NEED_REPOSITORY = ["backUpVolume", "backUpState", "prune", "unpack"];
+
+/** The leader's work on one operation in one phase. It ends when the operation leaves the phase, by whatever cause. */
+export class Work {
+  readonly context: ControllerContext;
+  readonly phase: Phase;
+  readonly signal: AbortSignal;
+  readonly #peers: NodeConnector;
+  readonly #id: string;
+  readonly #abort = new AbortController();
+  #reportedAt = 0;
+
+  constructor(context: ControllerContext, peers: NodeConnector, { id, phase }: Operation) {
+    this.context = context;
+    this.phase = phase;
+    this.signal = AbortSignal.any([context.signal, this.#abort.signal]);
+    this.#peers = peers;
+    this.#id = id;
+  }
+
+  get view(): StoreView {
+    return this.context.view();
+  }
+
+  /** As it is now; throws once it has left the phase. */
+  get operation(): Operation {
+    const operation = this.view.of(OPERATIONS).get(this.#id);
+    if (operation?.phase !== this.phase) this.abort();
+    this.signal.throwIfAborted();
+    return operation!;
+  }
+
+  abort(): void {
+    this.#abort.abort(new CreelError("stopped", { what: "the operation" }));
+  }
+
+  /** Stores a change of the operation, and other writes with it. */
+  async update(
+    change: (operation: Operation) => Operation,
+    more: () => ObjectWrite[] = () => [],
+  ): Promise<void> {
+    for (;;) {
+      const { operation } = this;
+      try {
+        return await this.context.propose([
+          write([OPERATIONS.put(change(operation), operation.meta?.version), ...more()]),
+        ]);
+      } catch (error) {
+        if (!isCreelError(error, "out_of_sequence")) throw error;
+      }
+    }
+  }
+
+  /** Goes on to another phase. */
+  enter(phase: Phase, more: Partial<Operation> = {}): Promise<void> {
+    return this.update((operation) => ({
+      ...operation,
+      ...more,
+      phase,
+      phaseSince: this.context.clock.now(),
+      message: "",
+    }));
+  }
+
+  /** Has a node do a step, once. */
+  async step(nodeId: string, kind: NonNullable<Step["kind"]>): Promise<StepResult> {
+    const { id, meta } = this.operation;
+    const node = this.view.node(nodeId);
+    if (isDown(node))
+      throw new CreelError("operation_failed", { message: `${nodeName(this.view, nodeId)} is down` });
+    const step = {
+      // numbers come again in a cluster that was restored
+      operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
+      version: meta?.version ?? 0,
+      repository: NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined,
+      kind,
+    };
+    return await doStep(this.#peers, node!, step, {
+      signal: this.signal,
+      onProgress: (text) => this.#report(text),
+    });
+  }
+
+  /** Repeats `work` after failures that may pass, such as a lost connection. */
+  async persist<T>(work: () => Promise<T>): Promise<T> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await work();
+      } catch (error) {
+        const isFinal = isCreelError(error, "operation_failed") || isCreelError(error, "nodes_outdated");
+        if (isFinal || attempt === ATTEMPTS || this.signal.aborted) throw error;
+        this.context.logger.info(
+          { operation: this.#id, error: messageOf(error) },
+          "a step has failed; trying again",
+        );
+        await sleep(this.context.clock, RETRY_MS, this.signal);
+      }
+    }
+  }
+
+  #report(message: string): void {
+    const now = this.context.clock.now();
+    if (now - this.#reportedAt < PROGRESS_MS) return;
+    this.#reportedAt = now;
+    this.update((operation) => ({ ...operation, message })).catch(() => {});
+  }
+}

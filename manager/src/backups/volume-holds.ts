@@ -1,0 +1,169 @@
+import { append, type Millis } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Operation, type OperationVolume, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { newCause, setDesiredState } from "../loops/actions.ts";
+import type { Loop } from "../loops/loop.ts";
+import {
+  hasFailed,
+  isDown,
+  isLive,
+  isWanted,
+  occupiesNode,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
+import { failureText, nodeName } from "../task-texts.ts";
+import {
+  createdOn,
+  dataVolumes,
+  ended,
+  hasUnreportedVolumes,
+  isActive,
+  Locations,
+  newCopy,
+  notStartedText,
+  putVolume,
+  replacedCopies,
+  replacementText,
+} from "../volumes/mod.ts";
+
+/** For the tasks to stop, and to start again. */
+const PHASE_TIMEOUT_MS = 15 * 60_000;
+/** For a task that finds no node. */
+const UNPLACED_MS = 30_000;
+/** A task without a health check has to run for so long before a move gives up the old copy. */
+const STEADY_MS = 2_000;
+const MAX_FAILURES = 3;
+
+/** What to do for an operation in this round. */
+interface Next {
+  actions?: Action[];
+  operation?: Operation;
+  wakeAt?: Millis;
+}
+
+/**
+ * The part of a move or a restore that concerns tasks: stops them, records the new place of their volumes, and sees them start. It
+ * is a loop, because only a round of the loops knows that the scheduler has no assignment under way.
+ */
+export const volumeHolds: Loop = (view, _changed, { now }) => {
+  const actions: Action[] = [];
+  let wakeAt: Millis | undefined;
+  for (const operation of view.of(OPERATIONS).list().filter(isActive)) {
+    const next = PHASES[operation.phase]?.(view, operation, now) ?? {};
+    append(actions, next.actions ?? []);
+    if (next.operation) actions.push(write([OPERATIONS.put(next.operation, operation.meta?.version)]));
+    if (next.wakeAt !== undefined) wakeAt = Math.min(wakeAt ?? next.wakeAt, next.wakeAt);
+  }
+  return wakeAt === undefined ? { actions } : { actions, wakeAt };
+};
+
+const PHASES: Partial<Record<Phase, (view: StoreView, operation: Operation, now: Millis) => Next>> = {
+  [Phase.PHASE_STOPPING]: stop,
+  [Phase.PHASE_SWITCHING]: switchOver,
+  [Phase.PHASE_STARTING]: awaitStart,
+};
+
+function stop(view: StoreView, operation: Operation, now: Millis): Next {
+  const { kind, fromNodeId, toNodeId, phaseSince } = operation;
+  const down = [toNodeId, ...(kind === "move" ? [fromNodeId] : [])].find((id) => isDown(view.node(id)));
+  if (down) return fail(operation, `${nodeName(view, down)} is down; the data is where it was`, now);
+  const locations = Locations.of(view);
+  const tasks = operation.volumes.flatMap(({ name }) => {
+    const nodes = [
+      toNodeId,
+      ...replacedCopies(operation, locations.copiesOf(name)).map(({ nodeId }) => nodeId),
+    ];
+    return locations.tasksOf(name).filter((task) => occupiesNode(task) && nodes.includes(task.nodeId));
+  });
+  const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
+  const wanted = [...new Set(tasks.filter(isWanted).map(({ id }) => id))];
+  const actions = setDesiredState(wanted, TaskState.TASK_STATE_SHUTDOWN, cause);
+  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId))))
+    return enter(operation, kind === "move" ? Phase.PHASE_FINISHING : Phase.PHASE_INSTALLING, now);
+  if (now < phaseSince + PHASE_TIMEOUT_MS) return { actions, wakeAt: phaseSince + PHASE_TIMEOUT_MS };
+  return fail(operation, "its tasks have not stopped within 15 minutes; the data is where it was", now);
+}
+
+function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
+  const node = view.node(operation.toNodeId);
+  const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
+  const isSwitched = ({ name, toCreatedAt }: OperationVolume) =>
+    copiesOf(name).some((copy) => copy.nodeId === node?.id && copy.settled && copy.createdAt === toCreatedAt);
+  const rest = operation.volumes.filter((volume) => !isSwitched(volume));
+  if (rest.length === 0) return enter(operation, Phase.PHASE_STARTING, now);
+  const isReported = ({ name, toCreatedAt }: OperationVolume) =>
+    createdOn(node!, name) === toCreatedAt || hasUnreportedVolumes(node!);
+  // the volumes of one operation stay together
+  const hasBegun = node !== undefined && rest.length < operation.volumes.length;
+  if (!hasBegun && (isDown(node) || !rest.every(isReported))) {
+    const end = operation.phaseSince + PHASE_TIMEOUT_MS;
+    if (!isDown(node) && now < end) return { wakeAt: end };
+    return fail(operation, `${nodeName(view, operation.toNodeId)} is down; the data is where it was`, now);
+  }
+  const actions = rest.map(({ name, toCreatedAt: createdAt }) => {
+    const replaced = replacedCopies(operation, copiesOf(name));
+    const users = Object.fromEntries(replaced.flatMap((copy) => Object.entries(copy.users)));
+    const copy = {
+      ...newCopy(node!),
+      engineId: node!.description?.engineId ?? "",
+      createdAt,
+      settled: true,
+      users,
+    };
+    return putVolume(name, [...copiesOf(name).filter((each) => !replaced.includes(each)), copy]);
+  });
+  return { actions };
+}
+
+function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
+  const { kind, toNodeId, phaseSince } = operation;
+  const tasks = tasksOf(view, operation);
+  const live = tasks.filter(isLive);
+  const failed = tasks.filter((task) => hasFailed(task) && task.updatedAt >= phaseSince);
+  const isGivenUp = (task: TaskRecord) =>
+    !tasks.some(
+      (other) => other.serviceId === task.serviceId && (isWanted(other) || other.createdAt > task.createdAt),
+    );
+  const unplaced = live.find((task) => task.nodeId === "" && task.err !== "");
+  let problem = "";
+  if (isDown(view.node(toNodeId))) problem = "that node is down";
+  else if (failed.length >= MAX_FAILURES || failed.some(isGivenUp))
+    problem = `service ${failed[0]!.group.serviceName} fails: ${failureText(failed[0]!.err)}`;
+  else if (unplaced && now >= phaseSince + UNPLACED_MS)
+    problem = `service ${unplaced.group.serviceName} waits: ${unplaced.err}`;
+  else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
+  if (problem !== "") return fail(operation, notStartedText(view, operation, problem), now);
+
+  const isStarting = live.some((task) => task.state < TaskState.TASK_STATE_RUNNING || task.err !== "");
+  if (isStarting || failed.some(isWanted))
+    return { wakeAt: phaseSince + (now < phaseSince + UNPLACED_MS ? UNPLACED_MS : PHASE_TIMEOUT_MS) };
+  const steadyAt = (task: TaskRecord) =>
+    kind === "move" && !task.spec.container?.healthcheck?.test.length ? task.runningSince + STEADY_MS : 0;
+  const wakeAt = live.reduce((time, task) => Math.max(time, steadyAt(task)), 0);
+  if (now < wakeAt) return { wakeAt };
+  const stoppedFor = live.reduce((ms, task) => Math.max(ms, task.runningSince - operation.stoppedAt), 0);
+  return enter({ ...operation, stoppedFor }, Phase.PHASE_RELEASING, now);
+}
+
+/** The tasks that use the operation's volumes on their new node, or wait for a node. */
+function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[] {
+  const names = volumes.map(({ name }) => name);
+  const waiting = [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING].flatMap((state) =>
+    view.recordsInState(state),
+  );
+  return [...view.recordsOnNode(toNodeId), ...waiting.filter(({ nodeId }) => nodeId === "")].filter((task) =>
+    dataVolumes(view, task).some((name) => names.includes(name)),
+  );
+}
+
+function enter(operation: Operation, phase: Phase, now: Millis): Next {
+  return { operation: { ...operation, phase, phaseSince: now, message: "" } };
+}
+
+function fail(operation: Operation, message: string, now: Millis): Next {
+  return { operation: ended(operation, false, message, now) };
+}

@@ -1,0 +1,35 @@
+import type { WhyCause } from "@creel/shared";
+import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
+import { newCause } from "../causes/format.ts";
+import type { StoreView } from "../store/mod.ts";
+import { replacementOf, replacementText, restoreOffer } from "../volumes/mod.ts";
+import { backupProblems, describeOperation } from "./describe.ts";
+import { allRecordedHoldings, type Holding } from "./inventory.ts";
+
+/** Of the volumes that `isMeant` accepts: moves and restores under way, failed backups, and the backups of those that are lost. */
+export function volumeCauses(
+  view: StoreView,
+  isMeant: (holding: Holding | undefined) => boolean,
+): WhyCause[] {
+  if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size === 0) return [];
+  const holdings = allRecordedHoldings(view).filter(isMeant);
+  const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
+  const lost = holdings.filter(
+    ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
+  );
+  return [
+    ...[...operations].map((operation) => {
+      const text = `${replacementText(view, operation)}: ${describeOperation(view, operation).Message}`;
+      return newCause("volume-operation", operation.phaseSince, text);
+    }),
+    ...lost.flatMap(({ name, copy }) => {
+      const offer = restoreOffer(view, name, copy!);
+      return offer
+        ? newCause("volume-lost", 0, `if the data of volume ${name} is lost for good, ${offer}`)
+        : [];
+    }),
+    ...backupProblems(view)
+      .filter(({ holding }) => isMeant(holding))
+      .map(({ at, text }) => newCause("backup-failed", at, text)),
+  ];
+}

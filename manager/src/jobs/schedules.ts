@@ -1,0 +1,105 @@
+import type { Millis } from "@creel/shared";
+import { nextTime } from "@creel/shared/cron";
+import { nodesWithout, SCHEDULES } from "@creel/shared/features";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule, type Schedule, scheduleOf } from "@creel/shared/schedule";
+import { changedServices } from "../loops/changed-services.ts";
+import type { Loop } from "../loops/loop.ts";
+import type { StoreView } from "../store/mod.ts";
+import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
+
+/** Times that were handled this far in the future were handled by a wrong clock. */
+const MAX_CLOCK_STEP_MS = 24 * 3_600_000;
+
+/**
+ * Begins the runs of jobs at the times of their schedules, and records how they end. One action marks a time as handled and begins
+ * its run, so no time runs twice.
+ */
+export function schedules(): Loop {
+  /** When each job with a schedule needs the loop, if nothing changes. */
+  const due = new Map<string, Millis>();
+  return (view, changed, { now }) => {
+    const ids = changedServices(view, changed);
+    for (const [id, at] of due) if (at <= now || changed.nodes.size > 0) ids.add(id);
+    const actions: Action[] = [];
+    for (const id of ids) {
+      due.delete(id);
+      const job = view.service(id);
+      if (!job?.jobStatus || !(job.jobStatus.schedule || hasSchedule(job.spec))) continue;
+      due.set(id, Number.POSITIVE_INFINITY);
+      if (nodesWithout(SCHEDULES, view.nodes()).length > 0) continue;
+      const schedule = validScheduleOf(job);
+      const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(job.jobStatus);
+      if (status !== job.jobStatus) actions.push(setJobStatus(job, status));
+      if (schedule) due.set(id, dueAt(status, schedule));
+    }
+    const wakeAt = [...due.values()].reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}
+
+/** The job's schedule; undefined also for wrong labels, which an earlier release has stored without a check. */
+export function validScheduleOf(job: Service): Schedule | undefined {
+  try {
+    const schedule = scheduleOf(job.spec!);
+    if (schedule) nextTime(schedule, job.meta?.updatedAt ?? 0);
+    return schedule;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The status with the record of this schedule. The times of a new or changed one count from now on. */
+export function withSchedule(status: JobStatus, { pattern, timeZone }: Schedule, now: Millis): JobStatus {
+  const times = `${pattern} ${timeZone}`;
+  const known = status.schedule;
+  if (known?.times === times && known.handledUntil < now + MAX_CLOCK_STEP_MS) return status;
+  return { ...status, schedule: { times, handledUntil: now, runs: known?.runs ?? [] } };
+}
+
+function withoutSchedule(status: JobStatus): JobStatus {
+  return status.schedule ? { ...status, schedule: undefined } : status;
+}
+
+function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis): JobStatus {
+  let status = withSchedule(job.jobStatus!, schedule, now);
+  const open = openRun(status);
+  const end = open && resultOfTasks(view, job, now);
+  if (end) status = withEndedRun(status, end.result, end.message, now);
+  else if (open && schedule.timeoutMs > 0 && now >= open.startedAt + schedule.timeoutMs)
+    status = withEndedRun(status, "timed out", "it took longer than creel.schedule.timeout allows", now);
+  return handleTimes(status, schedule, now);
+}
+
+/** Handles the times that have come. Several of them lead to one run. */
+function handleTimes(before: JobStatus, schedule: Schedule, now: Millis): JobStatus {
+  const { handledUntil } = before.schedule!;
+  const first = nextTime(schedule, handledUntil);
+  if (first === undefined || first > now) return before;
+  let status: JobStatus = { ...before, schedule: { ...before.schedule!, handledUntil: now } };
+  const scheduledAt = nextTime(schedule, Math.max(handledUntil, now - schedule.deadlineMs));
+  if (scheduledAt !== first) {
+    const message = "the cluster had no leader until its deadline";
+    status = withoutRun(status, { result: "missed", message, scheduledAt: first }, now);
+  }
+  if (scheduledAt === undefined || scheduledAt > now) return status;
+  if (openRun(status)) {
+    if (schedule.overlap === "skip")
+      return withoutRun(
+        status,
+        { result: "skipped", message: "the previous run had not ended", scheduledAt },
+        now,
+      );
+    status = withEndedRun(status, "replaced", "it had not ended at the time of the next run", now);
+  }
+  return withNewRun(status, scheduledAt, now);
+}
+
+function dueAt(status: JobStatus, schedule: Schedule): Millis {
+  const open = openRun(status);
+  return Math.min(
+    nextTime(schedule, status.schedule!.handledUntil) ?? Number.POSITIVE_INFINITY,
+    open && schedule.timeoutMs > 0 ? open.startedAt + schedule.timeoutMs : Number.POSITIVE_INFINITY,
+  );
+}

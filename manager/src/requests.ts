@@ -1,0 +1,193 @@
+import { isDeepStrictEqual } from "node:util";
+import {
+  type Clock,
+  CreelError,
+  isCreelError,
+  type Logger,
+  type Random,
+  Semaphore,
+  sleep,
+} from "@creel/shared";
+import {
+  type ControlReply,
+  type ControlRequest,
+  type ControlServer,
+  ControlService,
+} from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { routeLabels } from "@creel/shared/route-labels";
+import { leaderOf, type NodeConnector } from "@creel/shared/tls";
+import { updateCluster } from "./control/cluster.ts";
+import { coreProposalFor } from "./control/core-requests.ts";
+import { checkFeatures } from "./control/features.ts";
+import type { Proposal, RequestContext } from "./control/proposal.ts";
+import { SpecVersions } from "./control/spec-versions.ts";
+import { unaryMethod } from "./grpc/unary-method.ts";
+import { runJob } from "./jobs/requests.ts";
+import type { Replica } from "./replica/replica.ts";
+import { isSameServiceSpec } from "./secrets-and-configs.ts";
+import { deploy, forgetStack, storeStackValue } from "./stacks/requests.ts";
+
+const FORWARD_TIMEOUT_MS = 25_000;
+/** How long a request waits for a leader before it fails. */
+const LEADER_WAIT_MS = 10_000;
+const LEADER_RETRY_MS = 200;
+const MAX_QUEUED = 1_000;
+
+/** How often an update of a node or service is tried. */
+const UPDATE_ATTEMPTS = 3;
+
+export interface ControlOptions {
+  replica: Replica;
+  peers: NodeConnector;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}
+
+/** Carries out users' requests: on the leader itself, on other managers by forwarding them to the leader. */
+export class Control {
+  readonly #options: ControlOptions;
+  /**
+   * Held from the check of a request that publishes ports until its change is applied, so that no two requests get the
+   * same port.
+   */
+  readonly #publishing = new Semaphore(1, MAX_QUEUED);
+  readonly #nodeVersions = new SpecVersions<Node>(isDeepStrictEqual);
+  readonly #serviceVersions = new SpecVersions<Service>(isSameServiceSpec);
+
+  constructor(options: ControlOptions) {
+    this.#options = options;
+    options.replica.onChange(({ full, nodes, services }) => {
+      this.#nodeVersions.changed(full, nodes);
+      this.#serviceVersions.changed(full, services);
+    });
+  }
+
+  /** The gRPC service for other managers. */
+  service(): ControlServer {
+    const { replica } = this.#options;
+    return {
+      do: unaryMethod(
+        () => replica.leaderAddr(),
+        (request) => this.#carryOut(request),
+      ),
+    };
+  }
+
+  /** Carries out a request of this manager's user. When it resolves, this manager's own view contains the change. */
+  async do(request: ControlRequest): Promise<ControlReply> {
+    const { replica, clock } = this.#options;
+    const end = clock.now() + LEADER_WAIT_MS;
+    for (;;) {
+      try {
+        if (replica.leading) return await this.#carryOut(request);
+        const reply = await this.#forward(request);
+        await replica.waitApplied(reply.index);
+        return reply;
+      } catch (error) {
+        // Neither error leaves a change behind, so the request can be repeated.
+        const noLeader = isCreelError(error, "no_leader") || leaderOf(error) !== undefined;
+        if (!noLeader || clock.now() >= end)
+          throw noLeader ? new CreelError("no_leader", {}, { cause: error }) : error;
+        await sleep(clock, LEADER_RETRY_MS);
+      }
+    }
+  }
+
+  async #forward(request: ControlRequest): Promise<ControlReply> {
+    const { replica, peers } = this.#options;
+    const leader = replica.leaderAddr();
+    if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
+    // an older leader would drop what it does not know
+    checkFeatures(request, replica.view());
+    const role = NodeRole.NODE_ROLE_MANAGER;
+    const peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
+    try {
+      return await peer.calls.do(request);
+    } finally {
+      peer.close();
+    }
+  }
+
+  #carryOut(request: ControlRequest): Promise<ControlReply> {
+    const propose = () =>
+      ["updateNode", "updateService", "deploy"].includes(request.kind?.$case ?? "")
+        ? this.#proposeUpdate(request)
+        : this.#propose(request);
+    return publishesPorts(request) ? this.#publishing.run(propose) : propose();
+  }
+
+  async #proposeUpdate(request: ControlRequest): Promise<ControlReply> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#propose(this.#withCurrentVersion(request));
+      } catch (error) {
+        // the cluster changed the object between the check and the update
+        if (attempt === UPDATE_ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
+      }
+    }
+  }
+
+  #withCurrentVersion(request: ControlRequest): ControlRequest {
+    const view = this.#options.replica.view();
+    const { kind } = request;
+    if (kind?.$case === "updateNode") {
+      const { id, version } = kind.value;
+      const current = this.#nodeVersions.toCurrent(id, version, view.node(id));
+      return { kind: { ...kind, value: { ...kind.value, version: current } } };
+    }
+    if (kind?.$case === "updateService") {
+      const { id, version } = kind.value;
+      const current = this.#serviceVersions.toCurrent(id, version, view.service(id));
+      return { kind: { ...kind, value: { ...kind.value, version: current } } };
+    }
+    return request;
+  }
+
+  async #propose(request: ControlRequest): Promise<ControlReply> {
+    const { replica, clock, random } = this.#options;
+    replica.requireLeader();
+    const context: RequestContext = { view: replica.view(), raft: replica.status(), clock, random };
+    const { kind } = request;
+    if (kind?.$case === "updateCluster") checkFeatures(request, context.view);
+    const {
+      actions,
+      id,
+      warnings,
+      moves = [],
+    } = kind?.$case === "updateCluster"
+      ? await updateCluster(kind.value, context)
+      : proposalFor(request, context);
+    if (actions.length === 0) return { id, index: context.view.index, warnings, moves };
+    const { index, refusals } = await replica.propose(actions);
+    if (refusals[0]) throw new CreelError(refusals[0].code, refusals[0].params);
+    return { id, index, warnings, moves };
+  }
+}
+
+/** Checks a request against the current state and returns the actions that carry it out. */
+export function proposalFor(request: ControlRequest, context: RequestContext): Proposal {
+  checkFeatures(request, context.view);
+  const { kind } = request;
+  switch (kind?.$case) {
+    case "deploy":
+      return deploy(kind.value, context);
+    case "storeStackValue":
+      return storeStackValue(kind.value);
+    case "forgetStack":
+      return forgetStack(kind.value, context);
+    case "runJob":
+      return runJob(kind.value, context);
+    default:
+      return coreProposalFor(request, context);
+  }
+}
+
+/** Whether the request may publish ports or claim routes; a rollback may restore those of the previous spec. */
+function publishesPorts({ kind }: ControlRequest): boolean {
+  if (kind?.$case !== "createService" && kind?.$case !== "updateService") return false;
+  const rollback = kind.$case === "updateService" && kind.value.rollback;
+  const { spec } = kind.value;
+  return rollback || (spec?.endpoint?.ports.length ?? 0) + Object.keys(routeLabels(spec)).length > 0;
+}

@@ -1,0 +1,203 @@
+// Takes an order to its certificate. Each step is stored before the next, so that another leader goes on where this one was.
+import { createPublicKey, webcrypto } from "node:crypto";
+import { type Millis, sleep } from "@creel/shared";
+import {
+  AcmeCertificate,
+  type AcmeOrder,
+  type HttpSettings,
+  type ProxyChallenge,
+} from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
+import { importKey, SIGNING_ALGORITHM, x509 } from "../../ca/signing-keys.ts";
+import type { ControllerContext } from "../../controllers/controller.ts";
+import { checkName, probeOf } from "../name-check.ts";
+import { parseCertificate } from "../secrets.ts";
+import type { Web } from "../web.ts";
+import { type Accounts, newKey } from "./account.ts";
+import {
+  type AcmeClient,
+  AcmeError,
+  certificateId,
+  keyAuthorization,
+  type Problem,
+  type Signer,
+} from "./client.ts";
+
+/** For a new route or challenge to reach all nodes. */
+const SPREAD_MS = 10_000;
+/** The same where that cannot be checked, as for nodes behind a load balancer. */
+const BLIND_SPREAD_MS = 1_000;
+const POLL_MS = 1_000;
+const MAX_POLL_MS = 30_000;
+/** Then the attempt counts as failed, and the next one looks at the same order. */
+const PATIENCE_MS = 5 * 60_000;
+const WEEK_MS = 7 * 24 * 3_600_000;
+/** Let's Encrypt's limit for one name. */
+const MAX_CERTIFICATES_A_WEEK = 5;
+
+/** The name does not lead to the cluster. The authority was not asked. */
+export class NameError extends Error {}
+
+interface OrderState {
+  status: string;
+  authorizations?: string[];
+  finalize: string;
+  certificate: string;
+  error?: Problem;
+}
+
+interface Authorization {
+  status: string;
+  challenges?: { type: string; url: string; token: string; status: string; error?: Problem }[];
+}
+
+/** One attempt for one host. */
+export interface Attempt {
+  host: string;
+  directory: string;
+  settings: HttpSettings;
+  context: ControllerContext;
+  web: Web;
+  client: AcmeClient;
+  accounts: Accounts;
+}
+
+export function storedOf({ context, host }: Attempt): AcmeCertificate {
+  return context.view().of(ACME_CERTIFICATES).get(host) ?? AcmeCertificate.fromPartial({ id: host });
+}
+
+export function store(attempt: Attempt, change: Partial<AcmeCertificate>): Promise<void> {
+  return attempt.context.propose([write([ACME_CERTIFICATES.put({ ...storedOf(attempt), ...change })])]);
+}
+
+/** Resolves when the host's new certificate is stored. */
+export async function obtain(attempt: Attempt): Promise<void> {
+  const { host, directory, settings, context, client, accounts } = attempt;
+  const { clock, signal } = context;
+  const stored = storedOf(attempt);
+  const begun = stored.order?.directory === directory ? stored.order : undefined;
+  if (!begun) await awaitAnswer(attempt, probeOf(context.view().cluster().id));
+  const account = await accounts.open(context, client, directory, settings.acmeEmail);
+  const order = begun ?? (await place(attempt, account));
+  const end = clock.now() + PATIENCE_MS;
+  for (let pause = POLL_MS; ; pause *= 1.2) {
+    const { value: state, retryAt } = await client.post<OrderState>(account, order.url);
+    if (state.status === "valid") {
+      const { text } = await client.post(account, state.certificate);
+      const signed = parseCertificate(`${text}\n${order.key}`, host);
+      const issuedAt = [...issuedThisWeek(attempt), Math.round(clock.now())];
+      return await store(attempt, {
+        signed,
+        directory,
+        issuedAt,
+        window: "",
+        order: undefined,
+        failure: undefined,
+      });
+    }
+    if (state.status === "ready")
+      await client.post(account, state.finalize, { csr: await requestFor(host, order.key) });
+    else if (state.status !== "processing") await authorize(attempt, account, order, state);
+    if (clock.now() > end)
+      throw new Error(`the order is still ${state.status} after ${PATIENCE_MS / 60_000} minutes`);
+    await sleep(clock, Math.min(Math.max(pause, retryAt - clock.now()), MAX_POLL_MS), signal);
+  }
+}
+
+function issuedThisWeek(attempt: Attempt): Millis[] {
+  const { directory, issuedAt } = storedOf(attempt);
+  return directory === attempt.directory
+    ? issuedAt.filter((at) => at > attempt.context.clock.now() - WEEK_MS)
+    : [];
+}
+
+async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
+  const { host, directory, context, client, accounts } = attempt;
+  const issued = issuedThisWeek(attempt);
+  const waitUntil =
+    issued.length >= MAX_CERTIFICATES_A_WEEK
+      ? issued[0]! + WEEK_MS
+      : await accounts.countOrder(context, directory);
+  if (waitUntil !== undefined) {
+    const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
+    throw Object.assign(error, { message: "the order waits, to keep to the authority's limits" });
+  }
+  const { newOrder, renewalInfo } = await client.directory();
+  const { signed, directory: previous } = storedOf(attempt);
+  const replaces = signed && renewalInfo && previous === directory ? certificateId(signed.chain) : undefined;
+  const identifiers = [{ type: "dns", value: host }];
+  const { location } = await client
+    .post(account, newOrder, { identifiers, replaces })
+    .catch((error: unknown) => {
+      // an order whose answer was lost has replaced it, or it is another account's
+      if (!replaces || !(error instanceof AcmeError) || error.status === 429 || error.status >= 500)
+        throw error;
+      return client.post(account, newOrder, { identifiers });
+    });
+  const order = { directory, url: location, key: newKey(), token: "", answer: "" };
+  await store(attempt, { order });
+  return order;
+}
+
+/** Has the nodes answer the order's challenge, and the authority ask them. Throws if the order has failed. */
+async function authorize(
+  attempt: Attempt,
+  account: Signer,
+  order: AcmeOrder,
+  state: OrderState,
+): Promise<void> {
+  const { client, context } = attempt;
+  const [url] = state.authorizations ?? [];
+  const authorization =
+    url === undefined ? undefined : (await client.post<Authorization>(account, url)).value;
+  const challenge = authorization?.challenges?.find(({ type }) => type === "http-01");
+  if (state.status !== "pending" || !["pending", "valid"].includes(authorization?.status ?? ""))
+    throw new AcmeError(challenge?.error ?? state.error ?? { detail: `the order is ${state.status}` });
+  if (authorization?.status === "valid") return;
+  if (!challenge || !/^[\w-]{1,200}$/.test(challenge.token))
+    throw new AcmeError({ detail: "it offers no HTTP-01 challenge" });
+  const { token } = challenge;
+  const answer = keyAuthorization(token, account.key);
+  if (storedOf(attempt).order?.answer !== answer)
+    await store(attempt, { order: { ...order, token, answer } });
+  if (challenge.status !== "pending") return;
+  await sleep(context.clock, BLIND_SPREAD_MS, context.signal);
+  await awaitAnswer(attempt, { token, answer });
+  await client.post(account, challenge.url, {}).catch((error: unknown) => {
+    // the leader before may just have asked for it
+    if (!(error instanceof AcmeError && error.type === "malformed")) throw error;
+  });
+}
+
+async function awaitAnswer(
+  { host, settings, context, web }: Attempt,
+  challenge: ProxyChallenge,
+): Promise<void> {
+  const { clock, signal } = context;
+  const end = clock.now() + SPREAD_MS;
+  for (let pause = 200; !settings.acmeSkipCheck; pause *= 2) {
+    const problem = await checkName(web, host, challenge);
+    if (problem === "") return;
+    if (clock.now() + pause > end || signal.aborted || problem.startsWith("the DNS"))
+      throw new NameError(problem);
+    await sleep(clock, pause, signal);
+  }
+}
+
+async function requestFor(host: string, pem: string): Promise<string> {
+  const spki = createPublicKey(pem).export({ type: "spki", format: "der" });
+  const publicKey = await webcrypto.subtle.importKey(
+    "spki",
+    spki,
+    { name: "ECDSA", namedCurve: "P-256" },
+    true,
+    ["verify"],
+  );
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    keys: { publicKey: publicKey as CryptoKey, privateKey: (await importKey(pem)).key },
+    signingAlgorithm: SIGNING_ALGORITHM,
+    extensions: [new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host }])],
+  });
+  return Buffer.from(request.rawData).toString("base64url");
+}

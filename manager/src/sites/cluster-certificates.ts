@@ -1,0 +1,92 @@
+import type { Millis, Random } from "@creel/shared";
+import { minOf } from "@creel/shared";
+import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { BACKDATE_MS, serialNumber } from "../ca/certificates.ts";
+import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
+import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import { hostsWithHttps } from "./certificates.ts";
+import { routesChanged } from "./claims.ts";
+import { parseCertificate } from "./secrets.ts";
+
+const DAY_MS = 24 * 3_600_000;
+const LIFE_MS = 90 * DAY_MS;
+const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
+/** Certificates in one Raft entry. */
+const BATCH = 50;
+
+/** Keeps a certificate of the cluster's own CA for each host, which is served while there is no better one. */
+export function clusterCertificates(): Controller {
+  return {
+    concerns: routesChanged,
+    async run(context) {
+      const { clock, random } = context;
+      const hosts = new Set(hostsWithHttps(context.view()));
+      const stored = context.view().of(CLUSTER_CERTIFICATES);
+      const due = [...hosts].filter((host) => (stored.get(host)?.signed?.renewAt ?? 0) <= clock.now());
+      const unused = stored.list().filter(({ id }) => !hosts.has(id));
+      const writes = unused.map(({ id }) => CLUSTER_CERTIFICATES.remove(id));
+      for (const id of due.slice(0, BATCH)) {
+        const signed = await sign(await authorityOf(context), id, clock.now(), random);
+        writes.push(CLUSTER_CERTIFICATES.put({ id, meta: undefined, signed }));
+      }
+      if (writes.length > 0) {
+        await context.propose([write(writes)]);
+        return clock.now();
+      }
+      return hosts.size === 0 ? undefined : minOf(stored.list().map(({ signed }) => signed!.renewAt));
+    },
+  };
+}
+
+async function authorityOf({ view, propose, clock, random }: ControllerContext): Promise<SiteAuthority> {
+  const known = view().of(SITE_AUTHORITY).get(ONLY);
+  if (known) return known;
+  const keys = await newKeys();
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    serialNumber: serialNumber(random),
+    name: `CN=Creel sites ${view().cluster().id.slice(0, 12)}`,
+    notBefore: new Date(clock.now() - BACKDATE_MS),
+    notAfter: new Date(clock.now() + AUTHORITY_LIFE_MS),
+    signingAlgorithm: SIGNING_ALGORITHM,
+    keys,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  const key = await exportKey(keys.privateKey);
+  const authority = { id: ONLY, meta: undefined, certificate: `${certificate.toString("pem")}\n`, key };
+  await propose([write([SITE_AUTHORITY.put(authority, ABSENT)])]);
+  return authority;
+}
+
+async function sign(
+  authority: SiteAuthority,
+  host: string,
+  now: Millis,
+  random: Random,
+): Promise<SignedCertificate> {
+  const keys = await newKeys();
+  const issuer = new x509.X509Certificate(authority.certificate);
+  const certificate = await x509.X509CertificateGenerator.create({
+    serialNumber: serialNumber(random),
+    subject: "O=Creel",
+    issuer: issuer.subjectName.toJSON(),
+    notBefore: new Date(now - BACKDATE_MS),
+    notAfter: new Date(now + LIFE_MS),
+    publicKey: keys.publicKey,
+    signingKey: (await importKey(authority.key)).key,
+    signingAlgorithm: SIGNING_ALGORITHM,
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host }]),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+    ],
+  });
+  return parseCertificate(`${certificate.toString("pem")}\n${await exportKey(keys.privateKey)}`, host);
+}

@@ -1,0 +1,154 @@
+import {
+  type Clock,
+  createPromiseClient,
+  messageOf,
+  type PromiseClient,
+  Semaphore,
+  type Why,
+} from "@creel/shared";
+import type { AccessLogEntry, HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  NodeProxyClient,
+  type NodeProxyServer,
+  NodeProxyService,
+} from "@creel/shared/gen/cluster/v1/routes.ts";
+import { httpSettings } from "@creel/shared/kinds/routes";
+import { hostnameOf } from "@creel/shared/node-name";
+import { connect, type IdentitySource } from "@creel/shared/tls";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { isDown, type StoreView } from "../store/mod.ts";
+import { isPublicName } from "./certificates.ts";
+import { claimsOf } from "./claims.ts";
+import { listRoutes } from "./list.ts";
+import { checkName, probeOf } from "./name-check.ts";
+import type { Web } from "./web.ts";
+import { type Findings, routedHost, whyRoute } from "./why.ts";
+
+const TIMEOUT_MS = 8_000;
+const AT_ONCE = 32;
+
+type Answer<T> = { node: Node; name: string; value?: T; error?: string };
+
+interface Outside extends Pick<Findings, "whyService"> {
+  identity: IdentitySource;
+  web: Web;
+  clock: Clock;
+}
+
+/** Answers users' questions about routes, for one view of the store. */
+export class RouteQueries {
+  readonly #view: StoreView;
+  readonly #outside: Outside;
+
+  constructor(view: StoreView, outside: Outside) {
+    this.#view = view;
+    this.#outside = outside;
+  }
+
+  /** With `check`, the proxies are asked for their problems. */
+  async list(check: boolean): Promise<HttpRoute[]> {
+    const problems = check ? await this.#problems() : [];
+    return listRoutes(this.#view).map((route) => {
+      const own = problems.find(({ serviceId }) => serviceId === route.ServiceID && !route.Redirect);
+      return {
+        ...route,
+        Error: route.Error ?? (own ?? problems.find(({ serviceId }) => serviceId === ""))?.text,
+      };
+    });
+  }
+
+  async why(asked: string): Promise<Omit<Why, "kind">> {
+    const view = this.#view;
+    const { web, clock, whyService } = this.#outside;
+    const host = routedHost(view, asked);
+    const isTried = isPublicName(host) && !httpSettings(view).acmeSkipCheck;
+    const [name, problems] = await Promise.all([
+      isTried ? checkName(web, host, probeOf(view.cluster().id)) : "",
+      this.#problems(),
+    ]);
+    return whyRoute(view, host, { name, problems, whyService }, clock.now());
+  }
+
+  async proxies(): Promise<ProxyStatus[]> {
+    return (await this.#ask((proxy) => proxy.report({}))).map(({ node, name, value, error }) => ({
+      NodeID: node.id,
+      Hostname: name,
+      Error: error,
+      Problems: value?.problems.map(({ text }) => text) ?? [],
+      Routes: JSON.parse(value?.metrics || "[]"),
+    }));
+  }
+
+  /** The last requests to all nodes, the oldest first, and the names of the nodes that have not answered. */
+  async log(host: string, lines: number): Promise<{ Entries: AccessLogEntry[]; Missing: string[] }> {
+    const answers = await this.#ask((proxy) => proxy.log({ host, lines }));
+    const entries = answers.flatMap(
+      ({ name, value }) => value?.lines.flatMap((line) => toEntry(line, name)) ?? [],
+    );
+    return {
+      Entries: entries.sort((a, b) => (a.Time < b.Time ? -1 : Number(a.Time > b.Time))).slice(-lines),
+      Missing: answers.filter(({ error }) => error).map(({ name }) => name),
+    };
+  }
+
+  async #problems(): Promise<Findings["problems"]> {
+    const view = this.#view;
+    const answers = (await this.#ask((proxy) => proxy.report({}))).filter(({ node }) => !isDown(node));
+    const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
+    return answers.flatMap(({ name, value, error }) =>
+      (value?.problems ?? [{ text: error!, serviceId: "" }]).map(({ text, serviceId }) => ({
+        text: `${name}: ${text.replace(/(?<=node )\w{25}/, nameOf)}`,
+        serviceId,
+      })),
+    );
+  }
+
+  /** Asks no node while there are no routes. */
+  #ask<T>(call: (proxy: PromiseClient<NodeProxyServer>) => Promise<T>): Promise<Answer<T>[]> {
+    const turns = new Semaphore(AT_ONCE);
+    const ask = async (node: Node): Promise<Pick<Answer<T>, "value" | "error">> => {
+      const addr = nodeAddress(node);
+      if (isDown(node) || addr === "") return { error: "it is down" };
+      if (!node.description?.proxyKey) return { error: "its release has no proxy: upgrade it" };
+      const client = connect(NodeProxyClient, addr, this.#outside.identity, { nodeId: node.id });
+      try {
+        return { value: await call(createPromiseClient(client, NodeProxyService, addr, TIMEOUT_MS)) };
+      } catch (error) {
+        return { error: `it does not answer (${messageOf(error)})` };
+      } finally {
+        client.close();
+      }
+    };
+    const nodes = claimsOf(this.#view).served.size === 0 ? [] : this.#view.nodes();
+    const named = nodes.map((node) => ({ node, name: hostnameOf(node) }));
+    named.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return Promise.all(named.map(async (each) => ({ ...each, ...(await turns.run(() => ask(each.node))) })));
+  }
+}
+
+/** None for a line that was cut off. */
+function toEntry(line: string, node: string): AccessLogEntry[] {
+  try {
+    const { time, client, method, host, path, status, microseconds, route } = JSON.parse(line);
+    const Time = new Date(time).toISOString();
+    const request = {
+      Client: String(client),
+      Method: String(method),
+      Host: String(host),
+      Path: String(path),
+    };
+    return [
+      {
+        Time,
+        Node: node,
+        ...request,
+        Status: Number(status),
+        Milliseconds: microseconds / 1000,
+        Route: String(route),
+      },
+    ];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,174 @@
+import { isDeepStrictEqual } from "node:util";
+import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Deployment,
+  DeploymentStep,
+  StackChange,
+  type StackContent,
+  type StackFile,
+  type StackService,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { hasSchedule } from "@creel/shared/schedule";
+import { PRE_START_LABEL } from "@creel/shared/stack";
+import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
+import { isJob, type StoreView } from "../store/mod.ts";
+import { hasFailedRun } from "./runs.ts";
+import { dataOf, type NewValues, targetOf } from "./target.ts";
+
+/** The detail of a change that gives a secret or config another value. */
+export const NEW_VALUE = "value";
+
+/** What a deployment has to do with the cluster as it is now. */
+export interface Work {
+  changes: StackChange[];
+  steps: DeploymentStep[];
+  warnings: string[];
+}
+
+/** The secrets and configs of a stack, each with its kind. */
+export function filesOf(
+  content: StackContent,
+): { kind: SecretOrConfigKind; file: StackFile; name: string }[] {
+  const of = (kind: SecretOrConfigKind) => (file: StackFile) => ({ kind, file, name: file.spec!.name });
+  return [...content.secrets.map(of(SECRETS)), ...content.configs.map(of(CONFIGS))];
+}
+
+/** Compares a deployment's objects with the cluster. Its services have to be in the order of their dependencies. */
+export function workOf(
+  view: StoreView,
+  deployment: Deployment,
+  content: StackContent,
+  readValue: (id: string) => Buffer,
+): Work {
+  const work: Work = { changes: [], steps: [], warnings: [] };
+  const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
+  for (const name of deployment.remove)
+    if (view.serviceByName(name)) add({ kind: "service", name, action: "remove" });
+  for (const { name } of content.networks)
+    if (!view.networkByName(name)) add({ kind: "network", name, action: "create" });
+
+  const values = new Map<string, Buffer>();
+  for (const { kind, file, name } of filesOf(content)) {
+    if (deployment.untouched.includes(`${kind.name} ${name}`)) continue;
+    const existing = kind.byName(view, name);
+    if (!existing) {
+      add({ kind: kind.name, name, action: "create" });
+      continue;
+    }
+    const data = readValue(file.value);
+    const differs = !dataOf(existing)?.equals(data);
+    const origin = differs && kind === SECRETS ? originOf(view, deployment, existing, file) : "deployed";
+    if (origin !== "deployed") work.warnings.push(ROTATION_WARNINGS[origin](name));
+    const isNew = differs && origin !== "rotated";
+    if (isNew) values.set(`${kind.name} ${name}`, data);
+    const details = [
+      ...(isNew ? [NEW_VALUE] : []),
+      ...(isDeepStrictEqual({ ...existing.spec!.labels }, { ...file.spec!.labels }) ? [] : ["labels"]),
+    ];
+    if (details.length > 0)
+      add({ kind: kind.name, name, action: "update", details, fromRevision: isNew ? existing.revision : 0 });
+  }
+
+  const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
+  for (const service of content.services) {
+    if (deployment.untouched.includes(service.spec!.name)) continue;
+    const hooked = content.services.find(
+      ({ spec }) => spec!.name === service.spec!.labels[PRE_START_LABEL],
+    )?.spec;
+    const precedes = hooked && getsNewTasks(view, hooked, newValues) ? hooked.name : undefined;
+    const { step, change } = stepOf(view, service, newValues, work.steps, precedes);
+    work.steps.push(step);
+    if (change) add({ kind: "service", name: step.service, ...change });
+  }
+  return work;
+}
+
+const ROTATION_WARNINGS = {
+  rotated: (name: string) =>
+    `secret ${name} was rotated since its file was deployed, and keeps that value: write the new value to the file, or put the file's value back with creel secret rotate ${name} --from FILE`,
+  unknown: (name: string) =>
+    `secret ${name} has a value that was set after its creation, and not by a deployment in the history: it gets the file's value`,
+};
+
+/** Where the value of a secret comes from that differs from its file. `rotated`: from a user, and the file is as it was before. */
+function originOf(
+  view: StoreView,
+  { stack, id }: Deployment,
+  secret: Secret,
+  file: StackFile,
+): "deployed" | "rotated" | "unknown" {
+  const deployed = deploymentsOf(view, stack)
+    .filter((each) => each.id !== id && each.startedAt > 0 && !each.undone && !each.refused)
+    .flatMap((each) => contentOf(view, each.content).secrets)
+    .filter(({ spec }) => spec!.name === file.spec!.name)
+    .map(({ value }) => value);
+  if (!secret.rotation || deployed.includes(stackValue(stack, dataOf(secret)!).id)) return "deployed";
+  return deployed.includes(file.value) ? "rotated" : "unknown";
+}
+
+/** The spec with this count of forced updates. */
+export function withForceUpdate(spec: ServiceSpec, forceUpdate: number): ServiceSpec {
+  return { ...spec, task: { ...spec.task!, forceUpdate } };
+}
+
+const replacesTasks = (differences: string[]): boolean =>
+  differences.some(
+    (field) =>
+      !/^(Labels|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
+  );
+
+function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
+  const current = view.serviceByName(spec.name);
+  if (!current) return true;
+  return replacesTasks(
+    targetOf(view, withForceUpdate(spec, current.spec!.task!.forceUpdate), current, newValues).differences,
+  );
+}
+
+/** `precedes`: the service whose new tasks this job has to run before. */
+function stepOf(
+  view: StoreView,
+  { spec, dependsOn }: StackService,
+  newValues: NewValues,
+  earlier: DeploymentStep[],
+  precedes: string | undefined,
+): { step: DeploymentStep; change?: Partial<StackChange> } {
+  const current = view.serviceByName(spec!.name);
+  const step = DeploymentStep.fromPartial({ service: spec!.name, state: "waiting", changes: true });
+  if (!current) return { step, change: { action: "create" } };
+  step.forceUpdate = current.spec!.task!.forceUpdate;
+  const { differences } = targetOf(view, withForceUpdate(spec!, step.forceUpdate), current, newValues);
+  const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
+  const runsOnce = wantsJob || spec!.task!.restart?.condition === "none";
+  const restarted = dependsOn.filter(
+    ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),
+  );
+  const again = scheduled
+    ? []
+    : [
+        ...(runsOnce && hasFailedRun(view, current) ? ["runs again, as it has failed"] : []),
+        ...restarted.map(({ service }) => `restarts with ${service}`),
+        ...(precedes ? [`runs before ${precedes}`] : []),
+      ];
+  if (wantsJob !== isJob(current)) {
+    // A service that runs once has done what the job would do: it becomes one with its next change.
+    const isDone =
+      wantsJob &&
+      !scheduled &&
+      again.length === 0 &&
+      differences.every((field) => /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field)) &&
+      current.spec!.task!.restart?.condition !== "any" &&
+      current.spec!.task!.restart !== undefined;
+    if (isDone) return { step: { ...step, changes: false } };
+    const details = [wantsJob ? "becomes a job" : "is no longer a job"];
+    return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
+  }
+  if (differences.length + again.length === 0) return { step: { ...step, changes: false } };
+  const isReplaced = replacesTasks(differences);
+  if (!isReplaced && again.length > 0) step.forceUpdate++;
+  return {
+    step,
+    change: { action: "update", details: isReplaced ? differences : [...differences, ...again] },
+  };
+}

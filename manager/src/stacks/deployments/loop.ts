@@ -1,0 +1,85 @@
+import { isDeepStrictEqual } from "node:util";
+import { append, CreelError, messageOf } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import { write } from "@creel/shared/kind";
+import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import type { Loop } from "../../loops/mod.ts";
+import { begin, prepare, spreadValues } from "./prepare.ts";
+import { type Round, requestContext, serviceIn } from "./round.ts";
+import { advanceSteps, stopsAll } from "./steps.ts";
+import { undo } from "./undo.ts";
+
+const MAX_WARNINGS = 100;
+
+/** Carries the deployments of each stack through, one after the other. */
+export function deployments(planning: boolean): Loop {
+  return (view, _changed, context) => {
+    const open = view
+      .of(DEPLOYMENTS)
+      .list()
+      .filter((each) => !hasEnded(each))
+      .sort((a, b) => a.number - b.number);
+    const actions: Action[] = [];
+    let wakeAt = Number.POSITIVE_INFINITY;
+    for (const [stored, next] of Map.groupBy(open, ({ stack }) => stack).values()) {
+      const round: Round = {
+        view,
+        now: context.now,
+        deployment: structuredClone(stored!),
+        content: contentOf(view, stored!.content),
+        requests: requestContext(view, context),
+        planning,
+        isAwaited: next !== undefined,
+        actions: [],
+        warnings: [],
+        wakeAt,
+      };
+      advance(round);
+      const { deployment } = round;
+      deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
+      append(actions, round.actions);
+      if (!isDeepStrictEqual(deployment, stored))
+        actions.push(write([DEPLOYMENTS.put(deployment, stored!.meta!.version)]));
+      wakeAt = round.wakeAt;
+    }
+    return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
+  };
+}
+
+function advance(round: Round): void {
+  const { deployment } = round;
+  try {
+    if (deployment.state === "queued") begin(round);
+    if (deployment.state === "preparing" && (round.actions.length > 0 || !prepare(round))) return;
+    deployment.state = "running";
+    advanceSteps(round);
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    deployment.refused = true;
+    undo(round);
+    end(round, messageOf(error));
+    return;
+  }
+  const mustStop = deployment.steps.some((step) => stopsAll(round, step));
+  if (!mustStop && !deployment.steps.every(({ state }) => ["done", "failed", "skipped"].includes(state)))
+    return;
+  const errors = deployment.steps
+    .filter(({ error }) => error !== "")
+    .map(({ service, error }) =>
+      [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
+    );
+  if (mustStop) undo(round);
+  else spreadValues(round);
+  end(round, errors.join("\n"));
+}
+
+function end({ deployment, now }: Round, error: string): void {
+  for (const step of deployment.steps)
+    if (step.state === "waiting" || step.state === "due") step.state = "skipped";
+  Object.assign(deployment, {
+    state: error === "" ? "completed" : "failed",
+    error,
+    endedAt: now,
+    before: "",
+  });
+}

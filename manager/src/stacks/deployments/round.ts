@@ -1,0 +1,51 @@
+import type { Clock, Millis, Random } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Deployment, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { coreProposalFor } from "../../control/core-requests.ts";
+import { checkFeatures } from "../../control/features.ts";
+import type { RequestContext } from "../../control/proposal.ts";
+import type { LoopContext } from "../../loops/mod.ts";
+import type { StoreView } from "../../store/mod.ts";
+
+/** One round of the loop for one deployment. */
+export interface Round {
+  view: StoreView;
+  now: Millis;
+  /** A copy of the deployment, which the round changes and then stores. */
+  deployment: Deployment;
+  content: StackContent;
+  /** For requests, which get the checks that a user's get. */
+  requests: RequestContext;
+  /** In a plan nothing fails for tasks that do not run, so that it shows the whole change. */
+  planning: boolean;
+  /** Whether a later deployment of the stack waits. */
+  isAwaited: boolean;
+  actions: Action[];
+  warnings: string[];
+  wakeAt: Millis;
+}
+
+/** What requests need of a loop's context: the time, and bytes for ids. None of a deployment's requests looks at Raft's status. */
+export function requestContext(view: StoreView, { now, newSecret }: LoopContext): RequestContext {
+  const clock: Pick<Clock, "now"> = { now: () => now };
+  const random: Pick<Random, "bytes"> = { bytes: (count) => newSecret().subarray(0, count) };
+  return { view, clock, random } as RequestContext;
+}
+
+/** Adds the actions of a request; throws if the managers refuse it. */
+export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>): void {
+  checkFeatures({ kind }, round.requests.view);
+  const { actions, warnings } = coreProposalFor({ kind }, round.requests);
+  for (const action of actions) round.actions.push(action);
+  for (const warning of warnings) round.warnings.push(warning);
+}
+
+const byName = new WeakMap<StackContent, Map<string, StackService>>();
+
+/** The service of this name among the deployment's objects. */
+export function serviceIn({ content }: Round, name: string): StackService {
+  if (!byName.has(content))
+    byName.set(content, new Map(content.services.map((each) => [each.spec!.name, each])));
+  return byName.get(content)!.get(name)!;
+}

@@ -1,0 +1,129 @@
+import { CreelError, messageOf } from "@creel/shared";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { toAllocate } from "@creel/shared/overlay-addresses";
+import { ADDRESSES_LABEL } from "@creel/shared/stack";
+import { withAwaitedPorts } from "../../control/awaited-ports.ts";
+import { invalid } from "../../control/validation.ts";
+import { isJob } from "../../store/mod.ts";
+import { withForceUpdate } from "../changes.ts";
+import { type Target, targetOf } from "../target.ts";
+import { type Progress, progressOf } from "./progress.ts";
+import { type Round, request, serviceIn } from "./round.ts";
+
+/** A spec is not stored if somebody else changes the service at that moment. */
+const MAX_ATTEMPTS = 5;
+
+/** Takes each service a step further. Throws if the managers refuse a spec. */
+export function advanceSteps(round: Round): void {
+  const { steps } = round.deployment;
+  const progress = new Map<string, Progress>();
+  const byService = new Map(steps.map((step) => [step.service, step]));
+  for (const step of steps) {
+    if (step.state === "waiting") awaitDependencies(round, step, byService, progress);
+    if (step.state === "applied") confirm(round, step);
+    if (step.state === "running") watch(round, step, progress);
+  }
+  // one at a time, so that each is checked against those before it
+  const next = steps.some(({ state }) => state === "applied")
+    ? undefined
+    : steps.find(({ state }) => state === "due");
+  if (next && !steps.some((step) => stopsAll(round, step))) apply(round, next);
+}
+
+/** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */
+export function stopsAll(round: Round, step: DeploymentStep): boolean {
+  if (step.state === "skipped") return step.changes;
+  if (step.state !== "failed" || !step.changes) return false;
+  const { spec } = serviceIn(round, step.service);
+  const isUpdate = round.deployment.changes.some(
+    ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
+  );
+  return isJob({ spec }) || (isUpdate && spec!.update?.failureAction !== "continue");
+}
+
+function awaitDependencies(
+  round: Round,
+  step: DeploymentStep,
+  steps: Map<string, DeploymentStep>,
+  progress: Map<string, Progress>,
+): void {
+  let isDue = true;
+  for (const { service, condition } of serviceIn(round, step.service).dependsOn) {
+    const other = steps.get(service);
+    if (other?.state === "failed" || other?.state === "skipped") {
+      step.state = "skipped";
+      return;
+    }
+    isDue &&= !other || other.state === "done" || progress.get(service)?.[condition as "started"] === true;
+  }
+  if (isDue) Object.assign(step, { state: step.changes ? "due" : "running", appliedAt: round.now });
+}
+
+function targetFor(round: Round, step: DeploymentStep): Target {
+  const current = round.view.serviceByName(step.service);
+  const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
+  return targetOf(round.view, withForceUpdate(serviceIn(round, step.service).spec!, forceUpdate), current);
+}
+
+function apply(round: Round, step: DeploymentStep): void {
+  const current = round.view.serviceByName(step.service);
+  const { spec } = targetFor(round, step);
+  const { origin } = serviceIn(round, step.service);
+  try {
+    if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("others keep changing it");
+    if (!current)
+      request(round, {
+        $case: "createService",
+        value: { spec: withAwaitedPorts("", spec, round.view).spec },
+      });
+    else if (step.becomesJob && isJob(current) !== isJob({ spec }))
+      request(round, { $case: "removeService", value: current.id });
+    else
+      request(round, {
+        $case: "updateService",
+        value: { id: current.id, version: current.meta!.version, spec, rollback: false },
+      });
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    throw invalid(
+      `${origin && `${origin}: `}failed to ${current ? "update" : "create"} service ${step.service}: ${messageOf(error)}`,
+    );
+  }
+  Object.assign(step, { state: "applied", appliedAt: round.now });
+}
+
+/** Looks whether the service has got its spec. */
+function confirm(round: Round, step: DeploymentStep): void {
+  const service = round.view.serviceByName(step.service);
+  // under a new leader, the update may have failed and gone back already
+  const hasGoneBack =
+    service?.updateStatus?.state.startsWith("rollback") && service.updateStatus.startedAt >= step.appliedAt;
+  step.state =
+    service && (hasGoneBack || targetFor(round, step).differences.length === 0) ? "running" : "due";
+}
+
+function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>): void {
+  const service = round.view.serviceByName(step.service);
+  const progress = service && progressOf(round, step, service);
+  const failure = progress
+    ? progress.failure
+    : { text: "was removed during the deployment", task: undefined };
+  if (failure) Object.assign(step, { state: "failed", error: failure.text, taskId: failure.task?.id ?? "" });
+  else if (progress!.done)
+    Object.assign(step, { state: "done", note: progress!.note ?? addressNote(round, service!) });
+  else all.set(step.service, progress!);
+}
+
+/** Which of the addresses that it asks for a service does not have. */
+function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
+  const wanted = spec!.labels[ADDRESSES_LABEL]?.split(",") ?? [];
+  const missing = wanted.filter(
+    (each) =>
+      !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
+  );
+  const position = missing.some((each) => each.includes(":")) ? ", at the position of its IPv4 address" : "";
+  return missing.length === 0
+    ? ""
+    : `it does not have the address ${missing.join(", ")}: only a new service gets one, and only if it is free in its network's subnet${position}`;
+}

@@ -1,0 +1,64 @@
+import { CreelError, messageOf } from "@creel/shared";
+import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { contentOf } from "@creel/shared/kinds/deployment";
+import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { updateService } from "../../control/services.ts";
+import { isJob, isLive } from "../../store/mod.ts";
+import { currentTasks } from "../runs.ts";
+import { restoreValues, usesNewValue } from "./prepare.ts";
+import type { Round } from "./round.ts";
+
+/** Gives the services that a failed deployment has updated their earlier specs back, with the values of that time. */
+export function undo(round: Round): void {
+  const { view, deployment } = round;
+  for (const { spec: before } of contentOf(view, deployment.before).services) {
+    const step = deployment.steps.find(({ service }) => service === before!.name)!;
+    const service = view.serviceByName(step.service);
+    if (!service || step.attempts === 0 || isJob(service)) continue;
+    const isGoingBack = service.updateStatus?.state.startsWith("rollback");
+    step.note = isGoingBack
+      ? ""
+      : reasonToStay(round, step, service, before!) || goBack(round, service, before!);
+    if (step.note === "") step.state = "undone";
+  }
+  restoreValues(round);
+  deployment.undone = true;
+}
+
+function reasonToStay(round: Round, step: DeploymentStep, service: Service, before: ServiceSpec): string {
+  const { update, task } = service.spec!;
+  const action = update?.failureAction ?? "";
+  if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))
+    return `it keeps the new spec, as its failure_action is ${action}`;
+  const runs = currentTasks(round.view, service).some(
+    (each) => isLive(each) && each.state === TaskState.TASK_STATE_RUNNING,
+  );
+  const hasData = writtenVolumes(task!.container!.mounts).length > 0;
+  return step.state !== "failed" &&
+    runs &&
+    hasData &&
+    task!.container!.image !== before.task!.container!.image
+    ? "it keeps the new spec, as its new image may have converted the data in its volumes"
+    : "";
+}
+
+/** Returns why that is not possible; empty if it is. */
+function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string {
+  const message = `rolled back, as deployment ${round.deployment.number} failed`;
+  const updateStatus = { state: "rollback_started", startedAt: round.now, completedAt: 0, message };
+  try {
+    for (const action of updateService({ id, version: meta!.version, spec, rollback: false }, round.requests)
+      .actions) {
+      if (action.kind?.$case !== "putService") round.actions.push(action);
+      else {
+        const service = { ...action.kind.value.service!, previousSpec: undefined };
+        round.actions.push({ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus } } });
+      }
+    }
+    return "";
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    return `it cannot go back: ${messageOf(error)}`;
+  }
+}

@@ -1,0 +1,85 @@
+import { type Millis, messageOf } from "@creel/shared";
+import { DEPLOYING, levelOf } from "@creel/shared/features";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { digestOf } from "@creel/shared/image-reference";
+import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
+import type { NodeConnector } from "@creel/shared/tls";
+import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { changesOf, isReady, type StoreView } from "../store/mod.ts";
+
+/** On how many nodes each image is kept. */
+const COPIES = 3;
+const TIMEOUT_MS = 60 * 60_000;
+/** The first and the longest pause before images are asked for again. Even those that are kept may have been pruned since. */
+const PAUSE_MS = { first: 5_000, longest: 60 * 60_000 };
+
+/** Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. */
+export function keptImages(peers: NodeConnector): Controller {
+  let pause = PAUSE_MS.first;
+  /** Whether a node may have images that it need not keep. */
+  let isUsed = false;
+
+  /** Whether the node has them all. */
+  async function ask({ logger, signal }: ControllerContext, node: Node, images: string[]): Promise<boolean> {
+    const peer = peers.open<NodeStacksServer>(
+      NodeStacksService,
+      nodeAddress(node),
+      { nodeId: node.id },
+      TIMEOUT_MS,
+    );
+    try {
+      return (await peer.calls.keepImages({ images }, { signal })).missing.length === 0;
+    } catch (error) {
+      logger.debug(
+        { node: node.id, error: messageOf(error) },
+        "a node could not keep the images of deployments",
+      );
+      return false;
+    } finally {
+      peer.close();
+    }
+  }
+
+  return {
+    concerns(changes) {
+      const isNews =
+        changesOf(DEPLOYMENTS, changes).some(
+          ({ before, after }) => !before || !after || after.endedAt !== before.endedAt,
+        ) ||
+        (isUsed &&
+          [...changes.nodes.values()].some(({ before, after }) => isReady(before) !== isReady(after)));
+      if (isNews) pause = PAUSE_MS.first;
+      return isNews;
+    },
+    async run(context): Promise<Millis | undefined> {
+      const view = context.view();
+      const images = imagesOf(view);
+      if (images.length === 0 && !isUsed) return undefined;
+      isUsed = images.length > 0;
+      const nodes = view
+        .nodes()
+        .filter((node) => isReady(node) && nodeAddress(node) !== "" && levelOf(node) >= DEPLOYING.level)
+        .sort((a, b) => Number(!a.manager) - Number(!b.manager) || a.meta!.createdAt - b.meta!.createdAt);
+      const areKept = (
+        await Promise.all(nodes.slice(0, COPIES).map((node) => ask(context, node, images)))
+      ).every(Boolean);
+      if (areKept) await Promise.all(nodes.slice(COPIES).map((node) => ask(context, node, [])));
+      pause = areKept ? PAUSE_MS.longest : Math.min(2 * pause, PAUSE_MS.longest);
+      return isUsed ? context.clock.now() + pause : undefined;
+    },
+  };
+}
+
+/** Those of the newest deployments first. */
+function imagesOf(view: StoreView): string[] {
+  const deployments = view
+    .of(DEPLOYMENTS)
+    .list()
+    .sort((a, b) => b.meta!.createdAt - a.meta!.createdAt);
+  const services = deployments.flatMap(({ content }) => contentOf(view, content).services);
+  return [...new Set(services.map(({ spec }) => spec!.task!.container!.image))].filter((image) =>
+    digestOf(image),
+  );
+}

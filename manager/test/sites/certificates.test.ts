@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { createLogger } from "@creel/shared";
+import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { write } from "@creel/shared/kind";
+import { ACME_ACCOUNTS, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { AcmeController } from "../../src/sites/acme/controller.ts";
+import { clusterCertificates } from "../../src/sites/cluster-certificates.ts";
+import { listRoutes } from "../../src/sites/list.ts";
+import { probeOf } from "../../src/sites/name-check.ts";
+import type { Web } from "../../src/sites/web.ts";
+import { Sim } from "../support/sim.ts";
+import { aServiceSpec } from "../support/specs.ts";
+
+const HOUR = 3_600_000;
+const DAY = 24 * HOUR;
+const DIRECTORY = "https://authority.test/directory";
+
+/** A cluster with one route, and a context for its controllers on the simulation's clock. */
+function cluster() {
+  const sim = new Sim();
+  sim.cluster();
+  sim.service("shop", aServiceSpec("shop", 0, { labels: { "creel.http.hosts": "shop.example" } }));
+  let onWake = () => {};
+  const context = {
+    view: () => sim.view,
+    propose: async (actions) => void sim.apply(...actions),
+    wake: () => onWake(),
+    signal: new AbortController().signal,
+    clock: { now: () => sim.now },
+    random: sim.random,
+    logger: createLogger("fatal"),
+  } as ControllerContext;
+  const woken = () => new Promise<void>((resolve) => (onWake = resolve));
+  return { sim, context, woken, certificate: () => listRoutes(sim.view)[0]!.Certificate! };
+}
+
+/** What pebble cannot be: an authority whose limits are reached. */
+function busyAuthority(sim: Sim): Web & { orders: number } {
+  const value = HttpSettings.fromPartial({ id: ONLY, acmeEmail: "a@shop.example", acmeDirectory: DIRECTORY });
+  sim.apply(write([HTTP_SETTINGS.put(value)]));
+  const names = ["newNonce", "newAccount", "newOrder"];
+  const directory = Object.fromEntries(names.map((name) => [name, `https://authority.test/${name}`]));
+  return {
+    orders: 0,
+    resolve: async () => ["192.0.2.1"],
+    async request({ url }) {
+      const headers = {
+        "replay-nonce": "a",
+        location: "https://authority.test/account",
+        "retry-after": "172800",
+      };
+      if (url.startsWith("http:"))
+        return { status: 200, headers, body: probeOf(sim.view.cluster().id).answer };
+      if (!url.endsWith("newOrder")) return { status: 200, headers, body: JSON.stringify(directory) };
+      this.orders++;
+      const problem = {
+        type: "urn:ietf:params:acme:error:rateLimited",
+        detail: "too many\u001b[2Jcertificates",
+      };
+      return { status: 429, headers, body: JSON.stringify(problem) };
+    },
+  };
+}
+
+describe("the certificates of routes", () => {
+  it("are signed by the cluster's CA, and again after two thirds of their life", async () => {
+    const { sim, context, certificate } = cluster();
+    const controller = clusterCertificates();
+    await controller.run(context);
+    const first = certificate();
+    const wakeAt = (await controller.run(context))!;
+    assert.equal(Math.round((wakeAt - sim.now) / DAY), 60);
+    sim.now = wakeAt;
+    await controller.run(context);
+    assert.equal(certificate().Issuer, first.Issuer);
+    assert.equal(Math.round((Date.parse(certificate().NotAfter) - sim.now) / DAY), 90);
+  });
+
+  it("are not ordered again before the time that the authority names, also by a new leader", async () => {
+    const { sim, context, woken, certificate } = cluster();
+    await clusterCertificates().run(context);
+    const web = busyAuthority(sim);
+    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    assert.equal(
+      certificate().Failure!.Message,
+      "the authority answers: too many [2Jcertificates (rateLimited)",
+    );
+    assert.equal(await new AcmeController(web).run(context), sim.now + 2 * DAY);
+    assert.equal(web.orders, 1);
+    sim.now += 2 * DAY;
+    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    assert.deepEqual([web.orders, certificate().Failure!.Attempts], [2, 2]);
+
+    sim.now += 2 * DAY;
+    const account = sim.view.of(ACME_ACCOUNTS).get(DIRECTORY)!;
+    sim.apply(write([ACME_ACCOUNTS.put({ ...account, orderedAt: Array(280).fill(sim.now - HOUR) })]));
+    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    assert.equal(web.orders, 2, "the account has had its share of orders");
+    assert.equal(Date.parse(certificate().Failure!.RetryAt), sim.now + 2 * HOUR);
+  });
+});

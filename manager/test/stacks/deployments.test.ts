@@ -1,0 +1,267 @@
+import assert from "node:assert/strict";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deploymentsOf, hasEnded, STACK_VALUES, stackValue } from "@creel/shared/kinds/deployment";
+import type { RequestContext } from "../../src/control/proposal.ts";
+import { proposalFor } from "../../src/requests.ts";
+import { dataOf } from "../../src/stacks/target.ts";
+import { Sim } from "../support/sim.ts";
+
+const labels = { "com.docker.stack.namespace": "s" };
+const JOB = { $case: "replicatedJob", value: { maxConcurrent: 1, totalCompletions: 1 } } as const;
+const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
+
+type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
+type Options = Spec & { after?: Record<string, string>; job?: boolean; container?: object };
+type Services = ReturnType<typeof service>[] | undefined;
+type More = { key?: string; partial?: boolean };
+
+/** A service of the stack `s`; `after` maps the keys of its dependencies to their conditions. */
+function service(
+  key: string,
+  image: string,
+  { after = {}, job = false, container = {}, task = {}, ...more }: Options = {},
+) {
+  const spec = ServiceSpec.fromPartial({
+    name: `s_${key}`,
+    labels,
+    mode: job ? JOB : { $case: "replicated", value: { replicas: 1 } },
+    task: { container: { image, ...container }, ...(job && { restart: { condition: "none" } }), ...task },
+    ...more,
+  });
+  return {
+    spec,
+    origin: `c.yaml:${key}`,
+    dependsOn: Object.entries(after).map(([other, condition]) => ({ service: `s_${other}`, condition })),
+  };
+}
+
+const shop = (version: number, migration = `migrate:${version}`) => [
+  service("db", "db:1"),
+  service("migrate", migration, { job: true, after: { db: "healthy" } }),
+  service("web", `web:${version}`, {
+    after: { migrate: "completed" },
+    mode: { $case: "replicated", value: { replicas: 2 } },
+  }),
+];
+const volume = { mounts: [{ type: "volume", source: "s_data", target: "/data" }] };
+const usesKey = { container: { secrets: [{ name: "s_key", file: { name: "key" } }] } };
+
+class Cluster extends Sim {
+  warnings: string[] = [];
+  constructor(seed = 1) {
+    super(seed);
+    this.cluster();
+    this.nodes("a", "b", "c");
+    for (const version of [1, 2, 3]) this.short.add(`migrate:${version}`);
+    this.broken.set("broken:1", TaskState.TASK_STATE_STARTING);
+  }
+  request($case: string, value: unknown) {
+    const proposal = proposalFor(
+      { kind: { $case, value } } as ControlRequest,
+      {
+        view: this.view,
+        clock: { now: () => this.now },
+        random: this.random,
+      } as RequestContext,
+    );
+    this.apply(...proposal.actions);
+    return proposal;
+  }
+  start(services: Services, { key, ...more }: More = {}) {
+    const values = key ? [stackValue("s", Buffer.from(key))] : [];
+    const secrets = values.map(({ id }) => ({ spec: { name: "s_key", labels }, value: id }));
+    return this.request(
+      "deploy",
+      Deploy.fromPartial({ stack: "s", content: services && { services, secrets }, values, ...more }),
+    );
+  }
+  /** Returns the last deployment when all have ended. */
+  up(services: Services, more?: More) {
+    this.warnings = this.start(services, more).warnings;
+    for (let seconds = 0; !this.history.every(hasEnded); seconds++) {
+      assert.ok(seconds < 600, "the deployment ends");
+      this.run(1000);
+    }
+    this.run(20_000);
+    return this.history.at(-1)!;
+  }
+  get history() {
+    return deploymentsOf(this.view, "s");
+  }
+  tasks(key: string) {
+    return this.view.recordsOfService(this.view.serviceByName(`s_${key}`)?.id ?? "");
+  }
+  running(key: string) {
+    return this.live(this.view.serviceByName(`s_${key}`)!.id);
+  }
+  images(key: string) {
+    return this.running(key)
+      .map(({ spec }) => spec!.container!.image)
+      .join(" ");
+  }
+  keyOf(key: string) {
+    return `${dataOf(this.view.secretByName("s_key")!, this.running(key)[0]!.spec!.container!.secrets[0]!.revision)}`;
+  }
+}
+
+describe("deployments", function () {
+  this.timeout(120_000);
+
+  it("keep the order and run each job once, also when leaders change and a second one waits", () => {
+    for (let seed = SEED; seed < SEED + 10; seed++) {
+      const sim = new Cluster(seed);
+      sim.lossRate = 0.1;
+      const migrated = new Map();
+      sim.onApply = (view) => {
+        for (const { id, state, spec } of sim.tasks("migrate")) {
+          assert.ok(sim.running("db").length > 0, `seed ${seed}`);
+          if (state === TaskState.TASK_STATE_COMPLETE) migrated.set(id, spec!.container!.image.at(-1));
+        }
+        const version = view.serviceByName("s_web")?.spec?.task?.container?.image.at(-1);
+        assert.ok(!version || [...migrated.values()].includes(version), `seed ${seed}`);
+      };
+      sim.start(shop(1));
+      sim.start(shop(2));
+      sim.up(shop(3));
+      assert.deepEqual(
+        sim.history.map(({ state }) => state),
+        ["completed", "completed", "completed"],
+        `seed ${seed}`,
+      );
+      assert.deepEqual(
+        [[...migrated.values()].join(), sim.images("web")],
+        ["1,2,3", "web:3 web:3"],
+        `seed ${seed}`,
+      );
+    }
+  });
+
+  it("record nothing if nothing changes, or only lines of the file have moved", () => {
+    const sim = new Cluster();
+    sim.up(shop(1));
+    assert.deepEqual(sim.start(shop(1)).actions, []);
+    assert.equal(sim.up(shop(1).map((each) => ({ ...each, origin: "moved" }))).number, 1);
+    assert.equal(sim.tasks("migrate").length, 1);
+  });
+
+  it("stop at a job that fails, undo what was updated, and run the job again the next time", () => {
+    const sim = new Cluster();
+    sim.up([...shop(1), service("worker", "worker:1")]);
+    const next = [...shop(2, "broken:1"), service("worker", "worker:2")];
+    assert.match(sim.up(next).error, /^c.yaml:migrate: service s_migrate failed on host-\w: exit 1$/);
+    assert.deepEqual([sim.images("web"), sim.images("worker")], ["web:1 web:1", "worker:1"]);
+    sim.broken.clear();
+    sim.short.add("broken:1");
+    assert.equal(sim.up(next).state, "completed");
+    assert.deepEqual([sim.images("web"), sim.images("worker")], ["web:2 web:2", "worker:2"]);
+  });
+
+  it("undo a failed update with its secret, but leave a database that runs with its new image", () => {
+    const sim = new Cluster();
+    const stack = (db: string, web: string) => [
+      service("db", db, { container: volume }),
+      service("web", web, { ...usesKey, after: { db: "healthy" } }),
+    ];
+    sim.up(stack("db:1", "web:1"), { key: "old" });
+    const { steps } = sim.up(stack("db:2", "broken:1"), { key: "new" });
+    assert.match(steps[0]!.note, /may have converted the data/);
+    assert.deepEqual([sim.images("db"), sim.images("web"), sim.keyOf("web")], ["db:2", "web:1", "old"]);
+    assert.equal(`${dataOf(sim.view.secretByName("s_key")!)}`, "old");
+    sim.up(stack("db:2", "web:1"), { key: "new" });
+    assert.equal(sim.keyOf("web"), "new");
+  });
+
+  it("do not undo the others for a service that was broken before, or that says so", () => {
+    const sim = new Cluster();
+    const unplaced = service("old", "old:1", { task: { placement: { constraints: ["node.labels.x==y"] } } });
+    sim.up([unplaced, service("web", "web:1")]);
+    assert.match(
+      sim.up([unplaced, service("web", "web:2")]).error,
+      /s_old cannot converge: no suitable node/,
+    );
+    assert.equal(sim.images("web"), "web:2");
+    sim.up([service("web", "broken:1", { update: { parallelism: 1, failureAction: "pause" } })]);
+    assert.equal(sim.view.serviceByName("s_web")!.updateStatus!.state, "paused");
+  });
+
+  it("keep a rotated secret until its file changes", () => {
+    const sim = new Cluster();
+    sim.up([service("web", "web:1", usesKey)], { key: "first" });
+    sim.request("rotateSecret", { id: sim.view.secretByName("s_key")!.id, data: Buffer.from("rotated") });
+    sim.run(20_000);
+    sim.up([service("web", "web:2", usesKey)], { key: "first" });
+    assert.match(sim.warnings[0]!, /was rotated since/);
+    assert.equal(sim.keyOf("web"), "rotated");
+    sim.up([service("web", "web:2", usesKey)], { key: "second" });
+    assert.equal(sim.keyOf("web"), "second");
+  });
+
+  it("take over a service that has run once without running it again, and make it a job at its next change", () => {
+    const sim = new Cluster();
+    sim.request("createService", {
+      spec: service("migrate", "migrate:1", { task: { restart: { condition: "none" } } }).spec,
+    });
+    sim.run(10_000);
+    assert.equal(sim.up(shop(1)).state, "completed");
+    assert.equal(sim.tasks("migrate").length, 1);
+    assert.equal(sim.up(shop(2)).changes[0]!.action, "replace");
+    assert.equal(sim.view.serviceByName("s_migrate")!.spec!.mode!.$case, "replicatedJob");
+    assert.equal(sim.images("web"), "web:2 web:2");
+  });
+
+  it("are restored as a whole, step by step, also those of single services", () => {
+    const sim = new Cluster();
+    sim.up([service("web", "web:1", usesKey), service("api", "api:1")], { key: "first" });
+    sim.up([service("api", "api:2")], { partial: true });
+    sim.up([service("web", "web:3", usesKey), service("api", "api:3"), service("more", "more:1")], {
+      key: "third",
+    });
+    assert.equal(sim.up(undefined).rollbackTo, 2);
+    assert.deepEqual(
+      [sim.images("web"), sim.keyOf("web"), sim.images("api"), sim.view.serviceByName("s_more")],
+      ["web:1", "first", "api:2", undefined],
+    );
+    assert.equal(sim.up(undefined).rollbackTo, 1);
+    assert.throws(() => sim.start(undefined), /has no earlier deployment/);
+  });
+
+  it("are forgotten after ten more, and with their stack, as are their values", () => {
+    const sim = new Cluster();
+    for (let i = 1; i <= 12; i++) sim.up([service("web", `web:${i}`)], { key: `key ${i}` });
+    assert.deepEqual([sim.history.length, sim.history[0]!.number], [10, 3]);
+    sim.request("removeService", sim.view.serviceByName("s_web")!.id);
+    sim.run(15 * 60_000, 60_000);
+    assert.deepEqual([sim.history.length, sim.view.of(STACK_VALUES).size], [0, 0]);
+  });
+
+  it("place a volume where a later service can share it, and a task where its sidecar can follow", () => {
+    const sim = new Cluster();
+    const onC = { placement: { constraints: ["node.id==c"] } };
+    const { state } = sim.up([
+      service("db", "db:1", { container: volume }),
+      service("dump", "dump:1", { container: volume, task: onC, after: { db: "healthy" } }),
+      service("vpn", "vpn:1"),
+      service("side", "side:1", {
+        container: { ...volume, runOptions: { networkOf: "s_vpn" } },
+        after: { vpn: "started" },
+      }),
+    ]);
+    assert.equal(state, "completed");
+    assert.deepEqual(
+      ["db", "dump", "vpn", "side"].map((key) => sim.running(key)[0]!.nodeId),
+      ["c", "c", "c", "c"],
+    );
+  });
+
+  it("fail for a server that keeps ending, and refuse a cycle", () => {
+    const sim = new Cluster();
+    const cycle = [
+      service("a", "a:1", { after: { b: "started" } }),
+      service("b", "b:1", { after: { a: "started" } }),
+    ];
+    assert.throws(() => sim.start(cycle), /depend on each other: s_a → s_b → s_a/);
+    assert.match(sim.up([service("init", "migrate:1")]).error, /keeps ending with status 0.*restart: "no"/);
+  });
+});
