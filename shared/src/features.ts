@@ -12,8 +12,8 @@ import { routeLabels } from "./route-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
-/** The feature level of this release, which nodes report. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
-export const FEATURE_LEVEL = 2;
+/** The feature level of this release, which nodes report. 0.3.0 has level 2. 0.2.0 reports none and has level 0; 0.1.0 has level -1. */
+export const FEATURE_LEVEL = 3;
 
 /** Something that older releases would drop or get wrong. The functions tell whether a spec uses it. */
 export interface Feature {
