@@ -8,7 +8,7 @@ import { DirectAlerts } from "./alerts/direct.ts";
 import { createControllers } from "./all-controllers.ts";
 import { VolumeAdmin } from "./backups/admin.ts";
 import { CertificateAuthority } from "./ca/service.ts";
-import { stuckText } from "./causes/stuck.ts";
+import { stuckText, verdictOf } from "./causes/verdict.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
 import { findPaths } from "./grpc/find-paths.ts";
@@ -242,7 +242,7 @@ export class Manager {
   /** Why a service cannot reach its desired state without intervention; empty while it can. */
   stuck(serviceId: string): string {
     const service = this.view().service(serviceId);
-    return service ? stuckText(this.view(), service, this.#options.clock.now()) : "";
+    return service ? stuckText(verdictOf(this.view(), service, this.#options.clock.now())) : "";
   }
 
   /** A manager's state in the Raft group; undefined for a worker. */

@@ -5,6 +5,7 @@ import { byAge, slotsOf } from "../loops/slots.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import {
   acceptsTasks,
+  errorCodeOf,
   findPortClash,
   hasFailed,
   isFinished,
@@ -16,6 +17,7 @@ import {
   type TaskRecord,
   withRequestedPorts,
 } from "../store/mod.ts";
+import { endCode, type VerdictCause } from "./cause.ts";
 import { failureText } from "./format.ts";
 
 /** A task without a node for so long is unlikely to get one. */
@@ -32,11 +34,12 @@ const MAX_FAILURES = 5;
 
 /**
  * Why a service cannot reach its desired state without intervention: no node can run a task, a task repeatedly fails at
- * its start, or a failed task is not restarted. Empty if the service has reached that state, or while any task still
+ * its start, or a failed task is not restarted. Undefined if the service has reached that state, or while any task still
  * makes progress.
  */
-export function stuckText(view: StoreView, service: Service, now: Millis): string {
-  let cause = now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
+export function stuckCause(view: StoreView, service: Service, now: Millis): VerdictCause | undefined {
+  const port = now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
+  let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
     const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec!.task!, node));
@@ -47,9 +50,9 @@ export function stuckText(view: StoreView, service: Service, now: Millis): strin
     !isFinished(task) ||
     (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
   for (const tasks of slotsOf(view, service).values()) {
-    const text = slotText(tasks.filter(counts), now, maxRejections);
-    if (text === undefined) return "";
-    cause ||= text;
+    const slot = judgeSlot(tasks.filter(counts), now, maxRejections);
+    if (slot === "on-its-way") return undefined;
+    if (slot !== "well") cause ??= slot;
   }
   return cause;
 }
@@ -63,41 +66,51 @@ export function awaitedPortText(view: StoreView, { id, spec }: Service): string 
     : "";
 }
 
-/** Why a slot cannot reach its desired state; empty if it has, undefined while it may. */
-function slotText(tasks: TaskRecord[], now: Millis, maxRejections: () => number): string | undefined {
+/** Whether a slot has reached its desired state or still may, or else why it cannot. */
+function judgeSlot(
+  tasks: TaskRecord[],
+  now: Millis,
+  maxRejections: () => number,
+): "well" | "on-its-way" | VerdictCause {
   const task = tasks.filter(isWanted).sort(byAge).at(-1);
-  if (!task) return finalFailure(tasks);
-  if (task.state === TaskState.TASK_STATE_COMPLETE) return "";
-  if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "";
-  if (task.state <= TaskState.TASK_STATE_PENDING && task.err !== "") {
-    return now - task.statusAt >= UNPLACED_MS ? task.err : undefined;
-  }
-  const failure = repeatedFailure(tasks, task, maxRejections);
-  if (failure !== undefined) return failure;
-  return task.state === TaskState.TASK_STATE_RUNNING && task.err === "" ? "" : undefined;
+  if (!task) return finalFailure(tasks) ?? "well";
+  if (task.state === TaskState.TASK_STATE_COMPLETE) return "well";
+  if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "well";
+  const code = errorCodeOf(task);
+  if (code === "no-address" || code === "no-place")
+    return now - task.statusAt >= UNPLACED_MS ? { code, text: task.err } : "on-its-way";
+  return (
+    repeatedFailure(tasks, task, maxRejections) ??
+    (task.state === TaskState.TASK_STATE_RUNNING && !code ? "well" : "on-its-way")
+  );
 }
 
 /** For a slot without a desired task: the failure of the last task if it is not restarted. */
-function finalFailure(tasks: TaskRecord[]): string {
-  const last = tasks.at(-1);
-  if (!last || !hasFailed(last) || last.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return "";
-  return `${failureText(last.err)}; its restart policy prevents a restart`;
+function finalFailure(tasks: TaskRecord[]): VerdictCause | undefined {
+  const task = tasks.at(-1);
+  if (!task || !hasFailed(task) || task.desiredState !== TaskState.TASK_STATE_SHUTDOWN) return undefined;
+  return {
+    code: endCode(task),
+    text: `${failureText(task.err)}; its restart policy prevents a restart`,
+    task,
+  };
 }
 
 /** The failure that made the managers restart the task, once it has happened often enough. */
 function repeatedFailure(
   tasks: TaskRecord[],
-  task: TaskRecord,
+  { madeBy }: TaskRecord,
   maxRejections: () => number,
-): string | undefined {
-  const { madeBy } = task;
+): VerdictCause | undefined {
   if (madeBy?.kind !== CauseKind.CAUSE_RESTART) return undefined;
-  const ended = tasks.filter((other) => isFinished(other) && hasFailed(other)).at(-1);
-  if (!ended) return undefined;
-  if (ended.state === TaskState.TASK_STATE_REJECTED) {
-    return madeBy.count >= maxRejections() ? `${ended.err} (${madeBy.count} times in a row)` : undefined;
-  }
-  return failedAtStartup(ended) && madeBy.count >= MAX_FAILURES
-    ? `${failureText(ended.err)} (${madeBy.count} times in a row)`
+  const task = tasks.findLast(hasFailed);
+  if (!task) return undefined;
+  const code = endCode(task);
+  const isRepeated =
+    code === "rejected"
+      ? madeBy.count >= maxRejections()
+      : failedAtStartup(task) && madeBy.count >= MAX_FAILURES;
+  return isRepeated
+    ? { code, text: `${failureText(task.err)} (${madeBy.count} times in a row)`, task }
     : undefined;
 }

@@ -1,12 +1,6 @@
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasFailed, isJob, isLive, isOfCurrentRun, type StoreView, type TaskRecord } from "../store/mod.ts";
-
-/** The tasks of a job's current run, or of another service's current spec. */
-export function currentTasks(view: StoreView, service: Service): TaskRecord[] {
-  const isCurrent = (task: TaskRecord) =>
-    isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion;
-  return view.recordsOfService(service.id).filter(isCurrent);
-}
+import { currentTasks } from "../causes/progress.ts";
+import { hasFailed, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 /** Whether a task of a service that runs once has failed, and none has done its work since. */
 export function hasFailedRun(view: StoreView, service: Service): boolean {

@@ -11,7 +11,7 @@ import type {
   TaskAssignment,
   TaskStatusUpdate,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { freeze } from "./freeze.ts";
 import { TaskRow } from "./task-row.ts";
 import { isWanted } from "./task-state.ts";
@@ -154,6 +154,7 @@ function updateStatus(tx: Transaction, nodeId: string, { taskId, status }: TaskS
   row.statusAt = status.timestamp || tx.time;
   row.message = tx.tables.intern(status.message);
   row.err = tx.tables.intern(status.err);
+  row.errCode = status.errCode ?? TaskError.TASK_ERROR_NONE;
   row.containerId = status.containerId;
   row.pid = status.pid;
   row.exitCode = status.exitCode;
@@ -168,6 +169,7 @@ export function removeTasks(tx: Transaction, action: RemoveTasks): void {
   }
 }
 
+/** Without `errCode`, which older managers drop: all have to agree on whether a task has changed. */
 function sameStatus(a: TaskRow, b: TaskRow): boolean {
   return (
     a.state === b.state &&

@@ -35,10 +35,10 @@ export {
 export { encodeSnapshot, snapshotSlices } from "./snapshot.ts";
 export { Store } from "./store.ts";
 export { freeSubnet, gatewayOf, takenSubnets } from "./subnets.ts";
+export { couldNotStart, errorCodeOf, failedTaskIdOf } from "./task-error.ts";
 export type { TaskGroup, TaskNetwork, TaskRecord } from "./task-row.ts";
 export {
   acceptsTraffic,
-  couldNotStart,
   hasFailed,
   isFinished,
   isLive,

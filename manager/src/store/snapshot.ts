@@ -134,6 +134,7 @@ function readTask(tables: Tables, group: TaskGroup, task: Task): TaskRow {
     row.statusAt = status.timestamp;
     row.message = tables.intern(status.message);
     row.err = tables.intern(status.err);
+    if (status.errCode) row.errCode = status.errCode;
     row.containerId = status.containerId;
     row.pid = status.pid;
     row.exitCode = status.exitCode;

@@ -5,6 +5,7 @@ import {
   type Service,
   type Task,
   type TaskAttachment,
+  TaskError,
   type TaskSpec,
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -49,6 +50,8 @@ export class TaskRow {
   runningSince = 0;
   message = "";
   err = "";
+  /** As reported, which older nodes do not: read it with `errorCodeOf`. */
+  errCode: TaskError = TaskError.TASK_ERROR_NONE;
   containerId = "";
   pid = 0;
   exitCode = 0;
@@ -117,6 +120,7 @@ export class TaskRow {
         timestamp: this.statusAt,
         message: this.message,
         err: this.err,
+        errCode: this.errCode || undefined,
         containerId: this.containerId,
         pid: this.pid,
         exitCode: this.exitCode,

@@ -34,17 +34,3 @@ export function occupiesNode(task: TaskRecord): boolean {
 export function hasFailed(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_FAILED || task.state === TaskState.TASK_STATE_REJECTED;
 }
-
-/**
- * Whether the task failed before its process ran. This is usually the node's fault: it has no such image, device or mount
- * source.
- */
-export function couldNotStart(task: TaskRecord): boolean {
-  return (
-    task.state === TaskState.TASK_STATE_REJECTED ||
-    (task.state === TaskState.TASK_STATE_FAILED && task.message === START_FAILED)
-  );
-}
-
-/** The message of agents with a task whose container could not be started. */
-const START_FAILED = "starting";

@@ -5,11 +5,13 @@ import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network
 import { hasSchedule } from "@creel/shared/schedule";
 import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
-import { awaitedPortText, stuckText } from "../causes/stuck.ts";
+import { awaitedPortText } from "../causes/stuck.ts";
 import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
+import { stuckText, verdictOf } from "../causes/verdict.ts";
 import { scheduleCauses } from "../jobs/describe.ts";
 import { deploymentCauses } from "../stacks/why.ts";
 import {
+  failedTaskIdOf,
   hasFailed,
   isFinished,
   isJob,
@@ -52,7 +54,7 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
     name: service.spec?.name ?? service.id,
     now,
     summary: summary(view, service, tasks, live),
-    stuck: stuckText(view, service, now),
+    stuck: stuckText(verdictOf(view, service, now)),
     causes: causes.slice(0, MAX_CAUSES),
   };
 }
@@ -137,8 +139,7 @@ function networksInClear(view: StoreView, { spec }: Service): WhyCause[] {
 function updateCauses(view: StoreView, service: Service): WhyCause[] {
   const status = service.updateStatus;
   if (!status || status.state === "") return [];
-  const id = /task (\S+)$/.exec(status.message)?.[1];
-  const failed = id === undefined ? undefined : view.record(id);
+  const failed = status.state === "rollback_completed" ? undefined : view.record(failedTaskIdOf(status));
   const earlier = status.failure ? `; the update had failed: ${failureText(status.failure)}` : "";
   const cause = failed?.err ? `: ${taskName(view, failed)}: ${failureText(failed.err)}` : earlier;
   const code = status.state.endsWith("paused") ? "update-paused" : "update";

@@ -4,7 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
-import { stuckText } from "../../src/causes/stuck.ts";
+import { stuckText, verdictOf } from "../../src/causes/verdict.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { Control } from "../../src/requests.ts";
@@ -144,7 +144,10 @@ describe("published ports of services of one stack", () => {
       "a publishes port 8002 as soon as service b of the same stack releases it",
     ]);
     assert.deepEqual(ports(), [[], [8002]]);
-    assert.match(stuckText(sim.view, sim.view.service("a")!, sim.now + 5_000), /is published by service b/);
+    assert.match(
+      stuckText(verdictOf(sim.view, sim.view.service("a")!, sim.now + 5_000)),
+      /is published by service b/,
+    );
     assert.deepEqual(update("b", 8001), []);
     assert.deepEqual(ports(), [[8002], [8001]]);
     // at once, before the first update has released a port

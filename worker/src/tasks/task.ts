@@ -1,5 +1,5 @@
 import { isCreelError, messageOf, sleep } from "@creel/shared";
-import { type Task, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
 import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -27,14 +27,29 @@ const UNWANTED = Symbol("the task is to stop");
 /** How a container's process has ended. */
 interface Exit {
   exitCode: number;
-  error: string;
+  trouble: Trouble;
 }
+
+/** What is wrong with a task: a code for the managers, and a text for people. */
+interface Trouble {
+  code: TaskError;
+  text: string;
+}
+
+const CONTAINER_GONE: Trouble = {
+  code: TaskError.TASK_ERROR_CONTAINER_GONE,
+  text: "the task's container no longer exists",
+};
+const NEIGHBOUR_ENDED: Trouble = {
+  code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
+  text: "the task whose namespaces it shares has ended",
+};
 
 /** How a task has ended; `exitCode` only if its process has run. */
 interface End {
   state: TaskState;
   message: string;
-  err?: string;
+  trouble?: Trouble;
   exitCode?: number;
 }
 
@@ -42,7 +57,11 @@ const shutdownBefore = (step: string): End => ({
   state: TaskState.TASK_STATE_SHUTDOWN,
   message: `shutdown before it was ${step}`,
 });
-const failed = (message: string, err: string): End => ({ state: TaskState.TASK_STATE_FAILED, message, err });
+const failed = (message: string, trouble: Trouble): End => ({
+  state: TaskState.TASK_STATE_FAILED,
+  message,
+  trouble,
+});
 
 /**
  * Runs one task: prepares, starts, watches and stops its container. The task's state only moves forward, and each new state
@@ -131,7 +150,7 @@ export class TaskRunner {
         ? undefined
         : await this.#runToEnd(existing).catch((error: unknown) => {
             this.#log("error", { error: messageOf(error) }, "a task failed unexpectedly");
-            return failed("failed", messageOf(error));
+            return failed("failed", { code: TaskError.TASK_ERROR_INTERNAL, text: messageOf(error) });
           });
     this.#ending = true;
     const hasExited = end?.exitCode !== undefined;
@@ -140,12 +159,12 @@ export class TaskRunner {
       await this.#stopContainer(hasExited ? 0 : graceSeconds(this.#task));
     if (end && !hasExited && neverStarted(existing)) await this.#removeIfSecrets();
     this.#ended = true;
-    if (end) this.#report(end.state, end.message, end.err, end.exitCode);
+    if (end) this.#report(end.state, end.message, end.trouble, end.exitCode);
   }
 
   async #runToEnd(existing: Container | undefined): Promise<End> {
     if (existing === undefined && this.#state > TaskState.TASK_STATE_READY && !this.#isUnwanted)
-      return failed("failed", "the task's container no longer exists");
+      return failed("failed", CONTAINER_GONE);
     const throttled = <T>(step: () => Promise<T>) =>
       this.#isUnwanted ? step() : this.#env.throttle.run(this.#task, step, this.#unwanted.signal);
     let needsStart = neverStarted(existing);
@@ -185,7 +204,8 @@ export class TaskRunner {
       if (this.#task.spec!.container!.sent)
         await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
     } catch (error) {
-      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", err: messageOf(error) };
+      const trouble = { code: TaskError.TASK_ERROR_REJECTED, text: messageOf(error) };
+      return { state: TaskState.TASK_STATE_REJECTED, message: "preparing", trouble };
     } finally {
       // The managers have to know of a new or missing volume before they learn the task's state.
       if (this.#task.spec?.container?.mounts.some(isNamedVolume))
@@ -205,7 +225,7 @@ export class TaskRunner {
     await Promise.race(
       joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
     );
-    if (!this.#ending) this.#stopping ??= this.#stop("the task whose namespaces it shares has ended");
+    if (!this.#ending) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
   }
 
   /** Starts the container, unless the task ends. */
@@ -232,7 +252,8 @@ export class TaskRunner {
         await engine.startContainer(this.#containerId);
       });
     } catch (error) {
-      if (!isCreelError(error, "not_modified")) return failed("starting", messageOf(error));
+      if (!isCreelError(error, "not_modified"))
+        return failed("starting", { code: TaskError.TASK_ERROR_NOT_STARTED, text: messageOf(error) });
     }
     return undefined;
   }
@@ -244,7 +265,8 @@ export class TaskRunner {
       const containers = await calls.retry(() => engine.containersWithLabel(TASK_LABEL));
       const text = previousUserText(this.#containerId, containers, intentOf);
       if (text === "") return;
-      if (text !== this.#status?.err) this.#report(this.#state, "waiting for a volume", text);
+      if (text !== this.#status?.err)
+        this.#report(this.#state, "waiting for a volume", { code: TaskError.TASK_ERROR_VOLUME_IN_USE, text });
       await sleep(clock, pause);
     }
   }
@@ -257,7 +279,9 @@ export class TaskRunner {
     const wait = calls
       .insist("wait for", id, () => engine.waitContainer(id))
       .then((result) => {
-        exit = result ?? { exitCode: -1, error: "the task's container no longer exists" };
+        exit = result
+          ? { exitCode: result.exitCode, trouble: { code: TaskError.TASK_ERROR_EXITED, text: result.error } }
+          : { exitCode: -1, trouble: CONTAINER_GONE };
       });
     if (joinedServices(this.#task.spec?.container).length > 0) this.#endWithNeighbours().catch(() => {});
     while (exit === undefined) {
@@ -267,15 +291,19 @@ export class TaskRunner {
       await Promise.race([change, wait]);
     }
     await this.#stopping;
-    const { exitCode, error } = exit as Exit;
-    return this.#endOf({ exitCode, error: error || (await this.#oomError(exitCode)) });
+    const { exitCode, trouble } = exit as Exit;
+    if (trouble.text !== "" || !(await this.#wasOutOfMemory(exitCode))) return this.#endOf(exit);
+    return this.#endOf({
+      exitCode,
+      trouble: { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" },
+    });
   }
 
-  /** "out of memory" if the kernel killed the container for exceeding its memory limit; otherwise, or if unknown, empty. */
-  async #oomError(exitCode: number): Promise<string> {
-    if (exitCode !== SIGKILLED) return "";
+  /** Whether the kernel is known to have killed the container for exceeding its memory limit. */
+  async #wasOutOfMemory(exitCode: number): Promise<boolean> {
+    if (exitCode !== SIGKILLED) return false;
     const container = await this.#env.engine.inspectContainer(this.#containerId).catch(() => undefined);
-    return container?.state?.oomKilled ? "out of memory" : "";
+    return container?.state?.oomKilled ?? false;
   }
 
   /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
@@ -313,7 +341,10 @@ export class TaskRunner {
       else if (
         (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
       )
-        this.#stopping ??= this.#stop(`post_start ${failure}`);
+        this.#stopping ??= this.#stop({
+          code: TaskError.TASK_ERROR_HOOK_FAILED,
+          text: `post_start ${failure}`,
+        });
       this.#changed();
     });
     return false;
@@ -335,23 +366,22 @@ export class TaskRunner {
     return false;
   }
 
-  #unhealthy = "";
+  /** Why the worker has stopped the task by itself. */
+  #stoppedFor: Trouble | undefined;
 
   /** Reports the task as unhealthy first, which removes it from all load balancers. */
   #stopUnhealthy({ health, healthLog }: ContainerState): Promise<void> {
     const output = healthLog.at(-1)?.output.trim().split("\n")[0]?.slice(0, MAX_HEALTH_OUTPUT) ?? "";
-    const err = `${health} container${output === "" ? "" : `: ${output}`}`;
-    if (this.#state === TaskState.TASK_STATE_RUNNING) this.#report(this.#state, "unhealthy", err);
-    return this.#stop(err);
+    const text = `${health} container${output === "" ? "" : `: ${output}`}`;
+    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text };
+    if (this.#state === TaskState.TASK_STATE_RUNNING) this.#report(this.#state, "unhealthy", trouble);
+    return this.#stop(trouble);
   }
 
-  async #stop(unhealthy = ""): Promise<void> {
-    this.#unhealthy = unhealthy;
-    const drained = this.#env.proxy?.drain(
-      this.#task.id,
-      unhealthy === "" ? graceSeconds(this.#task) * 1000 : 0,
-    );
-    if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && unhealthy === "") {
+  async #stop(trouble?: Trouble): Promise<void> {
+    this.#stoppedFor = trouble;
+    const drained = this.#env.proxy?.drain(this.#task.id, trouble ? 0 : graceSeconds(this.#task) * 1000);
+    if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && !trouble) {
       await sleep(this.#env.clock, DRAIN_MS);
     }
     if (drained) await drained;
@@ -370,18 +400,19 @@ export class TaskRunner {
     await calls.insist("stop", id, () => engine.stopContainer(id, grace));
   }
 
-  #endOf({ exitCode, error }: Exit): End {
-    if (this.#unhealthy !== "") return { ...failed("failed", exitText(exitCode, this.#unhealthy)), exitCode };
+  #endOf({ exitCode, trouble }: Exit): End {
+    if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
     // also if restored managers want it to run again
     if (this.#isUnwanted || this.#stopping)
       return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
-    if (exitCode === 0 && error === "")
+    if (exitCode === 0 && trouble.text === "")
       return { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
-    return { ...failed("failed", exitText(exitCode, error)), exitCode };
+    return failedExit(exitCode, trouble);
   }
 
-  #report(state: TaskState, message: string, err = "", exitCode = 0): void {
+  #report(state: TaskState, message: string, trouble?: Trouble, exitCode = 0): void {
     if (state < this.#state) return;
+    const err = trouble?.text ?? "";
     this.#state = state;
     const level = state >= TaskState.TASK_STATE_FAILED ? "info" : "debug";
     this.#log(level, { state, error: err, container: this.#containerId }, message);
@@ -390,6 +421,7 @@ export class TaskRunner {
       timestamp: this.#env.clock.now(),
       message,
       err,
+      ...(trouble && { errCode: trouble.code }),
       containerId: this.#containerId,
       pid: state === TaskState.TASK_STATE_RUNNING ? this.#pid : 0,
       exitCode,
@@ -434,8 +466,8 @@ function neverStarted(existing: Container | undefined): boolean {
   return (existing?.state?.status ?? "created") === "created";
 }
 
-/** The error of a task whose process has ended, as in Docker. */
-function exitText(exitCode: number, cause: string): string {
+/** The end of a task whose process has run. Its error reads as in Docker. */
+function failedExit(exitCode: number, { code, text }: Trouble): End {
   const exit = `task: non-zero exit (${exitCode})`;
-  return cause === "" ? exit : `${exit}: ${cause}`;
+  return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };
 }

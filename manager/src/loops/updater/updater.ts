@@ -130,7 +130,7 @@ function pauseOrRollBack(
   failed: TaskRecord,
 ): Action[] {
   const reason = `due to failure or early termination of task ${failed.id}`;
-  const status = service.updateStatus!;
+  const status = { ...service.updateStatus!, taskId: failed.id };
   if (settings.failureAction !== "rollback" || !service.previousSpec) {
     const rollback = isRollback(service);
     return [

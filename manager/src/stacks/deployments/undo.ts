@@ -3,9 +3,9 @@ import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/clu
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
+import { currentTasks } from "../../causes/progress.ts";
 import { updateService } from "../../control/services.ts";
 import { isJob, isLive } from "../../store/mod.ts";
-import { currentTasks } from "../runs.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 import type { Round } from "./round.ts";
 

@@ -420,6 +420,134 @@ export function causeKindToJSON(object: CauseKind): string {
   }
 }
 
+/** What is wrong with a task. One that has not ended may have an error too: it waits, or is about to be stopped. */
+export const TaskError = {
+  TASK_ERROR_NONE: 0,
+  /** TASK_ERROR_REJECTED - its container could not be created */
+  TASK_ERROR_REJECTED: 1,
+  /** TASK_ERROR_VOLUME_IN_USE - it waits for the previous user of a volume */
+  TASK_ERROR_VOLUME_IN_USE: 2,
+  /** TASK_ERROR_NOT_STARTED - its process could not be started */
+  TASK_ERROR_NOT_STARTED: 3,
+  /** TASK_ERROR_EXITED - its process has ended with another status than 0 */
+  TASK_ERROR_EXITED: 4,
+  TASK_ERROR_OUT_OF_MEMORY: 5,
+  /** TASK_ERROR_UNHEALTHY - its health check fails */
+  TASK_ERROR_UNHEALTHY: 6,
+  /** TASK_ERROR_UNREACHABLE - it has a route, and the proxy gets no answer from it */
+  TASK_ERROR_UNREACHABLE: 7,
+  /** TASK_ERROR_BAD_ANSWERS - it has a route, and answers with errors that the version before does not have */
+  TASK_ERROR_BAD_ANSWERS: 8,
+  TASK_ERROR_HOOK_FAILED: 9,
+  /** TASK_ERROR_NEIGHBOUR_ENDED - the task whose namespaces it shares */
+  TASK_ERROR_NEIGHBOUR_ENDED: 10,
+  TASK_ERROR_CONTAINER_GONE: 11,
+  /** TASK_ERROR_INTERNAL - an unexpected error of the agent or the engine */
+  TASK_ERROR_INTERNAL: 12,
+  UNRECOGNIZED: -1,
+} as const;
+
+export type TaskError = typeof TaskError[keyof typeof TaskError];
+
+export namespace TaskError {
+  export type TASK_ERROR_NONE = typeof TaskError.TASK_ERROR_NONE;
+  export type TASK_ERROR_REJECTED = typeof TaskError.TASK_ERROR_REJECTED;
+  export type TASK_ERROR_VOLUME_IN_USE = typeof TaskError.TASK_ERROR_VOLUME_IN_USE;
+  export type TASK_ERROR_NOT_STARTED = typeof TaskError.TASK_ERROR_NOT_STARTED;
+  export type TASK_ERROR_EXITED = typeof TaskError.TASK_ERROR_EXITED;
+  export type TASK_ERROR_OUT_OF_MEMORY = typeof TaskError.TASK_ERROR_OUT_OF_MEMORY;
+  export type TASK_ERROR_UNHEALTHY = typeof TaskError.TASK_ERROR_UNHEALTHY;
+  export type TASK_ERROR_UNREACHABLE = typeof TaskError.TASK_ERROR_UNREACHABLE;
+  export type TASK_ERROR_BAD_ANSWERS = typeof TaskError.TASK_ERROR_BAD_ANSWERS;
+  export type TASK_ERROR_HOOK_FAILED = typeof TaskError.TASK_ERROR_HOOK_FAILED;
+  export type TASK_ERROR_NEIGHBOUR_ENDED = typeof TaskError.TASK_ERROR_NEIGHBOUR_ENDED;
+  export type TASK_ERROR_CONTAINER_GONE = typeof TaskError.TASK_ERROR_CONTAINER_GONE;
+  export type TASK_ERROR_INTERNAL = typeof TaskError.TASK_ERROR_INTERNAL;
+  export type UNRECOGNIZED = typeof TaskError.UNRECOGNIZED;
+}
+
+export function taskErrorFromJSON(object: any): TaskError {
+  switch (object) {
+    case 0:
+    case "TASK_ERROR_NONE":
+      return TaskError.TASK_ERROR_NONE;
+    case 1:
+    case "TASK_ERROR_REJECTED":
+      return TaskError.TASK_ERROR_REJECTED;
+    case 2:
+    case "TASK_ERROR_VOLUME_IN_USE":
+      return TaskError.TASK_ERROR_VOLUME_IN_USE;
+    case 3:
+    case "TASK_ERROR_NOT_STARTED":
+      return TaskError.TASK_ERROR_NOT_STARTED;
+    case 4:
+    case "TASK_ERROR_EXITED":
+      return TaskError.TASK_ERROR_EXITED;
+    case 5:
+    case "TASK_ERROR_OUT_OF_MEMORY":
+      return TaskError.TASK_ERROR_OUT_OF_MEMORY;
+    case 6:
+    case "TASK_ERROR_UNHEALTHY":
+      return TaskError.TASK_ERROR_UNHEALTHY;
+    case 7:
+    case "TASK_ERROR_UNREACHABLE":
+      return TaskError.TASK_ERROR_UNREACHABLE;
+    case 8:
+    case "TASK_ERROR_BAD_ANSWERS":
+      return TaskError.TASK_ERROR_BAD_ANSWERS;
+    case 9:
+    case "TASK_ERROR_HOOK_FAILED":
+      return TaskError.TASK_ERROR_HOOK_FAILED;
+    case 10:
+    case "TASK_ERROR_NEIGHBOUR_ENDED":
+      return TaskError.TASK_ERROR_NEIGHBOUR_ENDED;
+    case 11:
+    case "TASK_ERROR_CONTAINER_GONE":
+      return TaskError.TASK_ERROR_CONTAINER_GONE;
+    case 12:
+    case "TASK_ERROR_INTERNAL":
+      return TaskError.TASK_ERROR_INTERNAL;
+    case -1:
+    case "UNRECOGNIZED":
+    default:
+      return TaskError.UNRECOGNIZED;
+  }
+}
+
+export function taskErrorToJSON(object: TaskError): string {
+  switch (object) {
+    case TaskError.TASK_ERROR_NONE:
+      return "TASK_ERROR_NONE";
+    case TaskError.TASK_ERROR_REJECTED:
+      return "TASK_ERROR_REJECTED";
+    case TaskError.TASK_ERROR_VOLUME_IN_USE:
+      return "TASK_ERROR_VOLUME_IN_USE";
+    case TaskError.TASK_ERROR_NOT_STARTED:
+      return "TASK_ERROR_NOT_STARTED";
+    case TaskError.TASK_ERROR_EXITED:
+      return "TASK_ERROR_EXITED";
+    case TaskError.TASK_ERROR_OUT_OF_MEMORY:
+      return "TASK_ERROR_OUT_OF_MEMORY";
+    case TaskError.TASK_ERROR_UNHEALTHY:
+      return "TASK_ERROR_UNHEALTHY";
+    case TaskError.TASK_ERROR_UNREACHABLE:
+      return "TASK_ERROR_UNREACHABLE";
+    case TaskError.TASK_ERROR_BAD_ANSWERS:
+      return "TASK_ERROR_BAD_ANSWERS";
+    case TaskError.TASK_ERROR_HOOK_FAILED:
+      return "TASK_ERROR_HOOK_FAILED";
+    case TaskError.TASK_ERROR_NEIGHBOUR_ENDED:
+      return "TASK_ERROR_NEIGHBOUR_ENDED";
+    case TaskError.TASK_ERROR_CONTAINER_GONE:
+      return "TASK_ERROR_CONTAINER_GONE";
+    case TaskError.TASK_ERROR_INTERNAL:
+      return "TASK_ERROR_INTERNAL";
+    case TaskError.UNRECOGNIZED:
+    default:
+      return "UNRECOGNIZED";
+  }
+}
+
 /**
  * Written by manager/store when it applies an entry. `version` is the log index of the last change (Docker's
  * Version.Index).
@@ -865,7 +993,11 @@ export interface UpdateStatus {
   completedAt: number;
   message: string;
   /** the error of the task for which the update was rolled back */
-  failure?: string | undefined;
+  failure?:
+    | string
+    | undefined;
+  /** loops/updater: the task for which the update was paused or rolled back */
+  taskId?: string | undefined;
 }
 
 export interface JobStatus {
@@ -1151,6 +1283,8 @@ export interface TaskStatus {
   pid: number;
   exitCode: number;
   hostPorts: PortConfig[];
+  /** the agent, with every `err`. Older agents and managers leave it out. */
+  errCode?: TaskError | undefined;
 }
 
 export interface TaskAttachment {
@@ -7007,7 +7141,7 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
 };
 
 function createBaseUpdateStatus(): UpdateStatus {
-  return { state: "", startedAt: 0, completedAt: 0, message: "", failure: undefined };
+  return { state: "", startedAt: 0, completedAt: 0, message: "", failure: undefined, taskId: undefined };
 }
 
 export const UpdateStatus: MessageFns<UpdateStatus> = {
@@ -7026,6 +7160,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.failure !== undefined) {
       writer.uint32(762).string(message.failure);
+    }
+    if (message.taskId !== undefined) {
+      writer.uint32(770).string(message.taskId);
     }
     return writer;
   },
@@ -7083,6 +7220,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.failure = reader.string();
             continue;
           }
+          case 96: {
+            if (tag !== 770) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7110,6 +7255,11 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
         : 0,
       message: isSet(object.message) ? globalThis.String(object.message) : "",
       failure: isSet(object.failure) ? globalThis.String(object.failure) : undefined,
+      taskId: isSet(object.taskId)
+        ? globalThis.String(object.taskId)
+        : isSet(object.task_id)
+        ? globalThis.String(object.task_id)
+        : undefined,
     };
   },
 
@@ -7130,6 +7280,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     if (message.failure !== undefined) {
       obj.failure = message.failure;
     }
+    if (message.taskId !== undefined) {
+      obj.taskId = message.taskId;
+    }
     return obj;
   },
 
@@ -7143,6 +7296,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.completedAt = object.completedAt ?? 0;
     message.message = object.message ?? "";
     message.failure = object.failure ?? undefined;
+    message.taskId = object.taskId ?? undefined;
     return message;
   },
 };
@@ -11049,7 +11203,17 @@ export const Cause: MessageFns<Cause> = {
 };
 
 function createBaseTaskStatus(): TaskStatus {
-  return { state: 0, timestamp: 0, message: "", err: "", containerId: "", pid: 0, exitCode: 0, hostPorts: [] };
+  return {
+    state: 0,
+    timestamp: 0,
+    message: "",
+    err: "",
+    containerId: "",
+    pid: 0,
+    exitCode: 0,
+    hostPorts: [],
+    errCode: undefined,
+  };
 }
 
 export const TaskStatus: MessageFns<TaskStatus> = {
@@ -11077,6 +11241,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     for (const v of message.hostPorts) {
       PortConfig.encode(v!, writer.uint32(66).fork()).join();
+    }
+    if (message.errCode !== undefined) {
+      writer.uint32(72).int32(message.errCode);
     }
     return writer;
   },
@@ -11158,6 +11325,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.hostPorts.push(PortConfig.decode(reader, reader.uint32()));
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.errCode = reader.int32() as any;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11192,6 +11367,11 @@ export const TaskStatus: MessageFns<TaskStatus> = {
         : globalThis.Array.isArray(object?.host_ports)
         ? object.host_ports.map((e: any) => PortConfig.fromJSON(e))
         : [],
+      errCode: isSet(object.errCode)
+        ? taskErrorFromJSON(object.errCode)
+        : isSet(object.err_code)
+        ? taskErrorFromJSON(object.err_code)
+        : undefined,
     };
   },
 
@@ -11221,6 +11401,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     if (message.hostPorts?.length) {
       obj.hostPorts = message.hostPorts.map((e) => PortConfig.toJSON(e));
     }
+    if (message.errCode !== undefined) {
+      obj.errCode = taskErrorToJSON(message.errCode);
+    }
     return obj;
   },
 
@@ -11237,6 +11420,7 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.pid = object.pid ?? 0;
     message.exitCode = object.exitCode ?? 0;
     message.hostPorts = object.hostPorts?.map((e) => PortConfig.fromPartial(e)) || [];
+    message.errCode = object.errCode ?? undefined;
     return message;
   },
 };

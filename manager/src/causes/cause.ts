@@ -1,0 +1,23 @@
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { VerdictCode } from "@creel/shared/verdict";
+import { errorCodeOf, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { endText, taskName } from "./format.ts";
+
+/** Why a service has not converged. */
+export interface VerdictCause {
+  code: VerdictCode;
+  /** For people; nothing decides by it. */
+  text: string;
+  /** The task that shows it. Its log may tell more. */
+  task?: TaskRecord | undefined;
+}
+
+/** The code for a task that has ended. */
+export function endCode(task: TaskRecord): VerdictCode {
+  return task.state === TaskState.TASK_STATE_ORPHANED ? "node-down" : (errorCodeOf(task) ?? "ended");
+}
+
+/** The end of a task as a cause: "web.1 failed on node2: exit 1". */
+export function endCause(view: StoreView, task: TaskRecord): VerdictCause {
+  return { code: endCode(task), text: `${taskName(view, task)} ${endText(view, task)}`, task };
+}

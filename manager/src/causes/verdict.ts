@@ -1,0 +1,152 @@
+import type { Millis } from "@creel/shared";
+import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasSchedule } from "@creel/shared/schedule";
+import type { VerdictState } from "@creel/shared/verdict";
+import { mayRestart } from "../loops/restart-policy.ts";
+import { failedTaskIdOf, hasFailed, isJob, isLive, isUpdating, type StoreView } from "../store/mod.ts";
+import { endCause, endCode, type VerdictCause } from "./cause.ts";
+import { lastProgress, patienceOf } from "./deadline.ts";
+import { endText, taskName } from "./format.ts";
+import { Progress } from "./progress.ts";
+import { stuckCause } from "./stuck.ts";
+import { waitingCause } from "./waiting.ts";
+
+/** How long new tasks have to be ready before their service has converged. */
+const STEADY_MS = 1_000;
+/** Failures of a job's task whose restart policy would go on trying. */
+const MAX_JOB_FAILURES = 5;
+/** Tasks of a server that end without an error, one after the other. */
+const MAX_EXITS = 3;
+
+/** A change whose end somebody waits for. */
+export interface Expectation {
+  /** When it was made. What has failed earlier does not count. */
+  since: Millis;
+  /** How long it may be without progress: 0 for the default, less for no limit. */
+  timeoutMs: number;
+  /** How long its tasks have to be ready, if not for a second. */
+  steadyMs?: number;
+  /** Its tasks have to end well, as those of a job. */
+  completes?: boolean;
+  /** When a rollback of the service counts as the failure of the change. Absent: the rollback is what was asked for. */
+  failsWithRollback?: "begun" | "completed" | undefined;
+  /** Tasks may end, and be started again, as often as the restart policy says. */
+  mayRepeat?: boolean;
+  /** A port that it awaits may still be released, as its holder has not had its turn. */
+  mayGetPorts?: boolean;
+}
+
+/** How a service stands with its spec, and why. */
+export interface Verdict {
+  state: VerdictState;
+  /** Absent if it has converged. */
+  cause?: VerdictCause | undefined;
+  progress: Progress;
+  /** When the change times out, unless it makes progress before. */
+  deadline: Millis;
+}
+
+/**
+ * Judges a service. This is the only place that decides whether one has converged, is on its way, or has failed. Without an
+ * expectation it judges the present alone: nothing times out, and a rollback is an update like any other.
+ */
+export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
+  const progress = new Progress(view, service, now);
+  const { tasks, wanted } = progress;
+  const progressedAt = lastProgress(tasks, expected?.since ?? now);
+  const deadline = progressedAt + patienceOf(service, tasks, expected?.timeoutMs ?? -1);
+  const verdict = (state: VerdictState, cause?: VerdictCause): Verdict => ({
+    state,
+    cause,
+    progress,
+    deadline,
+  });
+  if (expected && hasSchedule(service.spec)) return verdict("converged");
+
+  const update = failedUpdateState(service, expected);
+  if (update) return verdict(update, updateCause(view, service));
+
+  const awaitsPort = service.spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort) ?? false;
+  const isSettled = progress.outdated.length + progress.stopping.length === 0 && !isUpdating(service);
+  const isDone =
+    isJob(service) || expected?.completes
+      ? progress.completed >= wanted
+      : isSettled && !awaitsPort && progress.readyFor(expected?.steadyMs ?? STEADY_MS) >= wanted;
+  // Failures before a change has got through are no reason to give it up: a database may have come at last.
+  const hasRecovered = expected && !awaitsPort && progress.readyFor(0) >= wanted;
+  if (expected && isDone) return verdict("converged");
+
+  const stuck =
+    (expected && !expected.mayRepeat
+      ? repeatedEnd(view, service, progress, expected.since, now)
+      : undefined) ??
+    (hasRecovered || (awaitsPort && expected?.mayGetPorts) ? undefined : stuckCause(view, service, now));
+  if (stuck) return verdict("stuck", stuck);
+  if (isDone) return verdict("converged");
+
+  const waiting = waitingCause(view, service, progress);
+  if (now < deadline) return verdict("converging", waiting);
+  return verdict("timed-out", timeoutCause(view, progress, waiting, now - progressedAt));
+}
+
+function failedUpdateState({ updateStatus }: Service, expected?: Expectation): VerdictState | undefined {
+  switch (updateStatus?.state) {
+    case "paused":
+    case "rollback_paused":
+      return "paused";
+    case "rollback_started":
+      return expected?.failsWithRollback === "begun" ? "rolled-back" : undefined;
+    case "rollback_completed":
+      return expected?.failsWithRollback ? "rolled-back" : undefined;
+    default:
+      return undefined;
+  }
+}
+
+/** Why an update was paused or rolled back. */
+function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
+  const task = status && view.record(failedTaskIdOf(status));
+  return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
+}
+
+/** A task of a job has failed for good or too often, or a server ends again and again without an error. */
+function repeatedEnd(
+  view: StoreView,
+  service: Service,
+  progress: Progress,
+  since: Millis,
+  now: Millis,
+): VerdictCause | undefined {
+  const { tasks } = progress;
+  if (!isJob(service)) {
+    const task = tasks.findLast(({ state }) => state === TaskState.TASK_STATE_COMPLETE);
+    if (!task || task.updatedAt < since || (task.madeBy?.count ?? 0) + 1 < MAX_EXITS) return undefined;
+    const text = 'keeps ending with status 0, and is restarted: if it is to run once, give it restart: "no"';
+    return { code: "keeps-ending", text, task };
+  }
+  for (const slot of Map.groupBy(tasks, (task) => progress.slotOf(task)).values()) {
+    const task = slot.findLast(hasFailed);
+    if (!task || slot.some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)) continue;
+    const isFinal = task === slot.at(-1) && !mayRestart(service, slot, task, now);
+    if (isFinal || (task.madeBy?.count ?? 0) + 1 >= MAX_JOB_FAILURES)
+      return { code: endCode(task), text: endText(view, task), task };
+  }
+  return undefined;
+}
+
+function timeoutCause(view: StoreView, { tasks }: Progress, waiting: VerdictCause, ms: Millis): VerdictCause {
+  const task = waiting.task ?? tasks.findLast(isLive);
+  const hasLog = task !== undefined && task.state >= TaskState.TASK_STATE_STARTING;
+  const what =
+    task && waiting.code === "starting" ? `${taskName(view, task)} has not become healthy` : waiting.text;
+  return {
+    code: waiting.code,
+    text: `no progress for ${Math.round(ms / 1000)} s: ${what}`,
+    task: hasLog ? task : tasks.findLast(hasFailed),
+  };
+}
+
+/** Why a service cannot converge unless somebody changes something; empty while it can. */
+export function stuckText({ state, cause }: Verdict): string {
+  return state === "stuck" && cause ? cause.text : "";
+}

@@ -1,0 +1,63 @@
+// The typed errors of tasks and updates. Only this file reads the texts that older releases report instead.
+import { TaskError, TaskState, type UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { TaskErrorCode } from "@creel/shared/verdict";
+import type { TaskRecord } from "./task-row.ts";
+
+const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
+  [TaskError.TASK_ERROR_REJECTED]: "rejected",
+  [TaskError.TASK_ERROR_VOLUME_IN_USE]: "volume-in-use",
+  [TaskError.TASK_ERROR_NOT_STARTED]: "not-started",
+  [TaskError.TASK_ERROR_EXITED]: "exited",
+  [TaskError.TASK_ERROR_OUT_OF_MEMORY]: "out-of-memory",
+  [TaskError.TASK_ERROR_UNHEALTHY]: "unhealthy",
+  [TaskError.TASK_ERROR_UNREACHABLE]: "unreachable",
+  [TaskError.TASK_ERROR_BAD_ANSWERS]: "bad-answers",
+  [TaskError.TASK_ERROR_HOOK_FAILED]: "hook-failed",
+  [TaskError.TASK_ERROR_NEIGHBOUR_ENDED]: "neighbour-ended",
+  [TaskError.TASK_ERROR_CONTAINER_GONE]: "container-gone",
+  [TaskError.TASK_ERROR_INTERNAL]: "internal",
+};
+
+/** How the workers of 0.3.0 and before begin each error, after the exit code. */
+const OLDER_TEXTS: [string, TaskErrorCode][] = [
+  ["out of memory", "out-of-memory"],
+  ["unhealthy container", "unhealthy"],
+  ["post_start ", "hook-failed"],
+  ["the task whose namespaces it shares has ended", "neighbour-ended"],
+  ["the task's container no longer exists", "container-gone"],
+];
+const OLDER_EXIT = /^task: non-zero exit \(-?\d+\)(: )?/;
+
+/** What is wrong with a task, which may still be waiting or running; undefined if nothing is. */
+export function errorCodeOf(task: TaskRecord): TaskErrorCode | undefined {
+  const { state, err, errCode } = task;
+  if (state === TaskState.TASK_STATE_REJECTED) return "rejected";
+  if (err === "" && state !== TaskState.TASK_STATE_FAILED) return undefined;
+  if (state < TaskState.TASK_STATE_PENDING) return "no-address";
+  if (state === TaskState.TASK_STATE_PENDING) return "no-place";
+  return CODES[errCode] ?? olderCode(task);
+}
+
+/** For a status that an older worker has reported, or whose code an older manager has dropped. */
+function olderCode({ state, message, err }: TaskRecord): TaskErrorCode {
+  if (state < TaskState.TASK_STATE_STARTING) return "volume-in-use";
+  if (state === TaskState.TASK_STATE_STARTING) return "unreachable";
+  if (state === TaskState.TASK_STATE_RUNNING) return "unhealthy";
+  if (message === "starting") return "not-started";
+  const cause = err.replace(OLDER_EXIT, "");
+  return OLDER_TEXTS.find(([text]) => cause.startsWith(text))?.[1] ?? (cause === err ? "internal" : "exited");
+}
+
+/**
+ * Whether the task failed before its process ran. This is usually the node's fault: it has no such image, device or mount
+ * source.
+ */
+export function couldNotStart(task: TaskRecord): boolean {
+  const code = errorCodeOf(task);
+  return code === "rejected" || code === "not-started";
+}
+
+/** The id of the task for which an update was paused or rolled back; empty if there is none. */
+export function failedTaskIdOf({ taskId, message }: UpdateStatus): string {
+  return taskId ?? /termination of task (\S+)$/.exec(message)?.[1] ?? "";
+}
