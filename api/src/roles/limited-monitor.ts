@@ -28,7 +28,11 @@ function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
 }
 
 function limitedStatus(status: ClusterStatus, scope: Scope): ClusterStatus {
-  return { ...status, Problems: status.Problems.map((problem) => limitedProblem(problem, scope)) };
+  return {
+    ...status,
+    Problems: status.Problems.map((problem) => limitedProblem(problem, scope)),
+    Risks: (status.Risks ?? []).filter(({ Subject }) => mayLookInto(Subject, scope)),
+  };
 }
 
 function limitedChanges(changes: OverviewChanges, scope: Scope): OverviewChanges {

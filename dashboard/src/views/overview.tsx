@@ -13,7 +13,7 @@ import { ServiceTable } from "./services.tsx";
 const ROWS = 8;
 
 export function OverviewView() {
-  const { Healthy, Leader, Nodes, Managers, Services, Tasks, Problems: all } = cluster.status!;
+  const { Healthy, Leader, Nodes, Managers, Services, Tasks, Problems: all, Risks = [] } = cluster.status!;
   const found = problems();
   const pending = all.filter(({ Severity }) => Severity === "pending").map(({ Summary }) => Summary);
   return (
@@ -39,6 +39,17 @@ export function OverviewView() {
         </div>
       )}
       <Problems all={found} />
+      {Risks.length > 0 && (
+        <Card title="Risks">
+          <ul class="why">
+            {Risks.map(({ Summary, Advice }) => (
+              <li key={Summary}>
+                <strong>{sentence(Summary)}.</strong> {sentence(Advice)}
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
       <div class="tiles">
         <Tile title="Services" to="services" tally={Services} word="healthy" />
         <Tile title="Tasks" to="tasks" tally={Tasks} word="running" />

@@ -6,7 +6,9 @@ import { nodeName } from "../causes/format.ts";
 import { routeFindings } from "../sites/status.ts";
 import { deploymentFindings } from "../stacks/status.ts";
 import { hasLeft, isJob, isReady, type StoreView } from "../store/mod.ts";
+import { clusterName } from "./cluster-name.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
+import { risksOf } from "./risks.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
 
 /** A status lists at most this many problems. */
@@ -52,7 +54,7 @@ export function statusOf({ view, raft, services, findings }: Health): ClusterSta
   const sum = (of: (each: ServiceHealth) => number) => lasting.reduce((total, each) => total + of(each), 0);
   return {
     Healthy: findings.every(({ Severity }) => Severity === "pending"),
-    Name: view.cluster().spec?.name ?? "",
+    Name: clusterName(view),
     Leader: nodeName(view, raft.leaderId),
     Nodes: { Well: nodes.filter(isReady).length, Total: nodes.length },
     Managers: { Well, Total },
@@ -65,5 +67,6 @@ export function statusOf({ view, raft, services, findings }: Health): ClusterSta
       Total: sum(({ replicas }) => replicas.desired - replicas.completed),
     },
     Problems: findings.slice(0, MAX_PROBLEMS).map(toProblem),
+    Risks: risksOf(view),
   };
 }

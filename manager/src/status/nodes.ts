@@ -7,6 +7,7 @@ import { causeLines, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
 import { hasLeft, isDown, isDrained, isReady, type StoreView } from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
+import { clusterName } from "./cluster-name.ts";
 
 /** Nodes that are lost together are found within this time, and make one message. */
 const PATIENCE_MS = 5_000;
@@ -32,9 +33,8 @@ export function nodeSubject(node: Node): Subject {
   return { Kind: "node", ID: node.id, Name: hostnameOf(node) };
 }
 
-function clusterSubject(view: StoreView): Subject {
-  const { id, spec } = view.cluster();
-  return { Kind: "cluster", ID: id, Name: spec?.name ?? "" };
+export function clusterSubject(view: StoreView): Subject {
+  return { Kind: "cluster", ID: view.cluster().id, Name: clusterName(view) };
 }
 
 /** Nodes that are down or whose disk is nearly full. One that has left, or was drained, may be switched off. */

@@ -5,6 +5,7 @@ export type ProblemKind =
   | "loop-failed"
   | "node-down"
   | "disk-full"
+  | "address-lost"
   | "replicas-missing"
   | "crash-loop"
   | "update-failed"
@@ -42,6 +43,19 @@ export interface Problem {
   CausedBy?: string;
 }
 
+/** What a risk is, for programs. */
+export type RiskKind = "two-managers" | "shared-hostname" | "no-backups";
+
+/** Nothing is wrong yet, but one ordinary event would stop something or lose data. */
+export interface Risk {
+  Kind: RiskKind;
+  Subject: Subject;
+  /** One line. */
+  Summary: string;
+  /** What to do, with the command. */
+  Advice: string;
+}
+
 /** How many of a kind of object are well. */
 export interface Tally {
   Well: number;
@@ -52,7 +66,7 @@ export interface Tally {
 export interface ClusterStatus {
   /** There are no problems but pending ones. */
   Healthy: boolean;
-  /** The cluster's name. */
+  /** The cluster's name, as `creel cluster create` gave it. */
   Name: string;
   /** The leader's host name; empty while there is none. */
   Leader: string;
@@ -63,6 +77,8 @@ export interface ClusterStatus {
   Tasks: Tally;
   /** The most severe first. */
   Problems: Problem[];
+  /** They do not change `Healthy`. Absent from managers before 0.4.0. */
+  Risks?: Risk[];
 }
 
 export interface StatusRoutes {

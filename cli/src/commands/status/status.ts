@@ -1,4 +1,4 @@
-import type { ClusterStatus, Problem, Severity, Tally } from "@creel/shared/api/status";
+import type { ClusterStatus, Problem, Risk, Severity, Tally } from "@creel/shared/api/status";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -22,7 +22,7 @@ export function status(command: Command, bind: Bind): void {
   command
     .option("-a, --all", `show more than the first ${MAX_SHOWN} problems`)
     .option("--json", "print the status as JSON")
-    .addHelpText("after", "\nThe exit status is 0 if all is well, and 1 if not.")
+    .addHelpText("after", "\nThe exit status is 0 if all is well, and 1 if not. Risks do not change it.")
     .action(
       bind(async ({ client, print }: Context, o: { all?: boolean; json?: boolean }) => {
         const found = await client.call("GET /creel/status");
@@ -35,13 +35,18 @@ export function status(command: Command, bind: Bind): void {
 }
 
 function statusLines(found: ClusterStatus, most: number): string[] {
-  const { Problems } = found;
+  const { Problems, Risks = [] } = found;
   const more = Problems.length > most ? [`and ${Problems.length - most} more: see creel status --all`] : [];
   return [
     `${paint(found.Healthy ? "green" : "red", verdict(found))}: ${tallies(found)}`,
     ...Problems.slice(0, most).flatMap(problemLines),
     ...more,
+    ...(Risks.length > 0 ? ["", "Risks:", ...Risks.flatMap(riskLines)] : []),
   ];
+}
+
+function riskLines({ Summary, Advice }: Risk): string[] {
+  return [`${paint("yellow", "·")} ${printable(Summary)}`, `    ${printable(Advice)}`];
 }
 
 /** "All is well", or "2 problems". */

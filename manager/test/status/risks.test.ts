@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
+import { aNode, aServiceSpec, aTaskSpec, putNode } from "../support/specs.ts";
+import { Cluster } from "./support.ts";
+
+describe("the cluster's risks", () => {
+  let cluster: Cluster;
+  beforeEach(() => {
+    cluster = new Cluster();
+  });
+  const risks = (): string[] => {
+    const { Healthy, Risks = [] } = cluster.status();
+    assert.ok(Healthy, cluster.problems().join());
+    return Risks.map(({ Kind, Summary, Advice }) => `${Kind}: ${Summary}; ${Advice}`);
+  };
+
+  it("include two managers, but not three", () => {
+    assert.deepEqual(risks(), []);
+    cluster.apply(putNode(aNode("m3")));
+    assert.match(risks().join(), /^two-managers: .*; make a third: creel node promote host-\w+$/);
+  });
+
+  it("include nodes with one host name", () => {
+    const twin = aNode("twin");
+    cluster.apply(putNode({ ...twin, description: aNode("w").description }));
+    assert.match(risks().join(), /^shared-hostname: 2 nodes have the host name host-w,/);
+  });
+
+  it("include data, until backups are set up", () => {
+    const mounts = [{ type: "volume", source: "data", target: "/data" }];
+    cluster.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ container: { image: "db", mounts } }) }));
+    cluster.run(10_000);
+    assert.match(risks().join(), /^no-backups: there are no backups of 1 volume: data; .*creel backup init/);
+    const config = BackupConfig.fromPartial({ id: BACKUP_CONFIG_ID, repository: { location: "/backups" } });
+    cluster.apply(write([BACKUP_CONFIGS.put(config)]));
+    assert.deepEqual(risks(), []);
+  });
+});
