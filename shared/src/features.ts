@@ -46,6 +46,9 @@ export const STORED_KINDS: Feature = { what: "this feature", level: 2 };
 /** Deployments that the managers carry through. */
 export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 
+/** New versions that prove themselves beside the old ones, and the nodes' part in that. */
+export const PROBATION: Feature = { what: "a probation", level: 3 };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",

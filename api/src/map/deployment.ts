@@ -20,6 +20,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Behind: current === number ? undefined : current,
     CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
     EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
+    ProbationUntil: deployment.probationUntil > 0 ? fromMillis(deployment.probationUntil) : undefined,
     Changes: toChanges(deployment, view),
     Steps: steps.map((step) => ({
       Service: step.service,

@@ -1,5 +1,6 @@
 import { CreelError, type Plan } from "@creel/shared";
 import {
+  type DeployBody,
   type DeployResponse,
   DeploySchema,
   PathsSchema,
@@ -170,11 +171,12 @@ function stackOf({ params: { name } }: Pick<StackRequest, "params">): string {
 
 function baseOf(
   request: StackRequest,
-  { Author, Timeout }: { Author?: string | null; Timeout?: number | null },
+  { Author, Timeout, Probation }: Pick<DeployBody, "Author" | "Timeout" | "Probation">,
 ): Deploy {
   const timeout = Timeout === 0 ? -1 : Math.ceil((Timeout ?? 0) / 1e6);
   const author = callerOf(request).name || Author?.replace(/\p{C}/gu, "") || "";
-  return Deploy.fromPartial({ stack: stackOf(request), author, timeout });
+  const probation = typeof Probation === "number" ? Math.max(0, Math.ceil(Probation / 1e6)) : undefined;
+  return Deploy.fromPartial({ stack: stackOf(request), author, timeout, probation });
 }
 
 function find(view: ClusterView, id: string) {

@@ -144,12 +144,15 @@ function routeOf({ route, service }: Claim): Omit<ProxyRoute, "users"> {
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const tasks = records.filter(acceptsTraffic).map(({ id, nodeId }) => ({ id, nodeId }));
+  const tasks = records
+    .filter(acceptsTraffic)
+    .map(({ id, nodeId }) => ({ id, nodeId, onProbation: false, ports: {} }));
   const mode = service.spec?.mode;
   const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
   return {
     serviceId: service.id,
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
+    probation: 0,
     holdSeconds: awaited ? holdSeconds(service) : 0,
   };
 }

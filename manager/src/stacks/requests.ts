@@ -43,7 +43,7 @@ type Scope = { content: StackContent } & Pick<Deployment, "untouched" | "remove"
 
 /** Stores a deployment, which the loop then carries through. Returns the last one instead if it does or did the same. */
 export function deploy(request: Deploy, { view }: RequestContext): Proposal {
-  const { stack, author, timeout } = request;
+  const { stack, author, timeout, probation } = request;
   if (!STACK_NAME.test(stack)) throw invalid(`invalid stack name "${stack}"`);
   const history = deploymentsOf(view, stack);
   const sent = new Map(request.values.map((value) => [checked(value).id, value]));
@@ -68,6 +68,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     number,
     author,
     timeout,
+    probation,
     ...scope,
     content: stored.id,
     state: "queued",

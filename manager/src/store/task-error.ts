@@ -11,6 +11,7 @@ const CODES: Partial<Record<TaskError, TaskErrorCode>> = {
   [TaskError.TASK_ERROR_OUT_OF_MEMORY]: "out-of-memory",
   [TaskError.TASK_ERROR_UNHEALTHY]: "unhealthy",
   [TaskError.TASK_ERROR_UNREACHABLE]: "unreachable",
+  [TaskError.TASK_ERROR_LISTENS_ELSEWHERE]: "unreachable",
   [TaskError.TASK_ERROR_BAD_ANSWERS]: "bad-answers",
   [TaskError.TASK_ERROR_HOOK_FAILED]: "hook-failed",
   [TaskError.TASK_ERROR_NEIGHBOUR_ENDED]: "neighbour-ended",

@@ -81,6 +81,10 @@ export interface AccessLogEntry {
   /** Until the answer's header. */
   Milliseconds: number;
   Route: string;
+  /** Why the proxy itself has answered with 502, 503 or 504; absent for the answers of tasks. */
+  Cause?: "no-task" | "refused" | "node-unreachable" | "unanswered" | "timeout" | "overloaded";
+  /** The id of the task that the cause is about. */
+  Task?: string;
 }
 
 /** The cluster's settings for all routes. */

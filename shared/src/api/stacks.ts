@@ -39,6 +39,8 @@ const common = {
   Author: maybe(Type.String({ maxLength: 200 })),
   /** How long a service may be without progress; 0: for ever. */
   Timeout: Nanos,
+  /** How long new versions have to prove themselves, unless a service has a `Monitor`; absent: 20 s. */
+  Probation: Nanos,
 };
 
 /** The body of POST /creel/stacks/{name}/deploy and /plan. Each object has the stack's label. */
@@ -122,6 +124,8 @@ export interface Deployment {
   Behind?: number;
   CreatedAt: string;
   EndedAt?: string;
+  /** When the probation ends; absent until all services are ready, and after the deployment. */
+  ProbationUntil?: string;
   Changes: StackChange[];
   Steps: DeploymentStep[];
   /** Why it has failed, with file and line. */

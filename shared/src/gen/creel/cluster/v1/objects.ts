@@ -444,6 +444,8 @@ export const TaskError = {
   TASK_ERROR_CONTAINER_GONE: 11,
   /** TASK_ERROR_INTERNAL - an unexpected error of the agent or the engine */
   TASK_ERROR_INTERNAL: 12,
+  /** TASK_ERROR_LISTENS_ELSEWHERE - like UNREACHABLE, but it does listen: on another port or address */
+  TASK_ERROR_LISTENS_ELSEWHERE: 30,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -463,6 +465,7 @@ export namespace TaskError {
   export type TASK_ERROR_NEIGHBOUR_ENDED = typeof TaskError.TASK_ERROR_NEIGHBOUR_ENDED;
   export type TASK_ERROR_CONTAINER_GONE = typeof TaskError.TASK_ERROR_CONTAINER_GONE;
   export type TASK_ERROR_INTERNAL = typeof TaskError.TASK_ERROR_INTERNAL;
+  export type TASK_ERROR_LISTENS_ELSEWHERE = typeof TaskError.TASK_ERROR_LISTENS_ELSEWHERE;
   export type UNRECOGNIZED = typeof TaskError.UNRECOGNIZED;
 }
 
@@ -507,6 +510,9 @@ export function taskErrorFromJSON(object: any): TaskError {
     case 12:
     case "TASK_ERROR_INTERNAL":
       return TaskError.TASK_ERROR_INTERNAL;
+    case 30:
+    case "TASK_ERROR_LISTENS_ELSEWHERE":
+      return TaskError.TASK_ERROR_LISTENS_ELSEWHERE;
     case -1:
     case "UNRECOGNIZED":
     default:
@@ -542,6 +548,8 @@ export function taskErrorToJSON(object: TaskError): string {
       return "TASK_ERROR_CONTAINER_GONE";
     case TaskError.TASK_ERROR_INTERNAL:
       return "TASK_ERROR_INTERNAL";
+    case TaskError.TASK_ERROR_LISTENS_ELSEWHERE:
+      return "TASK_ERROR_LISTENS_ELSEWHERE";
     case TaskError.UNRECOGNIZED:
     default:
       return "UNRECOGNIZED";

@@ -201,11 +201,22 @@ export interface ProxyBackends {
   tasks: ProxyBackend[];
   /** how long requests wait while there is no task; 0: the service is to have none */
   holdSeconds: number;
+  /** not 0: the answers of the tasks are counted, from 0 when this changes */
+  probation: number;
 }
 
 export interface ProxyBackend {
   id: string;
   nodeId: string;
+  /** the other tasks take over what it fails at */
+  onProbation: boolean;
+  /** by the ids of routes, where a task of the earlier version has another one */
+  ports: { [key: string]: number };
+}
+
+export interface ProxyBackend_PortsEntry {
+  key: string;
+  value: number;
 }
 
 export interface ProxyCertificate {
@@ -2471,7 +2482,7 @@ export const ProxyUser: MessageFns<ProxyUser> = {
 };
 
 function createBaseProxyBackends(): ProxyBackends {
-  return { serviceId: "", tasks: [], holdSeconds: 0 };
+  return { serviceId: "", tasks: [], holdSeconds: 0, probation: 0 };
 }
 
 export const ProxyBackends: MessageFns<ProxyBackends> = {
@@ -2484,6 +2495,9 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     }
     if (message.holdSeconds !== 0) {
       writer.uint32(24).uint32(message.holdSeconds);
+    }
+    if (message.probation !== 0) {
+      writer.uint32(32).uint64(message.probation);
     }
     return writer;
   },
@@ -2525,6 +2539,14 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
             message.holdSeconds = reader.uint32();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.probation = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2550,6 +2572,7 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
         : isSet(object.hold_seconds)
         ? globalThis.Number(object.hold_seconds)
         : 0,
+      probation: isSet(object.probation) ? globalThis.Number(object.probation) : 0,
     };
   },
 
@@ -2564,6 +2587,9 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     if (message.holdSeconds !== 0) {
       obj.holdSeconds = Math.round(message.holdSeconds);
     }
+    if (message.probation !== 0) {
+      obj.probation = Math.round(message.probation);
+    }
     return obj;
   },
 
@@ -2575,12 +2601,13 @@ export const ProxyBackends: MessageFns<ProxyBackends> = {
     message.serviceId = object.serviceId ?? "";
     message.tasks = object.tasks?.map((e) => ProxyBackend.fromPartial(e)) || [];
     message.holdSeconds = object.holdSeconds ?? 0;
+    message.probation = object.probation ?? 0;
     return message;
   },
 };
 
 function createBaseProxyBackend(): ProxyBackend {
-  return { id: "", nodeId: "" };
+  return { id: "", nodeId: "", onProbation: false, ports: {} };
 }
 
 export const ProxyBackend: MessageFns<ProxyBackend> = {
@@ -2591,6 +2618,12 @@ export const ProxyBackend: MessageFns<ProxyBackend> = {
     if (message.nodeId !== "") {
       writer.uint32(18).string(message.nodeId);
     }
+    if (message.onProbation !== false) {
+      writer.uint32(24).bool(message.onProbation);
+    }
+    globalThis.Object.entries(message.ports).forEach(([key, value]: [string, number]) => {
+      ProxyBackend_PortsEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
+    });
     return writer;
   },
 
@@ -2623,6 +2656,25 @@ export const ProxyBackend: MessageFns<ProxyBackend> = {
             message.nodeId = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.onProbation = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const entry4 = ProxyBackend_PortsEntry.decode(reader, reader.uint32());
+            if (entry4.value !== undefined) {
+              message.ports[entry4.key] = entry4.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2643,6 +2695,25 @@ export const ProxyBackend: MessageFns<ProxyBackend> = {
         : isSet(object.node_id)
         ? globalThis.String(object.node_id)
         : "",
+      onProbation: isSet(object.onProbation)
+        ? globalThis.Boolean(object.onProbation)
+        : isSet(object.on_probation)
+        ? globalThis.Boolean(object.on_probation)
+        : false,
+      ports: isObject(object.ports)
+        ? (globalThis.Object.entries(object.ports) as [string, any][]).reduce(
+          (acc: { [key: string]: number }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.Number(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -2654,6 +2725,18 @@ export const ProxyBackend: MessageFns<ProxyBackend> = {
     if (message.nodeId !== "") {
       obj.nodeId = message.nodeId;
     }
+    if (message.onProbation !== false) {
+      obj.onProbation = message.onProbation;
+    }
+    if (message.ports) {
+      const entries = globalThis.Object.entries(message.ports) as [string, number][];
+      if (entries.length > 0) {
+        obj.ports = {};
+        entries.forEach(([k, v]) => {
+          obj.ports[k] = Math.round(v);
+        });
+      }
+    }
     return obj;
   },
 
@@ -2664,6 +2747,101 @@ export const ProxyBackend: MessageFns<ProxyBackend> = {
     const message = createBaseProxyBackend();
     message.id = object.id ?? "";
     message.nodeId = object.nodeId ?? "";
+    message.onProbation = object.onProbation ?? false;
+    message.ports = (globalThis.Object.entries(object.ports ?? {}) as [string, number][]).reduce(
+      (acc: { [key: string]: number }, [key, value]: [string, number]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.Number(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseProxyBackend_PortsEntry(): ProxyBackend_PortsEntry {
+  return { key: "", value: 0 };
+}
+
+export const ProxyBackend_PortsEntry: MessageFns<ProxyBackend_PortsEntry> = {
+  encode(message: ProxyBackend_PortsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(16).uint32(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyBackend_PortsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyBackend_PortsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.value = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyBackend_PortsEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.Number(object.value) : 0,
+    };
+  },
+
+  toJSON(message: ProxyBackend_PortsEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== 0) {
+      obj.value = Math.round(message.value);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyBackend_PortsEntry>): ProxyBackend_PortsEntry {
+    return ProxyBackend_PortsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyBackend_PortsEntry>): ProxyBackend_PortsEntry {
+    const message = createBaseProxyBackend_PortsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? 0;
     return message;
   },
 };

@@ -87,6 +87,10 @@ export interface Deployment {
   remove: string[];
   /** ms that a service may be without progress; 0: the default; -1: no limit */
   timeout: number;
+  /** ms, for services without a monitor of their own; absent: the default */
+  probation?:
+    | number
+    | undefined;
   /** The rest is written by the loop. */
   state: string;
   startedAt: number;
@@ -101,6 +105,8 @@ export interface Deployment {
   /** until it ends: like `content`, with the specs that its services had at its start */
   before: string;
   warnings: string[];
+  /** 0 until all services are ready */
+  probationUntil: number;
 }
 
 export interface StackChange {
@@ -133,6 +139,8 @@ export interface DeploymentStep {
   taskId: string;
   /** for the user, about a step that has not failed */
   note: string;
+  /** on probation: when its new tasks were all ready */
+  servingSince: number;
 }
 
 export interface Deploy {
@@ -151,6 +159,7 @@ export interface Deploy {
   /** 0: the deployment before the current one */
   rollbackTo: number;
   skipJobs: boolean;
+  probation?: number | undefined;
 }
 
 export interface PathList {
@@ -736,6 +745,7 @@ function createBaseDeployment(): Deployment {
     untouched: [],
     remove: [],
     timeout: 0,
+    probation: undefined,
     state: "",
     startedAt: 0,
     endedAt: 0,
@@ -746,6 +756,7 @@ function createBaseDeployment(): Deployment {
     undone: false,
     before: "",
     warnings: [],
+    probationUntil: 0,
   };
 }
 
@@ -781,6 +792,9 @@ export const Deployment: MessageFns<Deployment> = {
     if (message.timeout !== 0) {
       writer.uint32(80).int64(message.timeout);
     }
+    if (message.probation !== undefined) {
+      writer.uint32(240).int64(message.probation);
+    }
     if (message.state !== "") {
       writer.uint32(90).string(message.state);
     }
@@ -810,6 +824,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     for (const v of message.warnings) {
       writer.uint32(162).string(v!);
+    }
+    if (message.probationUntil !== 0) {
+      writer.uint32(248).int64(message.probationUntil);
     }
     return writer;
   },
@@ -907,6 +924,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.timeout = longToNumber(reader.int64());
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.probation = longToNumber(reader.int64());
+            continue;
+          }
           case 11: {
             if (tag !== 90) {
               break;
@@ -987,6 +1012,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.probationUntil = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1017,6 +1050,7 @@ export const Deployment: MessageFns<Deployment> = {
         : [],
       remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
       timeout: isSet(object.timeout) ? globalThis.Number(object.timeout) : 0,
+      probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
       state: isSet(object.state) ? globalThis.String(object.state) : "",
       startedAt: isSet(object.startedAt)
         ? globalThis.Number(object.startedAt)
@@ -1039,6 +1073,11 @@ export const Deployment: MessageFns<Deployment> = {
       undone: isSet(object.undone) ? globalThis.Boolean(object.undone) : false,
       before: isSet(object.before) ? globalThis.String(object.before) : "",
       warnings: globalThis.Array.isArray(object?.warnings) ? object.warnings.map((e: any) => globalThis.String(e)) : [],
+      probationUntil: isSet(object.probationUntil)
+        ? globalThis.Number(object.probationUntil)
+        : isSet(object.probation_until)
+        ? globalThis.Number(object.probation_until)
+        : 0,
     };
   },
 
@@ -1074,6 +1113,9 @@ export const Deployment: MessageFns<Deployment> = {
     if (message.timeout !== 0) {
       obj.timeout = Math.round(message.timeout);
     }
+    if (message.probation !== undefined) {
+      obj.probation = Math.round(message.probation);
+    }
     if (message.state !== "") {
       obj.state = message.state;
     }
@@ -1104,6 +1146,9 @@ export const Deployment: MessageFns<Deployment> = {
     if (message.warnings?.length) {
       obj.warnings = message.warnings;
     }
+    if (message.probationUntil !== 0) {
+      obj.probationUntil = Math.round(message.probationUntil);
+    }
     return obj;
   },
 
@@ -1122,6 +1167,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.untouched = object.untouched?.map((e) => e) || [];
     message.remove = object.remove?.map((e) => e) || [];
     message.timeout = object.timeout ?? 0;
+    message.probation = object.probation ?? undefined;
     message.state = object.state ?? "";
     message.startedAt = object.startedAt ?? 0;
     message.endedAt = object.endedAt ?? 0;
@@ -1132,6 +1178,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.undone = object.undone ?? false;
     message.before = object.before ?? "";
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.probationUntil = object.probationUntil ?? 0;
     return message;
   },
 };
@@ -1285,6 +1332,7 @@ function createBaseDeploymentStep(): DeploymentStep {
     error: "",
     taskId: "",
     note: "",
+    servingSince: 0,
   };
 }
 
@@ -1319,6 +1367,9 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     }
     if (message.note !== "") {
       writer.uint32(82).string(message.note);
+    }
+    if (message.servingSince !== 0) {
+      writer.uint32(240).int64(message.servingSince);
     }
     return writer;
   },
@@ -1416,6 +1467,14 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
             message.note = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.servingSince = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1456,6 +1515,11 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
         ? globalThis.String(object.task_id)
         : "",
       note: isSet(object.note) ? globalThis.String(object.note) : "",
+      servingSince: isSet(object.servingSince)
+        ? globalThis.Number(object.servingSince)
+        : isSet(object.serving_since)
+        ? globalThis.Number(object.serving_since)
+        : 0,
     };
   },
 
@@ -1491,6 +1555,9 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     if (message.note !== "") {
       obj.note = message.note;
     }
+    if (message.servingSince !== 0) {
+      obj.servingSince = Math.round(message.servingSince);
+    }
     return obj;
   },
 
@@ -1509,6 +1576,7 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     message.error = object.error ?? "";
     message.taskId = object.taskId ?? "";
     message.note = object.note ?? "";
+    message.servingSince = object.servingSince ?? 0;
     return message;
   },
 };
@@ -1524,6 +1592,7 @@ function createBaseDeploy(): Deploy {
     timeout: 0,
     rollbackTo: 0,
     skipJobs: false,
+    probation: undefined,
   };
 }
 
@@ -1555,6 +1624,9 @@ export const Deploy: MessageFns<Deploy> = {
     }
     if (message.skipJobs !== false) {
       writer.uint32(72).bool(message.skipJobs);
+    }
+    if (message.probation !== undefined) {
+      writer.uint32(240).int64(message.probation);
     }
     return writer;
   },
@@ -1644,6 +1716,14 @@ export const Deploy: MessageFns<Deploy> = {
             message.skipJobs = reader.bool();
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.probation = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1675,6 +1755,7 @@ export const Deploy: MessageFns<Deploy> = {
         : isSet(object.skip_jobs)
         ? globalThis.Boolean(object.skip_jobs)
         : false,
+      probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
     };
   },
 
@@ -1707,6 +1788,9 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.skipJobs !== false) {
       obj.skipJobs = message.skipJobs;
     }
+    if (message.probation !== undefined) {
+      obj.probation = Math.round(message.probation);
+    }
     return obj;
   },
 
@@ -1726,6 +1810,7 @@ export const Deploy: MessageFns<Deploy> = {
     message.timeout = object.timeout ?? 0;
     message.rollbackTo = object.rollbackTo ?? 0;
     message.skipJobs = object.skipJobs ?? false;
+    message.probation = object.probation ?? undefined;
     return message;
   },
 };
