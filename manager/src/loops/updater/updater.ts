@@ -131,7 +131,7 @@ function pauseOrRollBack(
 ): Action[] {
   const reason = `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id };
-  if (settings.failureAction !== "rollback" || !service.previousSpec) {
+  if (settings.failureAction !== "rollback" || !service.previousSpec || status.restart) {
     const rollback = isRollback(service);
     return [
       setStatus(service, {

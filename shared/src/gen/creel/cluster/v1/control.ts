@@ -42,6 +42,9 @@ export interface ControlRequest {
     /** id */
     { $case: "removeService"; value: string }
     | //
+    /** id */
+    { $case: "restartService"; value: string }
+    | //
     /** the service's id; the reply's id is the run's iteration */
     { $case: "runJob"; value: string }
     | { $case: "updateNode"; value: UpdateNode }
@@ -248,6 +251,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeService":
         writer.uint32(34).string(message.kind.value);
         break;
+      case "restartService":
+        writer.uint32(690).string(message.kind.value);
+        break;
       case "runJob":
         writer.uint32(682).string(message.kind.value);
         break;
@@ -352,6 +358,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "removeService", value: reader.string() };
+            continue;
+          }
+          case 86: {
+            if (tag !== 690) {
+              break;
+            }
+
+            message.kind = { $case: "restartService", value: reader.string() };
             continue;
           }
           case 85: {
@@ -536,6 +550,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "removeService", value: globalThis.String(object.removeService) }
         : isSet(object.remove_service)
         ? { $case: "removeService", value: globalThis.String(object.remove_service) }
+        : isSet(object.restartService)
+        ? { $case: "restartService", value: globalThis.String(object.restartService) }
+        : isSet(object.restart_service)
+        ? { $case: "restartService", value: globalThis.String(object.restart_service) }
         : isSet(object.runJob)
         ? { $case: "runJob", value: globalThis.String(object.runJob) }
         : isSet(object.run_job)
@@ -622,6 +640,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.updateService = UpdateService.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeService") {
       obj.removeService = message.kind.value;
+    } else if (message.kind?.$case === "restartService") {
+      obj.restartService = message.kind.value;
     } else if (message.kind?.$case === "runJob") {
       obj.runJob = message.kind.value;
     } else if (message.kind?.$case === "updateNode") {
@@ -691,6 +711,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "removeService": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "removeService", value: object.kind.value };
+        }
+        break;
+      }
+      case "restartService": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "restartService", value: object.kind.value };
         }
         break;
       }
