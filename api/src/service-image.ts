@@ -3,6 +3,8 @@ import { isCreelError, messageOf } from "@creel/shared";
 import { Placement, type Platform, type ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryAuth, ResolveReply } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, fullName, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { contentOf, deploymentsOf } from "@creel/shared/kinds/deployment";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { type ImageContext, type ResolvedImage, resolveImage } from "./image-digest.ts";
 import type { Lookup } from "./recent-lookups.ts";
 
@@ -61,17 +63,30 @@ type Pin = (
   options: PinOptions,
 ) => Promise<PinResult & { resolved?: ResolveReply }>;
 
-/** The request leaves the image as it is. A forced update takes what its tag means now, unless the user has named the digest. */
+/**
+ * The request leaves the image as it is. A forced update takes what its tag means now, unless the user has named the digest, or the
+ * service has gone back from that image.
+ */
 const keepOrRefresh: Pin = async (context, spec, options) => {
   const { existing, resolve } = options;
   const image = imageOf(spec);
   spec.imageByTag = existing!.imageByTag;
+  spec.rolledBackFrom = existing?.rolledBackFrom;
   const isForced = spec.task!.forceUpdate !== existing!.task!.forceUpdate;
   const tag = withoutDigest(image);
   if (!isForced || resolve === "never" || tag === image) return { warnings: [] };
   if (spec.imageByTag || isTagOfStack(spec)) {
-    spec.task!.container!.image = tag;
-    return await resolveTag(context, spec, { ...options, resolve: "always" });
+    const container = spec.task!.container!;
+    container.image = tag;
+    const result = await resolveTag(context, spec, { ...options, resolve: "always" });
+    const why = container.image !== image && (await whyNotTaken(context, spec));
+    if (!why) return result;
+    container.image = image;
+    return {
+      warnings: [
+        `the service keeps its image, as ${tag} means one that ${why}: to take that, use --image ${tag}`,
+      ],
+    };
   }
   const now = withDefaultTag(tag) === tag ? await tryResolve(context, tag, options.auth) : undefined;
   if (typeof now !== "object" || now.image.digest === digestOf(image)) return { warnings: [] };
@@ -81,6 +96,22 @@ const keepOrRefresh: Pin = async (context, spec, options) => {
     ],
   };
 };
+
+/** What has become of the spec's image, if the service has had it, or was to get it, and does not run it. */
+async function whyNotTaken({ cluster }: ImageContext, spec: ServiceSpec): Promise<string | undefined> {
+  const digest = digestOf(imageOf(spec));
+  if (digest === digestOf(spec.rolledBackFrom ?? "")) return "was rolled back";
+  const stack = spec.labels[STACK_LABEL];
+  if (stack === undefined) return undefined;
+  const view = await cluster.view();
+  const deployment = deploymentsOf(view, stack).findLast(({ content }) =>
+    contentOf(view, content).services.some(
+      (each) => each.spec?.name === spec.name && digestOf(imageOf(each.spec)) === digest,
+    ),
+  );
+  if (!deployment) return undefined;
+  return `is from deployment ${deployment.number}, which ${deployment.state === "failed" ? "has failed" : "the service does not run"}`;
+}
 
 /** The request names a digest. */
 const keepDigest: Pin = async (context, spec, { auth, resolve, lookup }) => {

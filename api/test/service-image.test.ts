@@ -184,6 +184,12 @@ describe("a service's image", () => {
       (await force({ labels: { "com.docker.stack.image": "app:1" } })).image,
       `app:1@${digest("b")}`,
     );
+    const kept = await force({ imageByTag: true, rolledBackFrom: `app:1@${digest("b")}` });
+    assert.equal(kept.image, current);
+    assert.match(kept.warnings[0]!, /means one that was rolled back: to take that, use --image app:1/);
+    assert.equal(kept.spec.rolledBackFrom, `app:1@${digest("b")}`);
+    const mended = await force({ imageByTag: true, rolledBackFrom: `app:1@${digest("c")}` });
+    assert.equal(mended.image, `app:1@${digest("b")}`);
     const named = await force({});
     assert.equal(named.image, current);
     assert.match(named.warnings[0]!, /keeps the digest that it was given/);

@@ -562,6 +562,11 @@ export const groups: CommandGroup[] = [
       ),
       command("ls", "list services", async () => (await import("./commands/service/list.ts")).ls, "list"),
       command("ps", "list the tasks of services", async () => (await services()).ps),
+      command(
+        "restart",
+        "replace the tasks of services, and change nothing else",
+        async () => (await import("./commands/service/restart.ts")).restart,
+      ),
       command("rm", "remove services", async () => (await services()).rm, "remove"),
       command("rollback", "restore the previous spec", async () => (await services()).rollback),
       command("scale", "set the number of replicas of services", async () => (await services()).scale),
@@ -597,6 +602,11 @@ export const groups: CommandGroup[] = [
       ),
       command("ls", "list stacks", async () => (await stacks()).ls, "list"),
       command("ps", "list the tasks of a stack", async () => (await stacks()).ps),
+      command(
+        "restart",
+        "replace the tasks of a stack's services, and change nothing else",
+        async () => (await import("./commands/stack/restart.ts")).restart,
+      ),
       command(
         "rm",
         "remove stacks",

@@ -47,7 +47,10 @@ export function makeProgram(): Command {
     (action) =>
     async (...args) => {
       const { makeContext } = await import("./context.ts");
-      await action(makeContext(program.opts<GlobalOptions>(), program), ...args);
+      const { withFullNames } = await import("./short-names.ts");
+      const context = makeContext(program.opts<GlobalOptions>(), program);
+      // commander's last argument is the command
+      await action(context, ...(await withFullNames(context, args.at(-1) as Command, args)));
     };
   for (const entry of topLevelCommands) addCommand(program, entry, bind).helpGroup("Commands:");
   addHelp(program);

@@ -75,7 +75,7 @@ describe("completion", function () {
   };
   it("offers commands, options and choices", async () => {
     assert.deepEqual(await words("serv"), ["service"]);
-    assert.deepEqual(await words("service", "r"), ["rm", "rollback"]);
+    assert.deepEqual(await words("service", "r"), ["restart", "rm", "rollback"]);
     assert.ok((await words("service", "create", "--update-o")).includes("--update-order"));
     assert.deepEqual(await words("service", "create", "--update-order", ""), ["stop-first", "start-first"]);
     assert.deepEqual(await words("swarm", "join-token", ""), ["worker", "manager"]);
@@ -114,7 +114,7 @@ describe("completion", function () {
     const env = { ...process.env, DOCKER_CONFIG: dir };
     const { stdout, stderr } = spawnSync("bash", ["-c", script], { encoding: "utf8", env });
     rmSync(dir, { recursive: true, force: true });
-    assert.equal(stdout, "rm rollback\ndefault\n", stderr);
+    assert.equal(stdout, "restart rm rollback\ndefault\n", stderr);
   });
 });
 

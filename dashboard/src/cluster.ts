@@ -59,8 +59,8 @@ async function watch(): Promise<ApiError | undefined> {
   return new ApiError(0, "creel dashboard does not answer: is it still running?");
 }
 
-/** Whether the user's role allows changing a service; without one, a node. */
-export function mayChange(service?: ServiceSummary): boolean {
+/** Whether the user's role allows changing a service or stack; without one, a node. */
+export function mayChange(service?: Pick<ServiceSummary, "Stack">): boolean {
   const { Role, Stacks = [] } = cluster.caller ?? {};
   return Role === "admin" || (Role === "deployer" && service !== undefined && Stacks.includes(service.Stack));
 }

@@ -48,6 +48,8 @@ export const DEPLOYING: Feature = { what: "a deployment", level: 2 };
 
 /** New versions that prove themselves beside the old ones, and the nodes' part in that. */
 export const PROBATION: Feature = { what: "a probation", level: 3 };
+/** Replacing a service's tasks without a new previous spec. */
+export const RESTARTS: Feature = { what: "a restart", level: 3 };
 
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {

@@ -1,4 +1,5 @@
 import type { Deployment, DeploymentStep, StackChange } from "@creel/shared/api/stacks";
+import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import type { ClusterView } from "../backend.ts";
@@ -15,6 +16,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Stack: stack,
     Number: number,
     Author: deployment.author,
+    Commit: toCommit(deployment.commit),
     RollbackTo: deployment.rollbackTo || undefined,
     State: state === "preparing" ? "running" : (state as Deployment["State"]),
     Behind: current === number ? undefined : current,
@@ -39,11 +41,12 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
 /** What a deployment changes. */
 export function toChanges({ changes }: Stored, view: ClusterView): StackChange[] {
   const ids = new Map(view.services().map(({ id, spec }) => [spec!.name, id]));
-  return changes.map(({ kind, name, action, details }) => ({
+  return changes.map(({ kind, name, action, details, keys }) => ({
     Kind: kind as StackChange["Kind"],
     Name: name,
     ID: kind === "service" && action === "update" ? ids.get(name) : undefined,
     Action: action as StackChange["Action"],
     Details: details,
+    Keys: keys.length > 0 ? keys : undefined,
   }));
 }

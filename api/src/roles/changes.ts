@@ -24,6 +24,8 @@ export async function checkChange(
       return await checkService(scope, images, kind.value.spec!, undefined);
     case "updateService":
       return await checkUpdate(scope, images, kind.value);
+    case "restartService":
+      return scope.checkOwns("restart the service", view.service(kind.value)?.spec);
     case "removeService":
       return scope.checkOwns("remove the service", view.service(kind.value)?.spec);
     case "runJob":

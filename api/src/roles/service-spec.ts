@@ -60,6 +60,7 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
     absentSections: true,
     emptySections: true,
     imageByTag: true,
+    rolledBackFrom: true,
     labels: (labels) => unlistedLabels(scope, Object.fromEntries(Object.entries(labels).filter(isNew))),
     task: (task) => unlistedInTask(scope, task),
     endpoint: (endpoint) =>

@@ -132,6 +132,12 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
     return notes(request, image, warnings);
   });
 
+  routes.add("POST /creel/services/:id/restart", "deploy:service", async (request, reply) => {
+    const { id } = findService(await currentView(), request.params.id);
+    await cluster.control({ kind: { $case: "restartService", value: id } });
+    return reply.code(204).send();
+  });
+
   routes.add("DELETE /services/:id", "deploy:service", async (request, reply) => {
     const { id } = findService(await currentView(), request.params.id);
     await cluster.control(ControlRequest.fromPartial({ kind: { $case: "removeService", value: id } }));

@@ -6,6 +6,7 @@ import {
   PathsSchema,
   RollbackSchema,
   type StackChange,
+  type StackPlan,
   StackValueSchema,
 } from "@creel/shared/api/stacks";
 import { DEPLOYING, nodesWithout } from "@creel/shared/features";
@@ -49,6 +50,9 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
       values,
       prune: body.Prune ?? false,
       partial: body.Partial ?? false,
+      commit: body.Commit
+        ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
+        : undefined,
     };
     return { deploy, warnings };
   }
@@ -73,6 +77,11 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
     };
   }
 
+  async function planOf(deploy: Deploy, warnings: string[]): Promise<StackPlan> {
+    const { plan, changes, warnings: later } = await rehearse(deploy);
+    return { ...toPlan(plan), Changes: changes, Warnings: [...warnings, ...plan.warnings, ...later] };
+  }
+
   async function start(deploy: Deploy, warnings: string[]): Promise<DeployResponse> {
     await rehearse(deploy);
     const before = await cluster.view();
@@ -92,17 +101,18 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
 
   routes.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, async (request) => {
     const { deploy, warnings } = await deployOf(request);
-    const { plan, changes, warnings: later } = await rehearse(deploy);
-    return { ...toPlan(plan), Changes: changes, Warnings: [...warnings, ...plan.warnings, ...later] };
+    return await planOf(deploy, warnings);
   });
 
-  routes.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) => {
-    const body = readRollback(request.body ?? {});
-    return start(
-      { ...baseOf(request, body), rollbackTo: body.To ?? 0, skipJobs: body.SkipJobs ?? false },
-      [],
-    );
-  });
+  routes.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) =>
+    start(rollbackOf(request), []),
+  );
+
+  routes.add(
+    "POST /creel/stacks/:name/rollback/plan",
+    { access: "deploy:stack", changes: false },
+    (request) => planOf(rollbackOf(request), []),
+  );
 
   routes.add("POST /creel/stacks/:name/values", "deploy:stack", async (request, reply) => {
     const value = stackValue(stackOf(request), fromBase64(readValue(request.body).Data));
@@ -174,10 +184,17 @@ function baseOf(
   { Author, Timeout, Probation }: Pick<DeployBody, "Author" | "Timeout" | "Probation">,
 ): Deploy {
   const timeout = Timeout === 0 ? -1 : Math.ceil((Timeout ?? 0) / 1e6);
-  const author = callerOf(request).name || Author?.replace(/\p{C}/gu, "") || "";
+  const author = callerOf(request).name || printable(Author ?? "");
   const probation = typeof Probation === "number" ? Math.max(0, Math.ceil(Probation / 1e6)) : undefined;
   return Deploy.fromPartial({ stack: stackOf(request), author, timeout, probation });
 }
+
+function rollbackOf(request: StackRequest): Deploy {
+  const body = readRollback(request.body ?? {});
+  return { ...baseOf(request, body), rollbackTo: body.To ?? 0, skipJobs: body.SkipJobs ?? false };
+}
+
+const printable = (text: string): string => text.replace(/\p{C}/gu, "");
 
 function find(view: ClusterView, id: string) {
   const deployment = view.of(DEPLOYMENTS).get(id);

@@ -9,6 +9,7 @@ const TITLES: Record<Action["Kind"], string> = {
   scale: "Scale",
   restart: "Restart",
   rollback: "Roll back",
+  "rollback-stack": "Roll back",
   run: "Run",
   drain: "Drain",
   activate: "Activate",
@@ -17,7 +18,7 @@ const TYPING_MS = 200;
 
 interface ActionProps {
   action: Action;
-  /** Of the service or node. */
+  /** Of the service, stack or node. */
   name: string;
 }
 

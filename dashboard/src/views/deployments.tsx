@@ -1,5 +1,8 @@
 import type { Deployment } from "@creel/shared/api/stacks";
+import { commitText, shortCommit } from "@creel/shared/commit";
 import { href } from "../address.ts";
+import { mayChange } from "../cluster.ts";
+import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Note, Page, Search, searched, Time } from "../parts/basics.tsx";
 import { NONE, stateColumn } from "../parts/columns.tsx";
 import { type Column, Table } from "../parts/table.tsx";
@@ -9,7 +12,7 @@ const MAX_CHANGES = 4;
 
 function changeLines({ Changes, RollbackTo, Steps, State }: Deployment): string[] {
   const changes = Changes.map(
-    ({ Name, Action, Details }) => `${Name}: ${Details.join(", ") || `${Action}d`}`,
+    ({ Name, Action, Details, Keys = Details }) => `${Name}: ${Keys.join(", ") || `${Action}d`}`,
   );
   const more = changes.length > MAX_CHANGES ? [`and ${changes.length - MAX_CHANGES} more`] : [];
   const done = Steps.filter((step) => step.State === "done").length;
@@ -39,6 +42,11 @@ const COLUMNS: Column<Deployment>[] = [
     class: "text",
     cell: (each) => (
       <>
+        {each.Commit && (
+          <p class="muted" title={commitText(each.Commit)}>
+            <code>{shortCommit(each.Commit)}</code> {each.Commit.Subject}
+          </p>
+        )}
         {each.Error && <p class="failure">{each.Error}</p>}
         {changeLines(each).map((line) => (
           <p key={line}>{line}</p>
@@ -47,6 +55,25 @@ const COLUMNS: Column<Deployment>[] = [
     ),
   },
 ];
+
+/** A button for each completed deployment that a later one has followed. */
+function rollbackColumn(all: Deployment[]): Column<Deployment> {
+  const isEarlier = ({ Stack, Number: number }: Deployment) =>
+    all.some((each) => each.Stack === Stack && each.Number > number);
+  return {
+    title: "Actions",
+    class: "narrow",
+    cell: (each) =>
+      each.State === "completed" &&
+      isEarlier(each) &&
+      mayChange(each) && (
+        <ActionButton
+          action={{ Kind: "rollback-stack", ID: each.Stack, To: each.Number }}
+          name={`${each.Stack} to deployment ${each.Number}`}
+        />
+      ),
+  };
+}
 
 export function DeploymentsView() {
   return (
@@ -68,7 +95,11 @@ export function Deployments({ stack }: { stack?: string }) {
       Each run of this command is one.
     </Empty>
   );
-  const found = searched(value ?? [], ({ Stack, State, Author }) => `${Stack} ${State} ${Author}`);
+  const found = searched(
+    value ?? [],
+    ({ Stack, State, Author, Commit }) =>
+      `${Stack} ${State} ${Author} ${Commit?.ID ?? ""} ${Commit?.Subject ?? ""}`,
+  );
   return (
     <>
       <Note>{error}</Note>
@@ -77,7 +108,7 @@ export function Deployments({ stack }: { stack?: string }) {
           <Table
             label="deployments"
             items={found}
-            columns={COLUMNS}
+            columns={[...COLUMNS, rollbackColumn(value)]}
             keyOf={(each) => `${each.Stack} ${each.Number}`}
             empty={empty}
           />

@@ -8,6 +8,7 @@ import { Log } from "../parts/log.tsx";
 import { Plots } from "../parts/plots.tsx";
 import { Problems, problems, Why } from "../parts/problems.tsx";
 import { type Column, Table } from "../parts/table.tsx";
+import { Variables } from "../parts/variables.tsx";
 import { EventList } from "./events.tsx";
 import { Runs } from "./jobs.tsx";
 import { TaskTable } from "./tasks.tsx";
@@ -141,19 +142,22 @@ function Summary({ service }: { service: ServiceSummary }) {
             <EventList events={cluster.activity.filter(({ Subject }) => Subject.ID === ID).slice(-10)} />
           </Card>
         </div>
-        <Card title="Details">
-          <Facts
-            of={[
-              ["Stack", Stack && <a href={href("stacks", Stack)}>{Stack}</a>],
-              ["Image", <code>{Image}</code>],
-              ["Mode", Mode],
-              ["Ports", Ports.join(", ")],
-              ["Changed", <Time at={UpdatedAt} />],
-              ["ID", <code>{ID}</code>],
-              ["Labels", labelList(Labels)],
-            ]}
-          />
-        </Card>
+        <div>
+          <Card title="Details">
+            <Facts
+              of={[
+                ["Stack", Stack && <a href={href("stacks", Stack)}>{Stack}</a>],
+                ["Image", <code>{Image}</code>],
+                ["Mode", Mode],
+                ["Ports", Ports.join(", ")],
+                ["Changed", <Time at={UpdatedAt} />],
+                ["ID", <code>{ID}</code>],
+                ["Labels", labelList(Labels)],
+              ]}
+            />
+          </Card>
+          <Variables key={ID} id={ID} />
+        </div>
       </div>
     </>
   );

@@ -5,6 +5,7 @@ import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { startRebalance } from "./rebalance.ts";
+import { restartService } from "./restart.ts";
 import {
   createSecretOrConfig,
   removeSecretOrConfig,
@@ -27,6 +28,8 @@ export function coreProposalFor(request: ControlRequest, context: RequestContext
       return createService(required(kind.value.spec), context);
     case "updateService":
       return updateService(kind.value, context);
+    case "restartService":
+      return restartService(kind.value, context);
     case "removeService":
       return removeService(kind.value, context);
     case "updateNode":

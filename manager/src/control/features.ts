@@ -4,6 +4,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  RESTARTS,
   requireFeatures,
   SCHEDULES,
   STORED_KINDS,
@@ -32,6 +33,8 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
     case "deploy":
     case "storeStackValue":
       return [DEPLOYING];
+    case "restartService":
+      return [RESTARTS];
     case "runJob":
       return [SCHEDULES];
     case "createNetwork":

@@ -9,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
 import { checkBackupLabels } from "../backups/labels.ts";
+import { restoredSpec } from "../loops/actions.ts";
 import {
   findPortClash,
   isIngress,
@@ -70,7 +71,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
   const existing = view.service(request.id);
   if (!existing) throw new CreelError("no_such_service", { id: request.id });
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
-  const requested = request.rollback ? existing.previousSpec : request.spec;
+  const requested = request.rollback ? restoredSpec(existing) : request.spec;
   if (!requested)
     throw invalid(
       request.rollback ? `service ${request.id} does not have a previous spec` : "spec is missing",

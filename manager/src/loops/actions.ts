@@ -1,4 +1,5 @@
 import type { Action, NewTask } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   Cause,
   type CauseKind,
@@ -34,11 +35,18 @@ export function setDesiredState(taskIds: string[], state: TaskState, cause?: Cau
 
 /** Restores the service's previous spec. */
 export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
-  const restored = { ...service, spec: service.previousSpec, previousSpec: undefined };
+  const restored = { ...service, spec: restoredSpec(service), previousSpec: undefined };
   return {
     kind: {
       $case: "putService",
       value: { service: restored, ifVersion: service.meta?.version ?? 0, updateStatus },
     },
   };
+}
+
+/** The previous spec as a rollback restores it: it records the image that it replaces. */
+export function restoredSpec({ spec, previousSpec }: Service): ServiceSpec | undefined {
+  const image = spec?.task?.container?.image;
+  const isOther = previousSpec && previousSpec.task?.container?.image !== image;
+  return isOther ? { ...previousSpec, rolledBackFrom: image } : previousSpec;
 }

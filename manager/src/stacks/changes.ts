@@ -13,6 +13,7 @@ import { hasSchedule } from "@creel/shared/schedule";
 import { PRE_START_LABEL } from "@creel/shared/stack";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../store/mod.ts";
+import { composeKeys } from "./compose-keys.ts";
 import { hasFailedRun } from "./runs.ts";
 import { dataOf, type NewValues, targetOf } from "./target.ts";
 
@@ -138,7 +139,12 @@ function stepOf(
   const step = DeploymentStep.fromPartial({ service: spec!.name, state: "waiting", changes: true });
   if (!current) return { step, change: { action: "create" } };
   step.forceUpdate = current.spec!.task!.forceUpdate;
-  const { differences } = targetOf(view, withForceUpdate(spec!, step.forceUpdate), current, newValues);
+  const { spec: target, differences } = targetOf(
+    view,
+    withForceUpdate(spec!, step.forceUpdate),
+    current,
+    newValues,
+  );
   const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
   const runsOnce = wantsJob || spec!.task!.restart?.condition === "none";
   const restarted = dependsOn.filter(
@@ -167,8 +173,6 @@ function stepOf(
   if (differences.length + again.length === 0) return { step: { ...step, changes: false } };
   const isReplaced = replacesTasks(differences);
   if (!isReplaced && again.length > 0) step.forceUpdate++;
-  return {
-    step,
-    change: { action: "update", details: isReplaced ? differences : [...differences, ...again] },
-  };
+  const details = isReplaced ? differences : [...differences, ...again];
+  return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec!) } };
 }

@@ -51,6 +51,7 @@ function meaningOf(given: ServiceSpec): Plain {
     absentSections: undefined,
     emptySections: undefined,
     imageByTag: undefined,
+    rolledBackFrom: undefined,
     name,
     // the mode tells the same
     labels: entriesOf(labels).filter((entry) => !entry.startsWith(IMPLIED_JOB_LABEL)),

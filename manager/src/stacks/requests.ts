@@ -69,6 +69,9 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
     author,
     timeout,
     probation,
+    commit: request.content
+      ? request.commit
+      : history.find((each) => each.number === scope.rollbackTo)?.commit,
     ...scope,
     content: stored.id,
     state: "queued",

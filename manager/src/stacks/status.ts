@@ -1,3 +1,4 @@
+import { commitText, toCommit } from "@creel/shared/commit";
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
 import type { Finding } from "../causes/finding.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
@@ -14,6 +15,7 @@ export function deploymentFindings(view: StoreView, ofServices: Finding[]): Find
     const { stack, number, state, error, steps } = deployment;
     if (state === "completed") return [];
     const ID = `deployment/${stack}`;
+    const commit = toCommit(deployment.commit);
     const hasFailed = hasEnded(deployment);
     // one that is under way may not have its steps yet
     const concerns = ({ ID, Name }: Finding["Subject"]) =>
@@ -31,11 +33,13 @@ export function deploymentFindings(view: StoreView, ofServices: Finding[]): Find
         Summary: `deployment ${number} of ${stack} ${hasFailed ? outcome : "is under way"}`,
         since: deployment.endedAt || deployment.meta!.createdAt,
         patience: 0,
-        causes: () =>
-          error
+        causes: () => [
+          ...error
             .split("\n", MAX_LINES)
             .map((line) => line.trim())
             .filter(Boolean),
+          ...(commit && hasFailed ? [`it was of ${commitText(commit)}`] : []),
+        ],
       },
     ];
   });

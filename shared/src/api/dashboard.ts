@@ -6,6 +6,7 @@ export const READ_ROUTES = [
   "GET /creel/why",
   "GET /creel/stats/history",
   "GET /creel/deployments",
+  "GET /services",
   "GET /creel/routes",
   "GET /creel/jobs",
   "GET /creel/volumes",
@@ -32,11 +33,13 @@ export interface LogBatch {
 
 /** A change that the dashboard offers. */
 export interface Action {
-  Kind: "scale" | "restart" | "rollback" | "run" | "drain" | "activate";
-  /** Of the service or node. */
+  Kind: "scale" | "restart" | "rollback" | "rollback-stack" | "run" | "drain" | "activate";
+  /** Of the service or node; a stack's name. */
   ID: string;
+  /** The number of the deployment that a stack goes back to. */
+  To?: number;
   Replicas?: number;
-  /** The version of the object that was planned with; a change since then refuses the action. */
+  /** The version of the object that was planned with, or a stack's last deployment; a change since then refuses the action. */
   Version?: number;
 }
 

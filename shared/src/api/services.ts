@@ -86,6 +86,8 @@ export interface ServiceRoutes {
     body: ServiceBody;
     response: ServiceNotes;
   };
+  /** Replaces the service's tasks, and changes nothing else. */
+  "POST /creel/services/:id/restart": { status: 204 };
   "DELETE /services/:id": { status: 200 };
   "GET /services/:id/logs": { query: LogQuery; media: Output };
 }

@@ -34,6 +34,15 @@ const StackServiceSchema = Type.Object({
 /** A service in the body of a deployment. */
 export type StackService = Static<typeof StackServiceSchema>;
 
+const CommitSchema = Type.Object({
+  ID: Type.String({ maxLength: 64 }),
+  Subject: Type.String({ maxLength: 200 }),
+  /** The folder had changes that are not in the commit. */
+  Dirty: Type.Boolean(),
+});
+/** The git commit of a project's folder. */
+export type Commit = Static<typeof CommitSchema>;
+
 const common = {
   /** Who deploys, unless the connection says so. */
   Author: maybe(Type.String({ maxLength: 200 })),
@@ -55,6 +64,7 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** These are only some of the stack's services. */
   Partial: Flag,
+  Commit: maybe(CommitSchema),
   ...common,
 });
 /** All that a deployment consists of. */
@@ -95,6 +105,8 @@ export interface StackChange {
   Action: "create" | "update" | "replace" | "remove";
   /** What differs: fields, the image, files, secrets and configs. */
   Details: string[];
+  /** The same with the keys of the compose file, such as `environment.DEBUG`. Releases before 0.4.0 have not recorded them. */
+  Keys?: string[];
 }
 
 /** What a deployment does with one service. */
@@ -117,6 +129,7 @@ export interface Deployment {
   Stack: string;
   Number: number;
   Author: string;
+  Commit?: Commit;
   /** The number of the deployment that this one restores. */
   RollbackTo?: number;
   State: "queued" | "running" | "completed" | "failed";
@@ -154,6 +167,8 @@ export interface StackRoutes {
   "POST /creel/stacks/:name/plan": { body: DeployBody; response: StackPlan };
   /** Starts a deployment that restores an earlier one. */
   "POST /creel/stacks/:name/rollback": { body: Static<typeof RollbackSchema>; response: DeployResponse };
+  /** Shows what that would do. */
+  "POST /creel/stacks/:name/rollback/plan": { body: Static<typeof RollbackSchema>; response: StackPlan };
   /** Stores a value that does not fit into the request of a deployment. It waits for that for ten minutes. */
   "POST /creel/stacks/:name/values": {
     body: Static<typeof StackValueSchema>;

@@ -4,8 +4,17 @@ import type { PlannedRequest } from "@creel/shared/api/plan";
 import type { RouteKey } from "@creel/shared/api/routes";
 import { invalid } from "../../invalid.ts";
 import type { Client } from "../../rest/client.ts";
+import { author } from "../stack/prepare.ts";
 
-const KINDS: Action["Kind"][] = ["scale", "restart", "rollback", "run", "drain", "activate"];
+const KINDS: Action["Kind"][] = [
+  "scale",
+  "restart",
+  "rollback",
+  "rollback-stack",
+  "run",
+  "drain",
+  "activate",
+];
 
 /** The request of an action, and the same as a plan takes it. */
 interface Change {
@@ -18,15 +27,24 @@ interface Change {
 }
 
 export function readAction(body: unknown): Action {
-  const { Kind, ID, Replicas, Version } = Object(body) as Action;
+  const { Kind, ID, Replicas, To, Version } = Object(body) as Action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "")
     throw invalid("this is no action of the dashboard");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
     throw invalid("the number of replicas must be a whole number");
-  return { Kind, ID, Replicas, Version };
+  if (Kind === "rollback-stack" && !Number.isSafeInteger(To))
+    throw invalid("a rollback needs the number of a deployment");
+  return { Kind, ID, Replicas, To, Version };
 }
 
 export async function planAction(client: Client, action: Action): Promise<PlannedChange> {
+  if (action.Kind === "rollback-stack") {
+    const Version = await lastDeployment(client, action.ID);
+    return {
+      Plan: await client.call("POST /creel/stacks/:name/rollback/plan", stackRollback(action)),
+      Version,
+    };
+  }
   const { planned, version } = await changeFor(client, action);
   return { Plan: await client.call("POST /creel/plan", { body: { Requests: [planned] } }), Version: version };
 }
@@ -34,6 +52,12 @@ export async function planAction(client: Client, action: Action): Promise<Planne
 /** Sends the request that was planned. The manager refuses it if the object's spec has changed since. */
 export async function carryOut(client: Client, action: Action): Promise<{ Warnings: string[] }> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action needs the version of its plan");
+  if (action.Kind === "rollback-stack") {
+    if ((await lastDeployment(client, action.ID)) !== action.Version)
+      throw invalid("deployment out of sequence");
+    const { Warnings } = await client.call("POST /creel/stacks/:name/rollback", stackRollback(action));
+    return { Warnings };
+  }
   const { key, id, query, body } = await changeFor(client, action);
   const request = { params: { id }, query: { ...query, version: action.Version }, body };
   const notes: { Warnings?: string[] | null } | undefined = await client.call(
@@ -41,6 +65,13 @@ export async function carryOut(client: Client, action: Action): Promise<{ Warnin
     request as never,
   );
   return { Warnings: notes?.Warnings ?? [] };
+}
+
+const stackRollback = ({ ID: name, To }: Action) => ({ params: { name }, body: { To, Author: author() } });
+
+async function lastDeployment(client: Client, stack: string): Promise<number> {
+  const [last] = await client.call("GET /creel/deployments", { query: { stack } });
+  return last?.Number ?? 0;
 }
 
 async function changeFor(client: Client, { Kind, ID: id, Replicas }: Action): Promise<Change> {
@@ -58,9 +89,9 @@ async function changeFor(client: Client, { Kind, ID: id, Replicas }: Action): Pr
   if (Kind === "run") return change("POST /creel/jobs/:id/run", service, {});
   if (Kind === "rollback")
     return change("POST /services/:id/update", service, { rollback: "previous" }, Spec);
-  if (Kind === "restart") Spec.TaskTemplate.ForceUpdate = (Spec.TaskTemplate.ForceUpdate ?? 0) + 1;
-  else if (Spec.Mode.Replicated) Spec.Mode.Replicated.Replicas = Replicas!;
-  else throw invalid(`${Spec.Name} is not a replicated service`);
+  if (Kind === "restart") return change("POST /creel/services/:id/restart", service, {});
+  if (!Spec.Mode.Replicated) throw invalid(`${Spec.Name} is not a replicated service`);
+  Spec.Mode.Replicated.Replicas = Replicas!;
   return change("POST /services/:id/update", service, { resolveImage: "never" }, Spec);
 }
 

@@ -20,7 +20,7 @@ export interface BuildOptions extends ImageOptions {
   /** Undefined: those that have no other source. */
   build?: boolean;
   quiet?: boolean;
-  /** The images get only the tag `plan`, so that no other one changes its meaning. */
+  /** The images get no tag, so that none changes its meaning. */
   isPlan?: boolean;
 }
 
@@ -66,7 +66,6 @@ export async function buildImages(
     if (pending.has(key)) throw invalid(`service:${key} needs this build in turn`);
     pending.add(key);
     const group = [...groups.values()].find((each) => each.includes(key)) ?? [key];
-    const base = imageName(name, group[0]!, undefined);
     const tags = [
       ...new Set([
         ...group.map((each) => imageName(name, each, services[each]!.image)),
@@ -89,7 +88,7 @@ export async function buildImages(
       const built = await buildOne(
         context,
         { context: stack.folder, ...build },
-        o.isPlan ? [`${base}:plan`] : tags,
+        o.isPlan ? [] : tags,
         platform,
         {
           ...o,

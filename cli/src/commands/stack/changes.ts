@@ -3,7 +3,8 @@ import type { StackChange } from "@creel/shared/api/stacks";
 const VERBS = { create: "Creating", update: "Updating", replace: "Replacing", remove: "Removing" };
 const PLANNED = { create: "is created", update: "is updated", replace: "is replaced", remove: "is removed" };
 
-const detailsOf = ({ Details }: StackChange) => (Details.length > 0 ? `: ${Details.join(", ")}` : "");
+const detailsOf = ({ Details, Keys = Details }: StackChange) =>
+  Keys.length > 0 ? `: ${Keys.join(", ")}` : "";
 
 /** A change as it is being made. */
 export function changeLine(change: StackChange): string {

@@ -9,6 +9,7 @@ import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
 import { changeLine, plannedLine } from "./changes.ts";
+import { commitOf } from "./commit.ts";
 import {
   collectFiles,
   ENV_NAME_LABEL,
@@ -121,10 +122,10 @@ async function run(
     o.project === undefined &&
     !process.env.COMPOSE_PROJECT_NAME;
   if (keepsName) for (const { Spec } of prepared.services) Spec.Labels[ENV_NAME_LABEL] = stack.nameInEnvFile!;
-  const Values = await sendValues(context, prepared.values);
+  const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);
   const request = {
     params: { name },
-    body: { ...prepared.body, Values, Prune: prune, Timeout: o.timeout, Author: author() },
+    body: { ...prepared.body, Values, Prune: prune, Timeout: o.timeout, Author: author(), Commit },
   };
 
   if (isPlan) {

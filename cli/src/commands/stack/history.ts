@@ -1,4 +1,5 @@
-import type { Deployment } from "@creel/shared/api/stacks";
+import type { Commit, Deployment } from "@creel/shared/api/stacks";
+import { commitText, shortCommit } from "@creel/shared/commit";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
@@ -14,6 +15,7 @@ import { author } from "./prepare.ts";
 const STACK = "default: that of the compose file in this folder";
 /** Of so many changes, the list has the details. */
 const MAX_LISTED = 3;
+const MAX_SUBJECT = 50;
 
 /** `creel stack history` */
 export function history(command: Command, bind: Bind): void {
@@ -29,6 +31,7 @@ export function history(command: Command, bind: Bind): void {
           Created: (each: Deployment) => ago(each.CreatedAt),
           CreatedAt: (each: Deployment) => each.CreatedAt,
           Author: (each: Deployment) => each.Author,
+          Commit: ({ Commit }: Deployment) => (Commit ? commitCell(Commit, o.trunc !== false) : ""),
           Changes: (each: Deployment) => summaryOf(each, o.trunc !== false),
           Error: (each: Deployment) => each.Error ?? "",
         },
@@ -38,10 +41,18 @@ export function history(command: Command, bind: Bind): void {
           Created: "CREATED",
           CreatedAt: "CREATED AT",
           Author: "AUTHOR",
+          Commit: "COMMIT",
           Changes: "CHANGES",
           Error: "ERROR",
         },
-        columns: ["Number", "State", "Created", "Author", "Changes"],
+        columns: [
+          "Number",
+          "State",
+          "Created",
+          "Author",
+          "Changes",
+          ...(found.some(({ Commit }) => Commit) ? ["Commit"] : []),
+        ],
         quiet: "Number",
       };
       for (const line of await formatList(found, view, o)) context.print(line);
@@ -50,15 +61,21 @@ export function history(command: Command, bind: Bind): void {
   examples(command, "creel stack history", "creel stack history --no-trunc shop");
 }
 
+function commitCell(commit: Commit, isShort: boolean): string {
+  const letters = [...commit.Subject];
+  const isCut = isShort && letters.length > MAX_SUBJECT;
+  return `${shortCommit(commit)} ${isCut ? `${letters.slice(0, MAX_SUBJECT - 1).join("")}…` : commit.Subject}`;
+}
+
 function summaryOf({ Stack, Changes, RollbackTo }: Deployment, isShort: boolean): string {
   const start = RollbackTo ? [`rollback to ${RollbackTo}`] : [];
   if (!isShort) return [...start, ...Changes.map(plannedLine)].join("; ") || "none";
   const short = (text: string) =>
-    text.replaceAll(`${Stack}_`, "").replace(/^(image) .*|^.*\.(?=[A-Z]\w+$)/, "$1");
+    text.replaceAll(`${Stack}_`, "").replace(/^(image) .*|^[A-Z].*\.(?=[A-Z]\w+$)/, "$1");
   const services = Changes.filter(({ Kind }) => Kind === "service");
   const texts = (services.length > 0 ? services : Changes).map(
-    ({ Name, Action, Details }) =>
-      `${short(Name)} (${Action === "update" ? Details.map(short).join(", ") : `${Action}d`})`,
+    ({ Name, Action, Details, Keys = Details }) =>
+      `${short(Name)} (${Action === "update" ? Keys.map(short).join(", ") : `${Action}d`})`,
   );
   const more = texts.length > MAX_LISTED ? [`${texts.length - MAX_LISTED} more`] : [];
   return [...start, ...texts.slice(0, MAX_LISTED), ...more].join(", ") || "none";
@@ -134,8 +151,8 @@ export async function explainStack(context: Context, stack: string, o: { json?: 
 }
 
 async function explain(context: Context, deployment: Deployment): Promise<string[]> {
-  const { Stack, Number: number, State, Behind, Steps, Author, CreatedAt } = deployment;
-  const head = `${Stack}: deployment ${number}${Author && ` by ${Author}`}, ${ago(CreatedAt).toLowerCase()}`;
+  const { Stack, Number: number, State, Behind, Steps, Author, Commit, CreatedAt } = deployment;
+  const head = `${Stack}: deployment ${number}${Author && ` by ${Author}`}${Commit ? ` (${commitText(Commit)})` : ""}, ${ago(CreatedAt).toLowerCase()}`;
   if (State === "failed")
     return [`${head}, has failed`, ...(await failureLines(context, deployment)).slice(1)];
   if (State === "completed")

@@ -956,6 +956,8 @@ export interface ServiceSpec {
   emptySections: string[];
   /** api: the user has named the image by its tag alone; its digest is what the tag meant then */
   imageByTag: boolean;
+  /** control, loops/updater: the image that a rollback has replaced with this spec's */
+  rolledBackFrom?: string | undefined;
 }
 
 export interface ServiceSpec_LabelsEntry {
@@ -1003,6 +1005,10 @@ export interface UpdateStatus {
   /** the error of the task for which the update was rolled back */
   failure?:
     | string
+    | undefined;
+  /** control: the spec is as it was, so a failure has nothing to go back to */
+  restart?:
+    | boolean
     | undefined;
   /** loops/updater: the task for which the update was paused or rolled back */
   taskId?: string | undefined;
@@ -6255,6 +6261,7 @@ function createBaseServiceSpec(): ServiceSpec {
     absentSections: [],
     emptySections: [],
     imageByTag: false,
+    rolledBackFrom: undefined,
   };
 }
 
@@ -6300,6 +6307,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.imageByTag !== false) {
       writer.uint32(160).bool(message.imageByTag);
+    }
+    if (message.rolledBackFrom !== undefined) {
+      writer.uint32(170).string(message.rolledBackFrom);
     }
     return writer;
   },
@@ -6424,6 +6434,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.imageByTag = reader.bool();
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.rolledBackFrom = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6485,6 +6503,11 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
         : isSet(object.image_by_tag)
         ? globalThis.Boolean(object.image_by_tag)
         : false,
+      rolledBackFrom: isSet(object.rolledBackFrom)
+        ? globalThis.String(object.rolledBackFrom)
+        : isSet(object.rolled_back_from)
+        ? globalThis.String(object.rolled_back_from)
+        : undefined,
     };
   },
 
@@ -6531,6 +6554,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.imageByTag !== false) {
       obj.imageByTag = message.imageByTag;
+    }
+    if (message.rolledBackFrom !== undefined) {
+      obj.rolledBackFrom = message.rolledBackFrom;
     }
     return obj;
   },
@@ -6589,6 +6615,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     message.absentSections = object.absentSections?.map((e) => e) || [];
     message.emptySections = object.emptySections?.map((e) => e) || [];
     message.imageByTag = object.imageByTag ?? false;
+    message.rolledBackFrom = object.rolledBackFrom ?? undefined;
     return message;
   },
 };
@@ -7149,7 +7176,15 @@ export const UpdateConfig: MessageFns<UpdateConfig> = {
 };
 
 function createBaseUpdateStatus(): UpdateStatus {
-  return { state: "", startedAt: 0, completedAt: 0, message: "", failure: undefined, taskId: undefined };
+  return {
+    state: "",
+    startedAt: 0,
+    completedAt: 0,
+    message: "",
+    failure: undefined,
+    restart: undefined,
+    taskId: undefined,
+  };
 }
 
 export const UpdateStatus: MessageFns<UpdateStatus> = {
@@ -7168,6 +7203,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.failure !== undefined) {
       writer.uint32(762).string(message.failure);
+    }
+    if (message.restart !== undefined) {
+      writer.uint32(880).bool(message.restart);
     }
     if (message.taskId !== undefined) {
       writer.uint32(770).string(message.taskId);
@@ -7228,6 +7266,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.failure = reader.string();
             continue;
           }
+          case 110: {
+            if (tag !== 880) {
+              break;
+            }
+
+            message.restart = reader.bool();
+            continue;
+          }
           case 96: {
             if (tag !== 770) {
               break;
@@ -7263,6 +7309,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
         : 0,
       message: isSet(object.message) ? globalThis.String(object.message) : "",
       failure: isSet(object.failure) ? globalThis.String(object.failure) : undefined,
+      restart: isSet(object.restart) ? globalThis.Boolean(object.restart) : undefined,
       taskId: isSet(object.taskId)
         ? globalThis.String(object.taskId)
         : isSet(object.task_id)
@@ -7288,6 +7335,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     if (message.failure !== undefined) {
       obj.failure = message.failure;
     }
+    if (message.restart !== undefined) {
+      obj.restart = message.restart;
+    }
     if (message.taskId !== undefined) {
       obj.taskId = message.taskId;
     }
@@ -7304,6 +7354,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.completedAt = object.completedAt ?? 0;
     message.message = object.message ?? "";
     message.failure = object.failure ?? undefined;
+    message.restart = object.restart ?? undefined;
     message.taskId = object.taskId ?? undefined;
     return message;
   },

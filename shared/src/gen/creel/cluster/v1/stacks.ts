@@ -91,6 +91,10 @@ export interface Deployment {
   probation?:
     | number
     | undefined;
+  /** of a rollback: that of the deployment that it restores */
+  commit?:
+    | Commit
+    | undefined;
   /** The rest is written by the loop. */
   state: string;
   startedAt: number;
@@ -109,6 +113,14 @@ export interface Deployment {
   probationUntil: number;
 }
 
+/** The git commit of the project's folder. */
+export interface Commit {
+  id: string;
+  subject: string;
+  /** the folder had changes that are not in it */
+  dirty: boolean;
+}
+
 export interface StackChange {
   /** network, secret, config, service */
   kind: string;
@@ -118,6 +130,8 @@ export interface StackChange {
   details: string[];
   /** of a secret or config that gets a new value */
   fromRevision: number;
+  /** of a service that is updated: `details` as the compose file names them */
+  keys: string[];
 }
 
 /** What a deployment does with one service. */
@@ -160,6 +174,7 @@ export interface Deploy {
   rollbackTo: number;
   skipJobs: boolean;
   probation?: number | undefined;
+  commit?: Commit | undefined;
 }
 
 export interface PathList {
@@ -746,6 +761,7 @@ function createBaseDeployment(): Deployment {
     remove: [],
     timeout: 0,
     probation: undefined,
+    commit: undefined,
     state: "",
     startedAt: 0,
     endedAt: 0,
@@ -794,6 +810,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.probation !== undefined) {
       writer.uint32(240).int64(message.probation);
+    }
+    if (message.commit !== undefined) {
+      Commit.encode(message.commit, writer.uint32(322).fork()).join();
     }
     if (message.state !== "") {
       writer.uint32(90).string(message.state);
@@ -932,6 +951,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.probation = longToNumber(reader.int64());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.commit = Commit.decode(reader, reader.uint32());
+            continue;
+          }
           case 11: {
             if (tag !== 90) {
               break;
@@ -1051,6 +1078,7 @@ export const Deployment: MessageFns<Deployment> = {
       remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
       timeout: isSet(object.timeout) ? globalThis.Number(object.timeout) : 0,
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
+      commit: isSet(object.commit) ? Commit.fromJSON(object.commit) : undefined,
       state: isSet(object.state) ? globalThis.String(object.state) : "",
       startedAt: isSet(object.startedAt)
         ? globalThis.Number(object.startedAt)
@@ -1116,6 +1144,9 @@ export const Deployment: MessageFns<Deployment> = {
     if (message.probation !== undefined) {
       obj.probation = Math.round(message.probation);
     }
+    if (message.commit !== undefined) {
+      obj.commit = Commit.toJSON(message.commit);
+    }
     if (message.state !== "") {
       obj.state = message.state;
     }
@@ -1168,6 +1199,9 @@ export const Deployment: MessageFns<Deployment> = {
     message.remove = object.remove?.map((e) => e) || [];
     message.timeout = object.timeout ?? 0;
     message.probation = object.probation ?? undefined;
+    message.commit = (object.commit !== undefined && object.commit !== null)
+      ? Commit.fromPartial(object.commit)
+      : undefined;
     message.state = object.state ?? "";
     message.startedAt = object.startedAt ?? 0;
     message.endedAt = object.endedAt ?? 0;
@@ -1183,8 +1217,109 @@ export const Deployment: MessageFns<Deployment> = {
   },
 };
 
+function createBaseCommit(): Commit {
+  return { id: "", subject: "", dirty: false };
+}
+
+export const Commit: MessageFns<Commit> = {
+  encode(message: Commit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.subject !== "") {
+      writer.uint32(18).string(message.subject);
+    }
+    if (message.dirty !== false) {
+      writer.uint32(24).bool(message.dirty);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Commit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCommit();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subject = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.dirty = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Commit {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      subject: isSet(object.subject) ? globalThis.String(object.subject) : "",
+      dirty: isSet(object.dirty) ? globalThis.Boolean(object.dirty) : false,
+    };
+  },
+
+  toJSON(message: Commit): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.subject !== "") {
+      obj.subject = message.subject;
+    }
+    if (message.dirty !== false) {
+      obj.dirty = message.dirty;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Commit>): Commit {
+    return Commit.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Commit>): Commit {
+    const message = createBaseCommit();
+    message.id = object.id ?? "";
+    message.subject = object.subject ?? "";
+    message.dirty = object.dirty ?? false;
+    return message;
+  },
+};
+
 function createBaseStackChange(): StackChange {
-  return { kind: "", name: "", action: "", details: [], fromRevision: 0 };
+  return { kind: "", name: "", action: "", details: [], fromRevision: 0, keys: [] };
 }
 
 export const StackChange: MessageFns<StackChange> = {
@@ -1203,6 +1338,9 @@ export const StackChange: MessageFns<StackChange> = {
     }
     if (message.fromRevision !== 0) {
       writer.uint32(40).uint64(message.fromRevision);
+    }
+    for (const v of message.keys) {
+      writer.uint32(322).string(v!);
     }
     return writer;
   },
@@ -1260,6 +1398,14 @@ export const StackChange: MessageFns<StackChange> = {
             message.fromRevision = longToNumber(reader.uint64());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.keys.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1283,6 +1429,7 @@ export const StackChange: MessageFns<StackChange> = {
         : isSet(object.from_revision)
         ? globalThis.Number(object.from_revision)
         : 0,
+      keys: globalThis.Array.isArray(object?.keys) ? object.keys.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -1303,6 +1450,9 @@ export const StackChange: MessageFns<StackChange> = {
     if (message.fromRevision !== 0) {
       obj.fromRevision = Math.round(message.fromRevision);
     }
+    if (message.keys?.length) {
+      obj.keys = message.keys;
+    }
     return obj;
   },
 
@@ -1316,6 +1466,7 @@ export const StackChange: MessageFns<StackChange> = {
     message.action = object.action ?? "";
     message.details = object.details?.map((e) => e) || [];
     message.fromRevision = object.fromRevision ?? 0;
+    message.keys = object.keys?.map((e) => e) || [];
     return message;
   },
 };
@@ -1593,6 +1744,7 @@ function createBaseDeploy(): Deploy {
     rollbackTo: 0,
     skipJobs: false,
     probation: undefined,
+    commit: undefined,
   };
 }
 
@@ -1627,6 +1779,9 @@ export const Deploy: MessageFns<Deploy> = {
     }
     if (message.probation !== undefined) {
       writer.uint32(240).int64(message.probation);
+    }
+    if (message.commit !== undefined) {
+      Commit.encode(message.commit, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -1724,6 +1879,14 @@ export const Deploy: MessageFns<Deploy> = {
             message.probation = longToNumber(reader.int64());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.commit = Commit.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1756,6 +1919,7 @@ export const Deploy: MessageFns<Deploy> = {
         ? globalThis.Boolean(object.skip_jobs)
         : false,
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
+      commit: isSet(object.commit) ? Commit.fromJSON(object.commit) : undefined,
     };
   },
 
@@ -1791,6 +1955,9 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.probation !== undefined) {
       obj.probation = Math.round(message.probation);
     }
+    if (message.commit !== undefined) {
+      obj.commit = Commit.toJSON(message.commit);
+    }
     return obj;
   },
 
@@ -1811,6 +1978,9 @@ export const Deploy: MessageFns<Deploy> = {
     message.rollbackTo = object.rollbackTo ?? 0;
     message.skipJobs = object.skipJobs ?? false;
     message.probation = object.probation ?? undefined;
+    message.commit = (object.commit !== undefined && object.commit !== null)
+      ? Commit.fromPartial(object.commit)
+      : undefined;
     return message;
   },
 };

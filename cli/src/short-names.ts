@@ -1,0 +1,106 @@
+// In a project's folder, commands take the names of the compose file: `web` for `shop_web`.
+import type { Command } from "commander";
+import { clusterName } from "./compose/convert/names.ts";
+import type { Context } from "./context.ts";
+import { debug } from "./debug.ts";
+import { invalid } from "./invalid.ts";
+import type { Client } from "./rest/client.ts";
+
+type Kind = "service" | "volume" | "network" | "secret" | "config";
+
+/** What arguments name, by their name in the help or, where that does not say it, by their command. */
+const KINDS: Record<string, Kind> = {
+  service: "service",
+  "service|task": "service",
+  "service=replicas": "service",
+  job: "service",
+  task: "service",
+  endpoint: "service",
+  volume: "volume",
+  network: "network",
+  secret: "secret",
+  config: "config",
+  "why name": "service",
+  "silence name": "service",
+  "inspect name": "service",
+  "exec container": "service",
+  "logs container": "service",
+  "top container": "service",
+};
+
+const NAMES: Record<Kind, (client: Client) => Promise<string[]>> = {
+  service: async (client) => (await client.call("GET /services")).map(({ Spec }) => Spec.Name),
+  volume: async (client) => (await client.call("GET /creel/volumes")).map(({ Name }) => Name),
+  network: async (client) => (await client.call("GET /networks")).map(({ Name }) => Name),
+  secret: async (client) => (await client.call("GET /secrets")).map(({ Spec }) => Spec.Name),
+  config: async (client) => (await client.call("GET /configs")).map(({ Spec }) => Spec.Name),
+};
+
+/** The arguments of a command's action, with the names that the cluster has for those of the project in this folder. */
+export async function withFullNames<A extends unknown[]>(
+  context: Context,
+  command: Command,
+  args: A,
+): Promise<A> {
+  // these commands find their project by themselves
+  if (command.options.some(({ long }) => long === "--project")) return args;
+  const result = [...args] as A;
+  for (const [i, argument] of command.registeredArguments.entries()) {
+    const kind = [command, command.parent].reduce(
+      (found: Kind | undefined, each) => found ?? KINDS[`${each?.name()} ${argument.name()}`],
+      KINDS[argument.name()],
+    );
+    const given = [args[i] ?? []].flat() as string[];
+    if (!kind || given.length === 0) continue;
+    const mayBeOther = !KINDS[argument.name()];
+    const names = await fullNames(context, kind, given, mayBeOther).catch((error: Error) => {
+      // the command needs no compose file, and itself reports a daemon that is away
+      debug(`no short names: ${error.message}`);
+      return given;
+    });
+    const short = given.findIndex((name, j) => name !== names[j]);
+    // a script that removes `data` must not begin to remove the project's
+    if (short >= 0 && command.name() === "rm")
+      throw invalid(
+        `no such ${kind}: ${given[short]}; to remove the project's, name it in full: ${names[short]}`,
+      );
+    result[i] = Array.isArray(args[i]) ? names : names[0];
+  }
+  return result;
+}
+
+/** Something that has the name itself comes first. `mayBeOther`: also a container, node, image or stack. */
+async function fullNames(
+  context: Context,
+  kind: Kind,
+  given: string[],
+  mayBeOther: boolean,
+): Promise<string[]> {
+  const { projectOf } = await import("./commands/stack/files.ts");
+  const stack = await projectOf({ ...context, warn: () => {} }, {});
+  const existing = new Set(await NAMES[kind](context.client));
+  return await Promise.all(
+    given.map(async (text) => {
+      // web=3 for scale; web.1 for a task
+      const keys = [text, text.replace(/=.*/, ""), text.replace(/\..*/, "")];
+      const fullName = (key: string) =>
+        kind === "service" || kind === "network" ? clusterName(stack, key) : `${stack}_${key}`;
+      const key = keys.find((each) => existing.has(each) || existing.has(fullName(each)));
+      if (key === undefined || existing.has(key)) return text;
+      if (mayBeOther && (text === stack || (await isOther(context.client, text)))) return text;
+      return fullName(key) + text.slice(key.length);
+    }),
+  );
+}
+
+async function isOther(client: Client, name: string): Promise<boolean> {
+  const params = { id: name };
+  const [container, node] = await Promise.allSettled([
+    client.call("GET /containers/:id/json", { params }),
+    client.call("GET /nodes/:id", { params }),
+  ]);
+  return (
+    (container.status === "fulfilled" && container.value.Name === `/${name}`) ||
+    (node.status === "fulfilled" && node.value.Description?.Hostname === name)
+  );
+}

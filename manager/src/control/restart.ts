@@ -1,0 +1,39 @@
+import { CreelError } from "@creel/shared";
+import { UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { isJob, isUpdating, stackOf } from "../store/mod.ts";
+import type { Proposal, RequestContext } from "./proposal.ts";
+import { invalid } from "./validation.ts";
+
+/** Replaces a service's tasks with tasks of the same spec. The previous spec stays the one that a rollback restores. */
+export function restartService(id: string, { view, clock }: RequestContext): Proposal {
+  const existing = view.service(id);
+  if (!existing?.spec?.task || !existing.meta) throw new CreelError("no_such_service", { id });
+  const { spec, updateStatus: status } = existing;
+  const { name } = spec;
+  if (isJob(existing)) throw invalid(`${name} is a job: to run it again, use creel job run ${name}`);
+  const conflict = (why: string) =>
+    new CreelError("conflict", { message: `${name} cannot be restarted: ${why}` });
+  // its remaining old tasks would get the spec that has failed
+  if (status?.state === "paused" && !status.restart)
+    throw conflict(`its update has failed; go back with creel service rollback ${name}, or update it again`);
+  if (isUpdating(existing) && !status?.restart) throw conflict("it is being updated");
+  const deployment = currentDeployment(view, stackOf(existing));
+  if (deployment) throw conflict(`deployment ${deployment.number} of its stack is under way`);
+
+  const task = { ...existing.spec.task, forceUpdate: existing.spec.task.forceUpdate + 1 };
+  const updateStatus = UpdateStatus.fromPartial({
+    state: "updating",
+    message: "restart in progress",
+    startedAt: clock.now(),
+    restart: true,
+  });
+  const service = { ...existing, spec: { ...spec, task } };
+  return {
+    actions: [
+      { kind: { $case: "putService", value: { service, ifVersion: existing.meta.version, updateStatus } } },
+    ],
+    id,
+    warnings: [],
+  };
+}
