@@ -810,9 +810,23 @@ export interface NodeDescription {
   engineId: string;
   /** for each of `volumes`: seconds since the epoch */
   volumesCreatedAt: number[];
+  volumeFacts?: VolumeFacts | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
+  key: string;
+  value: string;
+}
+
+/** What a node knows of its `volumes` besides their names. */
+export interface VolumeFacts {
+  /** name -> the stack in its label */
+  stacks: { [key: string]: string };
+  /** those that a plugin or a driver's options place elsewhere */
+  withDriver: string[];
+}
+
+export interface VolumeFacts_StacksEntry {
   key: string;
   value: string;
 }
@@ -1262,6 +1276,8 @@ export interface Task {
   genericResources: GenericResource[];
   /** dispatcher, not stored: name -> VolumeCopy.created_at of the volumes that its node must have */
   volumes: { [key: string]: number };
+  /** dispatcher, not stored: only if a deployer has created or changed the service */
+  limits?: TaskLimits | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
@@ -1272,6 +1288,17 @@ export interface Task_ServiceLabelsEntry {
 export interface Task_VolumesEntry {
   key: string;
   value: number;
+}
+
+/** What a node checks before it creates a task's container. */
+export interface TaskLimits {
+  /** a mount's source -> its stack: the volume must be a plain local one, and not another stack's */
+  volumes: { [key: string]: string };
+}
+
+export interface TaskLimits_VolumesEntry {
+  key: string;
+  value: string;
 }
 
 /** Why a task was created or stopped. Written by the component that decides it; `at` is written by the store. */
@@ -4119,6 +4146,7 @@ function createBaseNodeDescription(): NodeDescription {
     featureLevel: 0,
     engineId: "",
     volumesCreatedAt: [],
+    volumeFacts: undefined,
   };
 }
 
@@ -4187,6 +4215,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         writer.int64(v);
       }
       writer.join();
+    }
+    if (message.volumeFacts !== undefined) {
+      VolumeFacts.encode(message.volumeFacts, writer.uint32(1522).fork()).join();
     }
     return writer;
   },
@@ -4377,6 +4408,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
 
             break;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.volumeFacts = VolumeFacts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4477,6 +4516,11 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : globalThis.Array.isArray(object?.volumes_created_at)
         ? object.volumes_created_at.map((e: any) => globalThis.Number(e))
         : [],
+      volumeFacts: isSet(object.volumeFacts)
+        ? VolumeFacts.fromJSON(object.volumeFacts)
+        : isSet(object.volume_facts)
+        ? VolumeFacts.fromJSON(object.volume_facts)
+        : undefined,
     };
   },
 
@@ -4548,6 +4592,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.volumesCreatedAt?.length) {
       obj.volumesCreatedAt = message.volumesCreatedAt.map((e) => Math.round(e));
     }
+    if (message.volumeFacts !== undefined) {
+      obj.volumeFacts = VolumeFacts.toJSON(message.volumeFacts);
+    }
     return obj;
   },
 
@@ -4592,6 +4639,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.featureLevel = object.featureLevel ?? 0;
     message.engineId = object.engineId ?? "";
     message.volumesCreatedAt = object.volumesCreatedAt?.map((e) => e) || [];
+    message.volumeFacts = (object.volumeFacts !== undefined && object.volumeFacts !== null)
+      ? VolumeFacts.fromPartial(object.volumeFacts)
+      : undefined;
     return message;
   },
 };
@@ -4675,6 +4725,210 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
   },
   fromPartial(object: DeepPartial<NodeDescription_EngineLabelsEntry>): NodeDescription_EngineLabelsEntry {
     const message = createBaseNodeDescription_EngineLabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeFacts(): VolumeFacts {
+  return { stacks: {}, withDriver: [] };
+}
+
+export const VolumeFacts: MessageFns<VolumeFacts> = {
+  encode(message: VolumeFacts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.stacks).forEach(([key, value]: [string, string]) => {
+      VolumeFacts_StacksEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    for (const v of message.withDriver) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeFacts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeFacts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = VolumeFacts_StacksEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.stacks[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.withDriver.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeFacts {
+    return {
+      stacks: isObject(object.stacks)
+        ? (globalThis.Object.entries(object.stacks) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      withDriver: globalThis.Array.isArray(object?.withDriver)
+        ? object.withDriver.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.with_driver)
+        ? object.with_driver.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: VolumeFacts): unknown {
+    const obj: any = {};
+    if (message.stacks) {
+      const entries = globalThis.Object.entries(message.stacks) as [string, string][];
+      if (entries.length > 0) {
+        obj.stacks = {};
+        entries.forEach(([k, v]) => {
+          obj.stacks[k] = v;
+        });
+      }
+    }
+    if (message.withDriver?.length) {
+      obj.withDriver = message.withDriver;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeFacts>): VolumeFacts {
+    return VolumeFacts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeFacts>): VolumeFacts {
+    const message = createBaseVolumeFacts();
+    message.stacks = (globalThis.Object.entries(object.stacks ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.withDriver = object.withDriver?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeFacts_StacksEntry(): VolumeFacts_StacksEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeFacts_StacksEntry: MessageFns<VolumeFacts_StacksEntry> = {
+  encode(message: VolumeFacts_StacksEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeFacts_StacksEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeFacts_StacksEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeFacts_StacksEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: VolumeFacts_StacksEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeFacts_StacksEntry>): VolumeFacts_StacksEntry {
+    return VolumeFacts_StacksEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeFacts_StacksEntry>): VolumeFacts_StacksEntry {
+    const message = createBaseVolumeFacts_StacksEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;
@@ -10463,6 +10717,7 @@ function createBaseTask(): Task {
     stoppedBy: undefined,
     genericResources: [],
     volumes: {},
+    limits: undefined,
   };
 }
 
@@ -10525,6 +10780,9 @@ export const Task: MessageFns<Task> = {
     globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, number]) => {
       Task_VolumesEntry.encode({ key: key as any, value }, writer.uint32(154).fork()).join();
     });
+    if (message.limits !== undefined) {
+      TaskLimits.encode(message.limits, writer.uint32(1522).fork()).join();
+    }
     return writer;
   },
 
@@ -10699,6 +10957,14 @@ export const Task: MessageFns<Task> = {
             }
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.limits = TaskLimits.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10815,6 +11081,7 @@ export const Task: MessageFns<Task> = {
           {},
         )
         : {},
+      limits: isSet(object.limits) ? TaskLimits.fromJSON(object.limits) : undefined,
     };
   },
 
@@ -10889,6 +11156,9 @@ export const Task: MessageFns<Task> = {
         });
       }
     }
+    if (message.limits !== undefined) {
+      obj.limits = TaskLimits.toJSON(message.limits);
+    }
     return obj;
   },
 
@@ -10938,6 +11208,9 @@ export const Task: MessageFns<Task> = {
       },
       {},
     );
+    message.limits = (object.limits !== undefined && object.limits !== null)
+      ? TaskLimits.fromPartial(object.limits)
+      : undefined;
     return message;
   },
 };
@@ -11108,6 +11381,190 @@ export const Task_VolumesEntry: MessageFns<Task_VolumesEntry> = {
     const message = createBaseTask_VolumesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? 0;
+    return message;
+  },
+};
+
+function createBaseTaskLimits(): TaskLimits {
+  return { volumes: {} };
+}
+
+export const TaskLimits: MessageFns<TaskLimits> = {
+  encode(message: TaskLimits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, string]) => {
+      TaskLimits_VolumesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskLimits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = TaskLimits_VolumesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.volumes[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): TaskLimits {
+    return {
+      volumes: isObject(object.volumes)
+        ? (globalThis.Object.entries(object.volumes) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+    };
+  },
+
+  toJSON(message: TaskLimits): unknown {
+    const obj: any = {};
+    if (message.volumes) {
+      const entries = globalThis.Object.entries(message.volumes) as [string, string][];
+      if (entries.length > 0) {
+        obj.volumes = {};
+        entries.forEach(([k, v]) => {
+          obj.volumes[k] = v;
+        });
+      }
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<TaskLimits>): TaskLimits {
+    return TaskLimits.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskLimits>): TaskLimits {
+    const message = createBaseTaskLimits();
+    message.volumes = (globalThis.Object.entries(object.volumes ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseTaskLimits_VolumesEntry(): TaskLimits_VolumesEntry {
+  return { key: "", value: "" };
+}
+
+export const TaskLimits_VolumesEntry: MessageFns<TaskLimits_VolumesEntry> = {
+  encode(message: TaskLimits_VolumesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskLimits_VolumesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskLimits_VolumesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): TaskLimits_VolumesEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: TaskLimits_VolumesEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<TaskLimits_VolumesEntry>): TaskLimits_VolumesEntry {
+    return TaskLimits_VolumesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskLimits_VolumesEntry>): TaskLimits_VolumesEntry {
+    const message = createBaseTaskLimits_VolumesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

@@ -46,7 +46,7 @@ export interface User {
   name: string;
   /** viewer, deployer, admin */
   role: string;
-  /** of a deployer */
+  /** of a deployer; `*` at the end makes one a pattern */
   stacks: string[];
   /** SHA-256 of the only certificate that identifies the user */
   fingerprint: string;
@@ -54,6 +54,50 @@ export interface User {
   expiresAt: number;
   /** names and addresses of managers in the user's context, for the managers' certificates */
   hosts: string[];
+  grants?: Grants | undefined;
+}
+
+/** What an admin allows a deployer besides the role's own rights. */
+export interface Grants {
+  /** repositories; `*` at the end stands for any rest */
+  images: string[];
+  /** of nodes, for bind mounts; with `:ro` only to read */
+  paths: string[];
+  /** without CAP_ */
+  capabilities: string[];
+  /** of routes; `*.` at the start stands for all below */
+  hostnames: string[];
+  /** names */
+  volumes: string[];
+}
+
+/** To which stack something belongs that has no label to say so. Written by loops/owners, and by the API for a deployer. */
+export interface Ownership {
+  /** KIND/NAME; for a service, network, secret or config KIND/ID */
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** empty: none */
+  stack: string;
+  /** only its name says so */
+  presumed: boolean;
+}
+
+/** What nodes check for the tasks of a service that a deployer has created or changed. Written by the API. */
+export interface ServiceLimits {
+  /** the service's name */
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** as in Task.limits */
+  volumes: { [key: string]: string };
+}
+
+export interface ServiceLimits_VolumesEntry {
+  key: string;
+  value: string;
 }
 
 export interface AuditRequest {
@@ -253,7 +297,7 @@ export const UserDirectory: MessageFns<UserDirectory> = {
 };
 
 function createBaseUser(): User {
-  return { name: "", role: "", stacks: [], fingerprint: "", createdAt: 0, expiresAt: 0, hosts: [] };
+  return { name: "", role: "", stacks: [], fingerprint: "", createdAt: 0, expiresAt: 0, hosts: [], grants: undefined };
 }
 
 export const User: MessageFns<User> = {
@@ -278,6 +322,9 @@ export const User: MessageFns<User> = {
     }
     for (const v of message.hosts) {
       writer.uint32(58).string(v!);
+    }
+    if (message.grants !== undefined) {
+      Grants.encode(message.grants, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -351,6 +398,14 @@ export const User: MessageFns<User> = {
             message.hosts.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.grants = Grants.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -380,6 +435,7 @@ export const User: MessageFns<User> = {
         ? globalThis.Number(object.expires_at)
         : 0,
       hosts: globalThis.Array.isArray(object?.hosts) ? object.hosts.map((e: any) => globalThis.String(e)) : [],
+      grants: isSet(object.grants) ? Grants.fromJSON(object.grants) : undefined,
     };
   },
 
@@ -406,6 +462,9 @@ export const User: MessageFns<User> = {
     if (message.hosts?.length) {
       obj.hosts = message.hosts;
     }
+    if (message.grants !== undefined) {
+      obj.grants = Grants.toJSON(message.grants);
+    }
     return obj;
   },
 
@@ -421,6 +480,479 @@ export const User: MessageFns<User> = {
     message.createdAt = object.createdAt ?? 0;
     message.expiresAt = object.expiresAt ?? 0;
     message.hosts = object.hosts?.map((e) => e) || [];
+    message.grants = (object.grants !== undefined && object.grants !== null)
+      ? Grants.fromPartial(object.grants)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseGrants(): Grants {
+  return { images: [], paths: [], capabilities: [], hostnames: [], volumes: [] };
+}
+
+export const Grants: MessageFns<Grants> = {
+  encode(message: Grants, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.images) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.paths) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.capabilities) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.hostnames) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.volumes) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Grants {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrants();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.images.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.paths.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.capabilities.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.hostnames.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.volumes.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Grants {
+    return {
+      images: globalThis.Array.isArray(object?.images) ? object.images.map((e: any) => globalThis.String(e)) : [],
+      paths: globalThis.Array.isArray(object?.paths) ? object.paths.map((e: any) => globalThis.String(e)) : [],
+      capabilities: globalThis.Array.isArray(object?.capabilities)
+        ? object.capabilities.map((e: any) => globalThis.String(e))
+        : [],
+      hostnames: globalThis.Array.isArray(object?.hostnames)
+        ? object.hostnames.map((e: any) => globalThis.String(e))
+        : [],
+      volumes: globalThis.Array.isArray(object?.volumes) ? object.volumes.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: Grants): unknown {
+    const obj: any = {};
+    if (message.images?.length) {
+      obj.images = message.images;
+    }
+    if (message.paths?.length) {
+      obj.paths = message.paths;
+    }
+    if (message.capabilities?.length) {
+      obj.capabilities = message.capabilities;
+    }
+    if (message.hostnames?.length) {
+      obj.hostnames = message.hostnames;
+    }
+    if (message.volumes?.length) {
+      obj.volumes = message.volumes;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Grants>): Grants {
+    return Grants.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Grants>): Grants {
+    const message = createBaseGrants();
+    message.images = object.images?.map((e) => e) || [];
+    message.paths = object.paths?.map((e) => e) || [];
+    message.capabilities = object.capabilities?.map((e) => e) || [];
+    message.hostnames = object.hostnames?.map((e) => e) || [];
+    message.volumes = object.volumes?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseOwnership(): Ownership {
+  return { id: "", meta: undefined, stack: "", presumed: false };
+}
+
+export const Ownership: MessageFns<Ownership> = {
+  encode(message: Ownership, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.stack !== "") {
+      writer.uint32(26).string(message.stack);
+    }
+    if (message.presumed !== false) {
+      writer.uint32(32).bool(message.presumed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Ownership {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnership();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.presumed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Ownership {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      stack: isSet(object.stack) ? globalThis.String(object.stack) : "",
+      presumed: isSet(object.presumed) ? globalThis.Boolean(object.presumed) : false,
+    };
+  },
+
+  toJSON(message: Ownership): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.stack !== "") {
+      obj.stack = message.stack;
+    }
+    if (message.presumed !== false) {
+      obj.presumed = message.presumed;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Ownership>): Ownership {
+    return Ownership.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Ownership>): Ownership {
+    const message = createBaseOwnership();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.stack = object.stack ?? "";
+    message.presumed = object.presumed ?? false;
+    return message;
+  },
+};
+
+function createBaseServiceLimits(): ServiceLimits {
+  return { id: "", meta: undefined, volumes: {} };
+}
+
+export const ServiceLimits: MessageFns<ServiceLimits> = {
+  encode(message: ServiceLimits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, string]) => {
+      ServiceLimits_VolumesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceLimits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceLimits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = ServiceLimits_VolumesEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.volumes[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ServiceLimits {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      volumes: isObject(object.volumes)
+        ? (globalThis.Object.entries(object.volumes) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+    };
+  },
+
+  toJSON(message: ServiceLimits): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.volumes) {
+      const entries = globalThis.Object.entries(message.volumes) as [string, string][];
+      if (entries.length > 0) {
+        obj.volumes = {};
+        entries.forEach(([k, v]) => {
+          obj.volumes[k] = v;
+        });
+      }
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ServiceLimits>): ServiceLimits {
+    return ServiceLimits.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceLimits>): ServiceLimits {
+    const message = createBaseServiceLimits();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.volumes = (globalThis.Object.entries(object.volumes ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseServiceLimits_VolumesEntry(): ServiceLimits_VolumesEntry {
+  return { key: "", value: "" };
+}
+
+export const ServiceLimits_VolumesEntry: MessageFns<ServiceLimits_VolumesEntry> = {
+  encode(message: ServiceLimits_VolumesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceLimits_VolumesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceLimits_VolumesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ServiceLimits_VolumesEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: ServiceLimits_VolumesEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ServiceLimits_VolumesEntry>): ServiceLimits_VolumesEntry {
+    return ServiceLimits_VolumesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceLimits_VolumesEntry>): ServiceLimits_VolumesEntry {
+    const message = createBaseServiceLimits_VolumesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -655,6 +1187,10 @@ function longToNumber(int64: { toString(): string }): number {
     throw new globalThis.Error("Value is smaller than Number.MIN_SAFE_INTEGER");
   }
   return num;
+}
+
+function isObject(value: any): boolean {
+  return typeof value === "object" && value !== null;
 }
 
 function isSet(value: any): boolean {
