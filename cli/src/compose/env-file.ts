@@ -1,5 +1,5 @@
 import type { Problems } from "./problems.ts";
-import { expand, type Lookup } from "./variables.ts";
+import { expand, type Lookup, unsetText } from "./variables.ts";
 
 const ESCAPES: Record<string, string> = {
   a: "\x07",
@@ -48,7 +48,12 @@ export function parseEnvFile(
         );
       } else if (separator === "") found.set(name, null);
       else {
-        const value = readValue(source, entry.lastIndex, known);
+        const value = readValue(source, entry.lastIndex, (text) =>
+          expand(text, known, (unset) => {
+            const hint = "For a plain $, put the value in single quotes.";
+            problems.warnings.add(`${file}:${position.line}: ${name}: ${unsetText(unset)} ${hint}`);
+          }),
+        );
         if ("why" in value) problems.add(position, name, value.why);
         else {
           found.set(name, value.text);
@@ -65,15 +70,19 @@ export function parseEnvFile(
 /** A value, and the end of its last line. */
 type Value = { text: string; end: number } | { why: string };
 
-function readValue(source: string, start: number, lookup: Lookup): Value {
+type Expand = (text: string) => ReturnType<typeof expand>;
+
+function readValue(source: string, start: number, expanded: Expand): Value {
   const quote = source[start];
   if (quote !== "'" && quote !== '"') {
     const end = lineEnd(source, start);
+    // a comment follows a blank, which may be the one before the value
     const text = source
-      .slice(start, end)
-      .replace(/(^|\s)#.*$/, "")
+      .slice(start - 1, end)
+      .replace(/\s#.*$/s, "")
+      .slice(1)
       .trimEnd();
-    return expandValue(text, end, lookup);
+    return asValue(expanded(text), end);
   }
   const quoted = quote === "'" ? /'((?:[^'\\]|\\[\s\S])*)'/y : /"((?:[^"\\]|\\[\s\S])*)"/y;
   quoted.lastIndex = start;
@@ -86,11 +95,10 @@ function readValue(source: string, start: number, lookup: Lookup): Value {
   const unescaped = content.replace(/\\(0[0-7]{1,3}|[\s\S])/g, (whole, sign: string) =>
     sign.length > 1 ? String.fromCharCode(Number.parseInt(sign, 8)) : (ESCAPES[sign] ?? whole),
   );
-  return expandValue(unescaped, end, lookup);
+  return asValue(expanded(unescaped), end);
 }
 
-function expandValue(text: string, end: number, lookup: Lookup): Value {
-  const value = expand(text, lookup, () => {});
+function asValue(value: ReturnType<Expand>, end: number): Value {
   if (typeof value === "string") return { text: value, end };
   return {
     why:

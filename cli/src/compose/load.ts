@@ -7,6 +7,7 @@ import type { Model, Service } from "./model.ts";
 import { didYouMean, Problems, type SourcePosition } from "./problems.ts";
 import { normalName, Project, type Sources } from "./project.ts";
 import { ignoredText } from "./read/schema.ts";
+import type { Lookup } from "./variables.ts";
 
 export interface LoadOptions {
   /** Do not substitute variables. */
@@ -19,6 +20,8 @@ export interface LoadOptions {
   project?: string | undefined;
   /** Files with variables, in place of `.env`. */
   envFiles?: string[] | undefined;
+  /** A file with variables that come before those of `.env`. */
+  ownEnvFile?: string | undefined;
   /** Services that have an image are to be built too. */
   build?: boolean | undefined;
   /** Leaves out the data of secrets and configs, and the files that services name. */
@@ -33,6 +36,12 @@ export interface LoadedStack extends Pick<Sources, "localPaths"> {
   folder: string;
   /** COMPOSE_PROJECT_NAME, if `.env` has it. */
   nameInEnvFile: string | undefined;
+  /** Whether that name is from a file that releases up to 0.3.0 did not read. */
+  isNameFromFurtherFile?: boolean;
+  /** A variable as the files see it. */
+  lookup: Lookup;
+  /** The services that the files have, but whose profiles are not selected. */
+  inactive: string[];
   /** Where each key is: services.web.ports[0]. */
   positions: ReadonlyMap<string, SourcePosition>;
   warnings: string[];
@@ -54,6 +63,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   const project = new Project(sources, {
     paths,
     envFiles: o.envFiles?.map((path) => resolve(environment.folder, path)),
+    ownEnvFile: o.ownEnvFile,
     name: o.project,
   });
   const all = project.read();
@@ -61,9 +71,10 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   const services = activeServices(all.services ?? {}, project, o, problems);
   dropMalformedBuilds(services, o, problems);
   problems.throwIfAny();
+  const needed = o.services?.length ? withDependencies(o.services, services) : undefined;
   const model: Model = {
     ...all,
-    services: o.raw || o.namesOnly ? services : project.withEnvFiles(services),
+    services: o.raw || o.namesOnly ? services : project.withEnvFiles(services, needed),
     networks: all.networks ?? {},
     volumes: all.volumes ?? {},
     secrets: all.secrets ?? {},
@@ -81,6 +92,8 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     contents,
     folder: project.folder,
     nameInEnvFile,
+    lookup: project.lookup,
+    inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,
     localPaths,
     warnings: [...problems.warnings],

@@ -36,6 +36,8 @@ interface ProjectFiles {
   folder?: string | undefined;
   /** Default: `.env` in the folder, if it exists. */
   envFiles?: string[] | undefined;
+  /** A further one, if it exists, whose values come first. */
+  ownEnvFile?: string | undefined;
   name?: string | undefined;
 }
 
@@ -65,7 +67,11 @@ export class Project {
   readonly #givenName: string | undefined;
   #name: string;
 
-  constructor(sources: Sources, { paths, folder, envFiles, name }: ProjectFiles, parent?: Project) {
+  constructor(
+    sources: Sources,
+    { paths, folder, envFiles, ownEnvFile, name }: ProjectFiles,
+    parent?: Project,
+  ) {
     const { environment } = sources;
     const first = paths[0] ?? "compose.yaml";
     this.#sources = sources;
@@ -76,9 +82,11 @@ export class Project {
     this.#givenName = name;
     this.#name = normalName(basename(this.folder));
     const known: Lookup = (key) => this.fromEnvironment(key) ?? this.fromEnvFile(key);
-    for (const path of envFiles ?? [resolve(this.folder, ".env")])
+    const own = ownEnvFile ? this.#readKeyValues("", ownEnvFile, false, known) : new Map<string, null>();
+    for (const [key, value] of own) this.#variables.set(key, value);
+    for (const path of (envFiles ?? [resolve(this.folder, ".env")]).filter((each) => each !== ownEnvFile))
       for (const [key, value] of this.#readKeyValues("", path, envFiles !== undefined, known))
-        this.#variables.set(key, value);
+        if (!own.has(key)) this.#variables.set(key, value);
   }
 
   /** A variable as the files see it. */
@@ -119,12 +127,12 @@ export class Project {
     return model;
   }
 
-  /** The services with the values of their `env_file` and `label_file`, and of variables without a value. */
-  withEnvFiles(services: Record<string, Service>): Record<string, Service> {
+  /** The services, those that are `needed` with the values of their `env_file` and `label_file`, and of variables without a value. */
+  withEnvFiles(services: Record<string, Service>, needed: Set<string> | undefined): Record<string, Service> {
     return Object.fromEntries(
       Object.entries(services).map(([name, each]) => [
         name,
-        (this.#owners.get(name) ?? this).#withEnvFiles(name, each),
+        needed?.has(name) === false ? each : (this.#owners.get(name) ?? this).#withEnvFiles(name, each),
       ]),
     );
   }

@@ -17,12 +17,17 @@ export function substitute(root: Node, lookup: Lookup, problems: Problems): Node
     const text = scalar.value as string;
     if (!text.includes("$")) return scalar;
     const value = expand(text, lookup, (name) => {
-      problems.warnings.add(`The "${name}" variable is not set. Defaulting to a blank string.`);
+      problems.warnings.add(unsetText(name));
     });
     if (typeof value === "string") return { ...scalar, value, source: value };
     report(problems, scalar.position, path, text, value);
     return scalar;
   });
+}
+
+/** The warning of a variable without a value, in the words that users of docker compose know. */
+export function unsetText(name: string): string {
+  return `The "${name}" variable is not set. Defaulting to a blank string.`;
 }
 
 function report(

@@ -6,14 +6,27 @@ import { invalid } from "../invalid.ts";
 
 /** A mount in the API's format. */
 export type Mount = With<ItemOf<ContainerSpec["Mounts"]>, "Type">;
+type BindOptions = NonNullable<Mount["BindOptions"]>;
 
-/** Parses `type=bind,source=/a,target=/b,readonly`. */
+/** What each value of `bind-recursive`, and of `bind.recursive` in a compose file, asks for. */
+export const BIND_RECURSIVE: Record<string, BindOptions> = {
+  enabled: {},
+  disabled: { NonRecursive: true },
+  writable: { ReadOnlyNonRecursive: true },
+  readonly: { ReadOnlyForceRecursive: true },
+};
+
+/** Parses `type=bind,source=/a,target=/b,readonly`. A field in double quotes can have commas. */
 export function parseMount(text: string): Mount {
   const found: Mount = { Type: "volume", Target: "" };
   const invalidMount = (why: string) => invalid(`invalid argument "${text}" for "--mount" flag: ${why}`);
-  for (const field of text.split(",")) {
-    const [name, value = ""] = field.split(/=(.*)/s) as [string, string?];
-    switch (name) {
+  const bind = (more: BindOptions) => (found.BindOptions = { ...found.BindOptions, ...more });
+  const volume = (more: Mount["VolumeOptions"]) =>
+    (found.VolumeOptions = { ...found.VolumeOptions, ...more });
+  for (const field of fieldsOf(text)) {
+    const [name, value] = pairOf(field);
+    const { DriverConfig: driver, Labels: labels } = found.VolumeOptions ?? {};
+    switch (name.toLowerCase()) {
       case "type":
         found.Type = value;
         break;
@@ -28,16 +41,36 @@ export function parseMount(text: string): Mount {
         break;
       case "readonly":
       case "ro":
-        found.ReadOnly = value === "" || value === "true" || value === "1";
+        found.ReadOnly = isOn(value);
+        break;
+      case "consistency":
+        // for Docker Desktop's shared folders: it means nothing on Linux
         break;
       case "bind-propagation":
-        found.BindOptions = { Propagation: value };
+        bind({ Propagation: value });
+        break;
+      case "bind-recursive":
+        if (!Object.hasOwn(BIND_RECURSIVE, value))
+          throw invalidMount(`bind-recursive must be one of ${Object.keys(BIND_RECURSIVE).join(", ")}`);
+        bind({ ...BIND_RECURSIVE[value] });
+        break;
+      case "bind-nonrecursive":
+        bind({ NonRecursive: isOn(value) });
         break;
       case "volume-nocopy":
-        found.VolumeOptions = { ...found.VolumeOptions, NoCopy: value !== "false" };
+        volume({ NoCopy: value !== "false" });
         break;
       case "volume-subpath":
-        found.VolumeOptions = { ...found.VolumeOptions, Subpath: value };
+        volume({ Subpath: value });
+        break;
+      case "volume-driver":
+        volume({ DriverConfig: { ...driver, Name: value } });
+        break;
+      case "volume-opt":
+        volume({ DriverConfig: { ...driver, Options: withPair(driver?.Options, value) } });
+        break;
+      case "volume-label":
+        volume({ Labels: withPair(labels, value) });
         break;
       case "image-subpath":
         found.ImageOptions = { Subpath: value };
@@ -54,8 +87,27 @@ export function parseMount(text: string): Mount {
   }
   if (found.Target === "") throw invalidMount("target is required");
   if (found.Type === "bind" && found.Source?.startsWith(".")) found.Source = resolve(found.Source);
+  if (found.BindOptions?.ReadOnlyForceRecursive) found.BindOptions.Propagation ??= "rprivate";
   return found;
 }
+
+/** The fields of a line of CSV. */
+function fieldsOf(text: string): string[] {
+  const fields = text.matchAll(/(?:^|,)(?:"((?:[^"]|"")*)"(?=,|$)|([^,]*))/g);
+  return [...fields].map(([, quoted, plain = ""]) => quoted?.replaceAll('""', '"') ?? plain);
+}
+
+function pairOf(text: string): [name: string, value: string] {
+  const [name = "", value = ""] = text.split(/=(.*)/s);
+  return [name, value];
+}
+
+function withPair(values: Record<string, string> | null | undefined, text: string): Record<string, string> {
+  const [name, value] = pairOf(text);
+  return { ...values, [name]: value };
+}
+
+const isOn = (value: string): boolean => /^(|1|t|true)$/i.test(value);
 
 function parseBytes(text: string, invalidMount: (why: string) => Error): number {
   const bytes = sizeInBytes(text);

@@ -20,6 +20,7 @@ describe("env files", () => {
     ['A="5$ \\$HOST \\\\ \\" \\n|\\t|\\q $HOST"', { A: '5$ $HOST \\ " \n|\t|\\q h' }],
     ["A='$HOST ${X'", { A: "$HOST ${X" }],
     ["A=x#y\nB=x #y\nC= x  y  \nD=\nE= # c", { A: "x#y", B: "x", C: "x  y", D: "", E: "" }],
+    ["A=#k9Zt\nB=#x #y\nC=#", { A: "#k9Zt", B: "#x", C: "#" }],
     ["A: yaml\nexport B=1\nHOST\n  C = 2\n\n#d=1", { A: "yaml", B: "1", HOST: null, C: "2" }],
     ['A=a\\nb "q"', { A: 'a\\nb "q"' }],
     ["A=1\nA=$A-2", { A: "1-2" }],
@@ -27,6 +28,17 @@ describe("env files", () => {
   ];
   for (const [text, expected] of cases)
     it(JSON.stringify(text), () => assert.deepEqual(parse(text), expected));
+
+  it("warns of a value that loses a part to a variable that is not set", () => {
+    const problems = new Problems();
+    const found = parseEnvFile("t.env", "A='pa$word9'\nB=pa$word9\nC=${NONE:-}", () => undefined, problems);
+    assert.deepEqual([...found.values()], ["pa$word9", "pa", ""]);
+    assert.equal(problems.warnings.size, 1);
+    assert.match(
+      [...problems.warnings].join(),
+      /^t\.env:2: B: The "word9" variable is not set.*single quotes/,
+    );
+  });
 
   it("names the line of a mistake", () => {
     assert.throws(() => parse('A="1\n2"\nB="unclosed\nC=1'), /t\.env:3:1: B: a " is not closed/);

@@ -45,7 +45,7 @@ impl ImageStore {
         unused.sort_by(|a, b| b.cmp(a));
         let mut removed = Vec::new();
         for (age, id) in unused {
-            let too_old = policy.max_age.is_some_and(|max| age > max);
+            let too_old = policy.max_age.is_some_and(|max| age > max) && !self.is_kept(&id);
             let for_room = |max| age >= GRACE && self.is_fuller_than(max);
             if !too_old && !policy.max_disk_percent.is_some_and(for_room) {
                 continue;

@@ -8,6 +8,9 @@ use crate::list::ImageFilter;
 use crate::reference::Reference;
 use crate::store::ImageStore;
 
+/// The repository whose tags keep the images of deployments for a rollback. The node's agent sets and removes them.
+const KEPT: &str = "creel-history";
+
 /// A container that uses an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageUse {
@@ -65,6 +68,7 @@ impl ImageStore {
     }
 
     /// Removes all images without a name, or with `all` those that no container uses, if they match the filter.
+    /// The images of a stack's history stay.
     pub fn prune(&self, filter: &ImageFilter, all: bool, in_use: InUse<'_>) -> Result<Pruned> {
         let mut filter = filter.clone();
         if !all {
@@ -73,7 +77,7 @@ impl ImageStore {
         let before = self.disk_size()?;
         let mut removed = Vec::new();
         for image in self.list(&filter, false)? {
-            if in_use(&image.id).is_some() {
+            if in_use(&image.id).is_some() || self.is_kept(&image.id) {
                 continue;
             }
             let names = match image.repo_tags.is_empty() && image.repo_digests.is_empty() {
@@ -95,6 +99,14 @@ impl ImageStore {
             removed,
             reclaimed: before.saturating_sub(self.disk_size()?),
         })
+    }
+
+    /// Whether a stack's history needs the image.
+    pub(crate) fn is_kept(&self, id: &Digest) -> bool {
+        let names = self.read_catalog().references_of(id);
+        names
+            .iter()
+            .any(|name| name.tag().is_some() && name.familiar_name() == KEPT)
     }
 
     /// Removes an image with all its names, unless a container uses it or another image is based on it.

@@ -43,7 +43,7 @@ export function init(command: Command, bind: Bind): void {
         Repository,
         // as restic reads such a file
         Password: readTextFile(o.passwordFile).trim(),
-        Env: o.envFile === undefined ? {} : variablesIn(o.envFile),
+        Env: o.envFile === undefined ? {} : variablesIn(context, o.envFile),
         SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),
         SSHKnownHosts: o.sshKnownHosts && readTextFile(o.sshKnownHosts),
         ...changeOf(o),
@@ -140,9 +140,10 @@ function changeOf(o: SettingsOptions): SettingsChange {
 }
 
 /** A file that a shell can also read, for restic itself: with `export` and quotes or without. */
-function variablesIn(path: string): Record<string, string> {
+function variablesIn({ warn }: Context, path: string): Record<string, string> {
   const problems = new Problems();
   const found = parseEnvFile(path, readTextFile(path), (name) => process.env[name], problems);
   problems.throwIfAny();
+  for (const warning of problems.warnings) warn(warning);
   return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
 }

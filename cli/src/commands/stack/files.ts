@@ -1,16 +1,14 @@
-import { existsSync, readFileSync } from "node:fs";
-import { delimiter, dirname, join, relative, resolve } from "node:path";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { STACK_NAME } from "@creel/shared/stack";
 import type { Command } from "commander";
-import { parseEnvFile } from "../../compose/env-file.ts";
+import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
-import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
 
-const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 /** The label of services whose stack has kept its name, although `.env` has this one. */
 export const ENV_NAME_LABEL = "creel.project";
 
@@ -49,8 +47,7 @@ export function projectOptions(command: Command, fileFlags = "-f, --file"): Comm
 
 /** Reads the stack's files and prints warnings. */
 export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = {}): LoadedStack {
-  const paths =
-    o.file ?? fromVariables(o) ?? findComposeFiles(process.cwd()).map((path) => relative("", path));
+  const { paths, envFiles, ownEnvFile, warnings } = findFiles(o, { env: process.env, folder: process.cwd() });
   const stack = loadStack(
     paths,
     {
@@ -59,10 +56,13 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
       env: process.env,
       folder: process.cwd(),
     },
-    { profiles: o.profile ?? [], project: o.project, envFiles: o.envFile, ...more },
+    { profiles: o.profile ?? [], project: o.project, envFiles, ownEnvFile, ...more },
   );
-  if (!more.namesOnly) for (const warning of stack.warnings) context.warn(warning);
-  return stack;
+  if (!more.namesOnly) for (const warning of [...warnings, ...stack.warnings]) context.warn(warning);
+  const isNameFromFurtherFile = ownEnvFile
+    ? ownEnvFile !== join(stack.folder, ".env")
+    : envFiles !== o.envFile;
+  return { ...stack, isNameFromFurtherFile };
 }
 
 /** The name of the stack that a command means: that of --project, or that of the files. */
@@ -91,8 +91,8 @@ export async function stackName(
   const history = await client
     .call("GET /creel/deployments", { query: { stack: own } })
     .catch(unlessOlderDaemon);
-  if (history?.length && !services.some(({ Spec }) => Spec.Labels?.[ENV_NAME_LABEL] === wanted))
-    return validStackName(wanted);
+  const hasKeptName = services.some(({ Spec }) => Spec.Labels?.[ENV_NAME_LABEL] === wanted);
+  if (history?.length && !hasKeptName && !stack.isNameFromFurtherFile) return validStackName(wanted);
   warn(
     `.env names the stack ${wanted}, but it was deployed as ${own} and keeps that name: for a second stack, use --project ${wanted}`,
   );
@@ -111,39 +111,4 @@ export function validStackName(name: string): string {
   throw invalid(
     `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
   );
-}
-
-/** The files that COMPOSE_FILE names, in the environment or in this folder's `.env`. */
-function fromVariables({ envFile = [".env"] }: FileOptions): string[] | undefined {
-  const read = (path: string) => {
-    try {
-      return [
-        ...parseEnvFile(
-          path,
-          readFileSync(path, "utf8").trimStart(),
-          (name) => process.env[name],
-          new Problems(),
-        ),
-      ];
-    } catch {
-      // reported when the stack is loaded
-      return [];
-    }
-  };
-  const variables = { ...Object.fromEntries(envFile.flatMap(read)), ...process.env };
-  return variables.COMPOSE_FILE
-    ? variables.COMPOSE_FILE.split(variables.COMPOSE_PATH_SEPARATOR ?? delimiter)
-    : undefined;
-}
-
-/** The compose file of a folder or its nearest parent, with the override file beside it. */
-function findComposeFiles(folder: string): string[] {
-  const found = COMPOSE_FILES.map((name) => join(folder, name)).find(existsSync);
-  if (found !== undefined) {
-    const overrideFile = found.replace(/(\.ya?ml)$/, ".override$1");
-    return existsSync(overrideFile) ? [found, overrideFile] : [found];
-  }
-  if (dirname(folder) === resolve(folder))
-    throw invalid(`no ${COMPOSE_FILES[0]} in this folder or its parents: name the files with -f`);
-  return findComposeFiles(dirname(folder));
 }

@@ -7,24 +7,26 @@ import { formatList, type ListOptions, listOptions } from "../../output/listing.
 import { compareNatural } from "../../output/natural-order.ts";
 import { serviceView } from "../service/list.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
-import { collectFiles, loadFiles, validStackName } from "./files.ts";
+import { collectFiles, type FileOptions, loadFiles, projectOf, projectOptions } from "./files.ts";
+
+const STACK_HELP = "default: that of the compose file in this folder";
+
+type ConfigOptions = FileOptions & { composeFile?: string[]; skipInterpolation?: boolean };
 
 export function config(command: Command, bind: Bind): void {
-  command
-    .requiredOption(
-      "-c, --compose-file <path>",
-      "compose file; later files override earlier ones; - for standard input",
-      collectFiles,
-    )
+  projectOptions(command)
+    .option("-c, --compose-file <path>", "the same as --file", collectFiles)
     .option("--skip-interpolation", "do not replace variables")
     .action(
-      bind(async (context: Context, o: { composeFile: string[]; skipInterpolation?: boolean }) => {
-        const { model } = loadFiles(context, { file: o.composeFile }, { raw: o.skipInterpolation ?? false });
+      bind(async (context: Context, o: ConfigOptions) => {
+        const raw = o.skipInterpolation ?? false;
+        const file = o.composeFile ? [...o.composeFile, ...(o.file ?? [])] : o.file;
+        const { model } = loadFiles(context, { ...o, file }, { raw });
         const { render } = await import("../../compose/render.ts");
-        process.stdout.write(render(model, o.skipInterpolation ?? false));
+        process.stdout.write(render(model, raw));
       }),
     );
-  examples(command, "creel stack config -c compose.yaml -c production.yaml");
+  examples(command, "creel stack config", "creel stack config -c compose.yaml -c production.yaml");
 }
 
 export function ls(command: Command, bind: Bind): void {
@@ -56,10 +58,12 @@ export function ls(command: Command, bind: Bind): void {
 }
 
 export function services(command: Command, bind: Bind): void {
-  listOptions(filterOption(command.argument("<stack>"), "id, label, mode, name")).action(
-    bind(async ({ client, print, warn }: Context, name: string, o: ListOptions & { filter?: string[] }) => {
+  listOptions(filterOption(command.argument("[stack]", STACK_HELP), "id, label, mode, name")).action(
+    bind(async (context: Context, project: string | undefined, o: ListOptions & { filter?: string[] }) => {
+      const { client, print, warn } = context;
+      const name = await projectOf(context, { project });
       const found = await client.call("GET /services", {
-        query: { status: true, ...filterQuery(inStack(validStackName(name), o.filter)) },
+        query: { status: true, ...filterQuery(inStack(name, o.filter)) },
       });
       if (found.length === 0) return warn(`Nothing found in stack: ${name}`);
       found.sort((a, b) => compareNatural(a.Spec.Name, b.Spec.Name));
@@ -74,13 +78,13 @@ export function services(command: Command, bind: Bind): void {
 }
 
 export function ps(command: Command, bind: Bind): void {
-  taskListOptions(command.argument("<stack>")).action(
-    bind(async (context: Context, name: string, o: TaskListOptions) => {
-      const filter = inStack(validStackName(name), o.filter);
+  taskListOptions(command.argument("[stack]", STACK_HELP)).action(
+    bind(async (context: Context, project: string | undefined, o: TaskListOptions) => {
+      const filter = inStack(await projectOf(context, { project }), o.filter);
       await printTasks(context, {}, { ...o, filter });
     }),
   );
-  examples(command, "creel stack ps shop", "creel stack ps --filter desired-state=running shop");
+  examples(command, "creel stack ps", "creel stack ps --filter desired-state=running shop");
 }
 
 const inStack = (name: string, more: string[] = []) => [...more, `label=${NAMESPACE}=${name}`];

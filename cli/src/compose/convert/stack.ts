@@ -10,8 +10,10 @@ export function stackSpecs(name: string, { model, contents }: LoadedStack): Stac
   const names: StackNames = {
     stack: name,
     labels,
-    of: (kind, key) =>
-      model[kind][key]?.name ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`),
+    of: (kind, key) => {
+      if (model[kind][key]?.external) return externalName(model[kind], key);
+      return model[kind][key]?.name ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`);
+    },
   };
   const networks = usedNetworks(model);
   const ownNetworks = networks.filter((key) => !model.networks[key]?.external);

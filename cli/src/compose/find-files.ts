@@ -1,0 +1,85 @@
+// Which compose files and files with variables a command means, by the rules of docker compose.
+import { existsSync, readFileSync } from "node:fs";
+import { delimiter, dirname, join, relative, resolve } from "node:path";
+import { readText } from "@creel/shared/text";
+import { invalid } from "../invalid.ts";
+import { parseEnvFile } from "./env-file.ts";
+import type { Environment } from "./environment.ts";
+import { Problems } from "./problems.ts";
+
+const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+const overrideOf = (file: string): string => file.replace(/(\.ya?ml)$/, ".override$1");
+
+type Place = Pick<Environment, "env" | "folder">;
+
+/** The files of a project. */
+export interface FoundFiles {
+  paths: string[];
+  /** In place of `.env`. */
+  envFiles: string[] | undefined;
+  /** The `.env` of the current folder, if it counts beside that of the first compose file. */
+  ownEnvFile: string | undefined;
+  warnings: string[];
+}
+
+/** Completes what the command line says by the environment, `.env`, and the files that exist. */
+export function findFiles(given: { file?: string[]; envFile?: string[] }, place: Place): FoundFiles {
+  const { COMPOSE_ENV_FILES: named, COMPOSE_DISABLE_ENV_FILE: disabled } = place.env;
+  const envFiles =
+    given.envFile ??
+    (named ? named.split(",").map((path) => path.trim()) : isTrue(disabled) ? [] : undefined);
+  const found: FoundFiles = { paths: given.file ?? [], envFiles, ownEnvFile: undefined, warnings: [] };
+  if (given.file) return found;
+  const variables = { ...variablesIn(envFiles ?? [".env"], place), ...place.env };
+  if (variables.COMPOSE_FILE) {
+    const paths = variables.COMPOSE_FILE.split(variables.COMPOSE_PATH_SEPARATOR || delimiter);
+    return { ...found, paths, ownEnvFile: envFiles ? undefined : resolve(place.folder, ".env") };
+  }
+  const { paths, warnings } = findByName(place.folder);
+  return { ...found, paths: paths.map((path) => relative(place.folder, path)), warnings };
+}
+
+/** Whether a variable of docker compose is switched on. */
+export function isTrue(value: string | undefined): boolean {
+  return /^(1|t|true|y|yes)$/i.test(value?.trim() ?? "");
+}
+
+function variablesIn(paths: string[], { env, folder }: Place): Record<string, string | null> {
+  const variables: Record<string, string | null> = {};
+  for (const path of paths) {
+    let data: Buffer;
+    try {
+      data = readFileSync(resolve(folder, path));
+    } catch {
+      // reported when the stack is loaded, as are mistakes in the file
+      continue;
+    }
+    const found = readText(data);
+    const lookup = (name: string) => env[name] ?? variables[name] ?? undefined;
+    if ("text" in found)
+      for (const [name, value] of parseEnvFile(path, found.text, lookup, new Problems()))
+        variables[name] = value;
+  }
+  return variables;
+}
+
+/** The compose file of a folder or its nearest parent, with an override file beside it: first the one that is named like it. */
+function findByName(folder: string): Pick<FoundFiles, "paths" | "warnings"> {
+  const existing = (names: string[]) => [...new Set(names)].filter((name) => existsSync(join(folder, name)));
+  const files = existing(COMPOSE_FILES);
+  const [first] = files;
+  if (first === undefined) {
+    if (dirname(folder) === resolve(folder))
+      throw invalid(`no ${COMPOSE_FILES[0]} in this folder or its parents: name the files with -f`);
+    return findByName(dirname(folder));
+  }
+  const choices = [files, existing([first, ...COMPOSE_FILES].map(overrideOf))];
+  return {
+    paths: choices.flatMap((names) => names.slice(0, 1)).map((name) => join(folder, name)),
+    warnings: choices.flatMap(([taken, ...others]) =>
+      others.length > 0
+        ? `${taken} is used, and ${others.join(" and ")} beside it not: to choose, use -f`
+        : [],
+    ),
+  };
+}
