@@ -52,6 +52,27 @@ describe("alerts, metrics and the dashboard", function () {
     await isOver("deployment-failed");
   });
 
+  it("roll a stack back, and show a service's variables on request", async () => {
+    const deploy = (theme: string) => {
+      const web = `image: busybox, command: sleep 1000, stop_signal: SIGKILL, environment: [THEME=${theme}]`;
+      return cli().ok("up", "-q", "-p", "blog", "-f", file("blog.yaml", `services: {web: {${web}}}`));
+    };
+    await deploy("sunrise");
+    await deploy("midnight");
+    await view("stacks/blog");
+    await shows("blog_web: environment.THEME");
+    await press("Roll back blog to deployment 1");
+    await confirm("Roll back", /1 replaced/);
+    await shows("rollback to deployment 1");
+    await assertAccessible();
+    await view("services/blog_web");
+    await shows("••••••");
+    await press("Show values");
+    await shows("sunrise");
+    await assertAccessible();
+    await cli().ok("down", "-p", "blog");
+  });
+
   it("know a job with a schedule, which the dashboard runs", async () => {
     const job = [
       "--mode",
