@@ -50,6 +50,8 @@ export interface InitRequest {
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
+  /** The node follows these addresses as if it had chosen them. */
+  followAddress?: boolean;
   /** UDP port of VXLAN; 0 for the default, 4789. */
   dataPathPort: number;
   defaultAddrPool: string[];
@@ -67,7 +69,16 @@ export interface JoinRequest {
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
+  followAddress?: boolean;
   availability: "active" | "pause" | "drain";
+}
+
+/** Other addresses for this node, as in {@link InitRequest}; an empty one stays. */
+export interface AddressRequest {
+  advertiseAddr: string;
+  dataPathAddr: string;
+  /** Managers to try besides those that the node knows. */
+  remoteAddrs: string[];
 }
 
 /** A backup that this node is to restore; addresses as in {@link InitRequest}. */
@@ -171,6 +182,8 @@ export interface ClusterBackend {
   /** Resolves with the node's id once the node is ready. */
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
+  /** Resolves with the address that the node advertises then. */
+  setAddress(request: AddressRequest): Promise<string>;
   leave(force: boolean): Promise<void>;
   /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
   backup(): Promise<Uint8Array>;

@@ -10,6 +10,7 @@ export {
 export { auditGuard } from "./audit.ts";
 export { authorizationGuard } from "./authorization.ts";
 export type {
+  AddressRequest,
   AuditBackend,
   AuditTopic,
   ClusterBackend,

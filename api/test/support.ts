@@ -64,6 +64,7 @@ export const noCluster: ClusterBackend = {
   jobs: () => Promise.reject(new CreelError("not_a_manager")),
   restore: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
   unlock: () => Promise.reject(new CreelError("not_in_swarm")),
+  setAddress: () => Promise.reject(new CreelError("not_in_swarm")),
   leave: () => Promise.reject(new CreelError("not_in_swarm")),
   view: () => Promise.reject(new CreelError("not_a_manager")),
   managerStatus: () => undefined,

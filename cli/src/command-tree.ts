@@ -447,6 +447,11 @@ export const groups: CommandGroup[] = [
         async () => (await import("./commands/node/retire.ts")).retire,
       ),
       command("rm", "remove nodes that are down from the cluster", async () => (await nodes()).rm, "remove"),
+      command(
+        "set-address",
+        "give this node another address",
+        async () => (await import("./commands/node/set-address.ts")).setAddress,
+      ),
       command("update", "change a node's role, availability or labels", async () => (await nodes()).update),
     ],
   },

@@ -21,6 +21,6 @@ export type { ManagerOptions } from "./startup/options.ts";
 export { type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
 export type { Monitor } from "./status/monitor.ts";
 export { summariesOf } from "./status/summaries.ts";
-export { type ChangeSet, changesOf, type StoreView } from "./store/mod.ts";
+export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
 export { withoutUser, withUser } from "./users/directory.ts";

@@ -17,6 +17,7 @@ export interface NativeOptions {
   logTail: number;
   windowBytes: number;
   minFreeBytes: number;
+  reserveBytes: number;
   key?: Uint8Array;
   electionSeed?: number;
   soleAddress?: string;

@@ -38,8 +38,10 @@ export interface RaftOptions {
   logTail?: number;
   /** Bytes of `committed` that are buffered for the consumer; default 64 MiB. */
   windowBytes?: number;
-  /** With less free disk space, the node rejects proposals and transfers its leadership; default 32 MiB. */
+  /** With less free disk space, the node transfers its leadership, and rejects proposals once it has no reserve; default 32 MiB. */
   minFreeBytes?: number;
+  /** Disk space that is held for the log in case others fill the disk, at most a twentieth of it; default none. */
+  reserveBytes?: number;
   /** How long `promote` waits for a learner to catch up; default 30,000. */
   promoteTimeoutMs?: number;
 }

@@ -87,6 +87,7 @@ class Server implements RaftServer {
           logTail: options.logTail ?? 1000,
           windowBytes: options.windowBytes ?? 64 << 20,
           minFreeBytes: options.minFreeBytes ?? 32 << 20,
+          reserveBytes: options.reserveBytes ?? 0,
           ...(options.bootstrap && { bootstrap: options.bootstrap }),
           ...(options.state && { state: options.state }),
           ...(options.join && { join: options.join }),

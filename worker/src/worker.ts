@@ -58,6 +58,8 @@ export interface Worker {
   attach(network: string, address: string): Promise<AddressLease>;
   /** Sends the node's description to the managers again, after a change of its certificate. */
   refreshDescription(): void;
+  /** Tries managers at these addresses, too. */
+  addManagers(addrs: string[]): void;
   /** Ends the session; containers keep running. */
   stop(): Promise<void>;
   /** Like `stop`, and notifies the managers that the node leaves the cluster. */
@@ -144,6 +146,7 @@ export function startWorker(options: WorkerOptions): Worker {
       node.volumesCreatedAt,
       node.routedSubnets,
       node.fullDisk,
+      node.lostAddress,
       node.engineLabels,
       node.plugins,
       node.clusterPlugins,
@@ -183,6 +186,7 @@ export function startWorker(options: WorkerOptions): Worker {
     sessionError: () => session.error,
     containerOf: (taskId) => tasks.containerOf(taskId),
     refreshDescription: () => void session.sendDescription(),
+    addManagers: (addrs) => session.addManagers(addrs),
     warnings: () => networks.warnings(),
     async attach(network, address) {
       const lease = await attachments.attach(network, address);

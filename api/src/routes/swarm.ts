@@ -1,5 +1,6 @@
 import { CreelError } from "@creel/shared";
 import {
+  NodeAddressSchema,
   SwarmInitSchema,
   SwarmJoinSchema,
   SwarmSpecSchema,
@@ -14,6 +15,7 @@ import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const readInit = bodyOf(SwarmInitSchema);
+const readAddress = bodyOf(NodeAddressSchema);
 const readJoin = bodyOf(SwarmJoinSchema);
 const readUnlock = bodyOf(SwarmUnlockSchema);
 const readSpec = bodyOf(SwarmSpecSchema);
@@ -37,6 +39,7 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
       listenAddr: body.ListenAddr ?? "",
       advertiseAddr: body.AdvertiseAddr ?? "",
       dataPathAddr: body.DataPathAddr ?? "",
+      followAddress: body.FollowAddress ?? false,
       dataPathPort: body.DataPathPort ?? 0,
       defaultAddrPool: body.DefaultAddrPool ?? [],
       subnetSize: body.SubnetSize ?? 0,
@@ -63,9 +66,22 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
       listenAddr: body.ListenAddr ?? "",
       advertiseAddr: body.AdvertiseAddr ?? "",
       dataPathAddr: body.DataPathAddr ?? "",
+      followAddress: body.FollowAddress ?? false,
       availability: parseAvailability(body.Availability),
     });
     return reply.code(200).send();
+  });
+
+  routes.add("POST /creel/address", "admin:cluster", async (request) => {
+    const body = readAddress(request.body);
+    const wanted = {
+      advertiseAddr: body.AdvertiseAddr ?? "",
+      dataPathAddr: body.DataPathAddr ?? "",
+      remoteAddrs: body.RemoteAddrs ?? [],
+    };
+    if (Object.values(wanted).every(({ length }) => length === 0))
+      throw new CreelError("invalid_parameter", { message: "give an address, an interface or a manager" });
+    return { Addr: await cluster.setAddress(wanted) };
   });
 
   routes.add("POST /swarm/leave", "admin:cluster", async (request, reply) => {

@@ -1,7 +1,16 @@
-import { readFileSync } from "node:fs";
 import { isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { CreelError } from "@creel/shared";
+import { isContainerInterface } from "@creel/shared/container-interfaces";
+import {
+  type InterfaceAddress,
+  interfaceAddresses,
+  isLocal,
+  machineId,
+  type OwnAddress,
+  ownAddress,
+  uplinkName,
+} from "./own-addresses.ts";
 
 const DEFAULT_PORT = 2377;
 const DEFAULT_LISTEN = "0.0.0.0:2377";
@@ -16,7 +25,28 @@ export interface NodeAddresses {
   dataPath: string;
   /** Behind NAT, where no interface has `dataPath`: an address by which this machine is told from a copy of it. */
   own?: string;
+  /** Those of these addresses that the machine has. Absent from what releases before 0.4.0 have stored. */
+  held?: OwnAddress[];
+  /** See {@link machineId}. */
+  machine?: string;
+  /** Whether the node has had other addresses before, which workers may still try. */
+  hasMoved?: boolean;
 }
+
+/** Addresses as a user has written them. */
+export interface RequestedAddresses {
+  listenAddr: string;
+  advertiseAddr: string;
+  dataPathAddr: string;
+  /** A program has chosen them, so the node follows them as if they were left out. */
+  followAddress?: boolean;
+}
+
+/** The host of host:port. */
+export const hostOf = (addr: string): string => addr.replace(/:\d+$/, "");
+
+/** host:port with another host. */
+export const withHost = (addr: string, host: string): string => addr.replace(/^[^:]*/, host);
 
 const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
@@ -25,7 +55,7 @@ const invalid = (message: string) => new CreelError("invalid_parameter", { messa
  * or empty. `bridgeAddresses` are those of the engine's bridges, which are never chosen automatically.
  */
 export function resolveAddresses(
-  requested: { listenAddr: string; advertiseAddr: string; dataPathAddr: string },
+  requested: RequestedAddresses,
   bridgeAddresses: ReadonlySet<string>,
 ): NodeAddresses {
   const listen = split(requested.listenAddr || DEFAULT_LISTEN, "listen-addr");
@@ -39,12 +69,19 @@ export function resolveAddresses(
   if (host === "0.0.0.0")
     throw invalid("advertise address must be a non-zero IP address or network interface");
   const dataPath = requested.dataPathAddr === "" ? host : toAddress(requested.dataPathAddr, "data-path-addr");
-  const own = isLocal(dataPath) ? undefined : uplinkAddress(bridgeAddresses);
+  const own = isLocal(dataPath) ? undefined : uplinkAddress(bridgeAddresses)?.address;
+  const given = [requested.listenAddr, requested.advertiseAddr, requested.dataPathAddr].map(hostOf);
+  const all = interfaceAddresses();
+  const held = [...new Set([listenHost, host, own ?? dataPath])].flatMap((address) =>
+    ownAddress(address, requested.followAddress || !given.includes(address), all),
+  );
   return {
     listen: `${listenHost}:${port}`,
     advertise: `${host}:${advertise.port ?? port}`,
     dataPath,
     ...(own !== undefined && { own }),
+    held,
+    machine: machineId(),
   };
 }
 
@@ -75,28 +112,18 @@ function toAddress(host: string, option: string): string {
   );
 }
 
-/** Whether an interface of this machine has the address. */
-export function isLocal(address: string): boolean {
-  return Object.values(networkInterfaces()).some((interfaceAddresses) =>
-    interfaceAddresses?.some((local) => local.address === address),
-  );
-}
-
-function externalAddresses(bridgeAddresses: ReadonlySet<string>): { name: string; address: string }[] {
-  return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
-    (addresses ?? [])
-      .filter(
-        ({ family, internal, address }) => family === "IPv4" && !internal && !bridgeAddresses.has(address),
-      )
-      .map(({ address }) => ({ name, address })),
+function externalAddresses(bridgeAddresses: ReadonlySet<string>): InterfaceAddress[] {
+  return interfaceAddresses().filter(
+    ({ name, address }) => name !== "lo" && !isContainerInterface(name) && !bridgeAddresses.has(address),
   );
 }
 
 /** The address of the default route's interface, or else any external one. */
-function uplinkAddress(bridgeAddresses: ReadonlySet<string>): string | undefined {
-  const uplink = /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
-  const found = externalAddresses(bridgeAddresses);
-  return (found.find(({ name }) => name === uplink) ?? found[0])?.address;
+export function uplinkAddress(
+  bridgeAddresses: ReadonlySet<string> = new Set(),
+): InterfaceAddress | undefined {
+  const [uplink, found] = [uplinkName(), externalAddresses(bridgeAddresses)];
+  return found.find(({ name }) => name === uplink) ?? found[0];
 }
 
 /** The machine's only external address. */

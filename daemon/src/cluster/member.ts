@@ -7,10 +7,10 @@ import {
   renewIdentity,
   startManager,
 } from "@creel/manager";
-import { CreelError, loopFailureText, messageOf, sleep, type Timer } from "@creel/shared";
+import { CreelError, loopFailureText, messageOf, messageWithHint, sleep, type Timer } from "@creel/shared";
 import { NodeStreamsService } from "@creel/shared/gen/cluster/v1/control.ts";
-import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { ClusterServer, type Identity, LiveIdentity } from "@creel/shared/tls";
+import { type LostAddress, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ClusterServer, type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import {
   type AddressLease,
   changeRole,
@@ -25,7 +25,9 @@ import {
 import { serveAudit } from "../audit/nodes.ts";
 import { serveProxy } from "../proxy/service.ts";
 import { UsageMeter } from "../usage/meter.ts";
-import { isLocal } from "./addresses.ts";
+import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
+import { hostOf, uplinkAddress } from "./addresses.ts";
+import { announce, serveAnnouncements } from "./announcements.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
@@ -36,6 +38,8 @@ import { serveVolumeSteps } from "./volume-steps.ts";
 
 const MAX_RETRY_MS = 30_000;
 const POLL_MS = 50;
+/** For the Raft log, so that a user can still remove what has filled the disk. */
+const RESERVE_BYTES = 32 << 20;
 
 /** How a member starts: with a new cluster, with one from a backup, by joining one, or with its stored data if neither is set. */
 export interface StartMode {
@@ -50,6 +54,8 @@ export interface StartMode {
 export class Member {
   readonly identity: LiveIdentity;
   readonly state: MembershipState;
+  /** Whether the machine had the node's addresses when this member was made. */
+  readonly startedAtItsAddress: boolean;
   readonly #dependencies: NodeDependencies;
   readonly #files: MembershipFiles;
   readonly #raftKey: Uint8Array;
@@ -66,6 +72,7 @@ export class Member {
   #saveRetry: Timer | undefined;
   readonly #reconciler: Reconciler;
   #error = "";
+  #lost: LostAddress | undefined;
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
 
@@ -79,6 +86,7 @@ export class Member {
     this.#raftKey = stored.raftKey;
     this.#unlockKey = stored.unlockKey;
     this.state = stored.state;
+    this.startedAtItsAddress = lostAddress(stored.state.addresses) === undefined;
     this.identity = new LiveIdentity(stored.identity);
     this.#server = new ClusterServer({ identity: this.identity, clock: dependencies.clock });
     const { clock, random, logger } = dependencies;
@@ -116,6 +124,7 @@ export class Member {
 
   /** The latest error; empty if there is none. */
   get error(): string {
+    if (this.isHeldBack) return messageWithHint(managerMoved(this.state.addresses));
     return this.#error || this.#renewal.error || (this.#worker?.sessionError() ?? "");
   }
 
@@ -127,6 +136,11 @@ export class Member {
       ...(this.#worker?.warnings() ?? []),
       ...this.#dependencies.proxy.warnings(),
     ];
+  }
+
+  /** Whether this node is a manager that only works as a worker, because its machine has another address. */
+  get isHeldBack(): boolean {
+    return this.#isManager() && !this.#manager && !isAtItsAddress(this.state);
   }
 
   get certificateExpired(): boolean {
@@ -146,14 +160,19 @@ export class Member {
 
   /** Resolves when worker and manager have started. */
   async start(mode: StartMode): Promise<void> {
-    if (this.#isManager()) this.#checkAddress();
     const { addresses, dataPathPort } = this.state;
+    if (lostAddress(addresses) === hostOf(addresses.listen))
+      throw new CreelError("address_lost", { addr: hostOf(addresses.listen) });
     await this.#dependencies.engineSupervisor.setDataPath({ addr: addresses.dataPath, port: dataPathPort });
     const port = await this.#server.listen(addresses.listen);
     this.#startWorker(port);
     // a manager without a log needs a valid certificate to start
     if (this.#renewal.expired) void this.#renewal.check();
-    if (this.#isManager()) await this.#startAsManager(mode);
+    if (this.#isManager() && !this.isHeldBack) await this.#startAsManager(mode);
+    if (addresses.hasMoved) {
+      const { clock } = this.#dependencies;
+      void announce(() => this.#manager, tlsNodeConnector(this.identity), clock, this.#stopping.signal);
+    }
     const checked = this.#renewal.check();
     if (this.#manager && this.#renewal.expired) await checked;
   }
@@ -228,6 +247,7 @@ export class Member {
         },
         identity: () => this.identity.current(),
         clusterPlugins: () => plugins.states(),
+        lostAddress: () => this.#lostAddress(),
         port,
         proxyKey: proxy.join(this.identity.current().nodeId, port),
       },
@@ -237,7 +257,9 @@ export class Member {
     const worker = startWorker({
       nodeId: this.identity.current().nodeId,
       managers,
-      connect: dispatcherConnector(this.identity),
+      connect: withOwnManager(dispatcherConnector(this.identity), addresses, (addr) =>
+        this.#isOwnManager(addr),
+      ),
       engine: workerPort,
       files: sentFileWriter(engine, `${this.#dependencies.dataRoot}/sent-files`),
       hostPaths: this.#dependencies.hostPaths,
@@ -282,18 +304,29 @@ export class Member {
     meter.serve(this.#server, this.#stopping.signal);
     serveProxy(this.#server, proxy);
     serveNodePaths(this.#server, engine, addresses.dataPath, clock);
+    serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));
   }
 
-  /** A second copy of a manager's log must not vote. */
-  #checkAddress(): void {
-    const { managers, addresses } = this.state;
-    const { advertise, dataPath, own = dataPath } = addresses;
-    const isAlone = managers.every((addr) => addr === advertise);
-    if (isAlone || isLocal(own) || isLocal(advertise.replace(/:\d+$/, ""))) return;
-    throw new CreelError("manager_moved", { addr: advertise });
+  /** Also the address that the cluster's state has for this node's manager until it has recorded a new one. */
+  #isOwnManager(addr: string): boolean {
+    const recorded = this.#manager?.view().node(this.#manager.nodeId)?.manager?.addr;
+    return this.#manager !== undefined && [this.state.addresses.advertise, recorded].includes(addr);
+  }
+
+  #lostAddress(): LostAddress | undefined {
+    const { addresses } = this.state;
+    const address = lostAddress(addresses) ?? (this.isHeldBack ? hostOf(addresses.advertise) : undefined);
+    if (address === undefined) this.#lost = undefined;
+    else {
+      const uplink = uplinkAddress();
+      const since = this.#lost?.since ?? this.#dependencies.clock.now();
+      this.#lost = { address, since, uplink: uplink?.name ?? "", uplinkAddress: uplink?.address ?? "" };
+    }
+    return this.#lost;
   }
 
   async #startManager(mode: StartMode): Promise<void> {
+    if (!isAtItsAddress(this.state)) throw managerMoved(this.state.addresses);
     const { create, restore } = mode;
     // a manager without a log joins the Raft group again through the other managers
     const others = this.state.managers.filter((addr) => addr !== this.state.addresses.advertise);
@@ -311,7 +344,7 @@ export class Member {
       clock,
       random,
       logger: logger.child({ part: "manager" }),
-      raft: { encryptionKey: this.#raftKey },
+      raft: { encryptionKey: this.#raftKey, reserveBytes: RESERVE_BYTES },
       proxies: () => this.#dependencies.registry(),
       onProposed: this.#dependencies.onProposed,
     });
@@ -336,8 +369,9 @@ export class Member {
   }
 
   #setManagers(addrs: string[]): void {
-    if (addrs.join() === this.state.managers.join()) return;
-    this.state.managers = addrs;
+    const current = addrs.map((addr) => (this.#isOwnManager(addr) ? this.state.addresses.advertise : addr));
+    if (current.join() === this.state.managers.join()) return;
+    this.state.managers = current;
     this.#save();
   }
 

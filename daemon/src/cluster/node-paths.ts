@@ -8,7 +8,7 @@ import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { isReachable, type NodeServer, tryPort } from "@creel/shared/tls";
 import type { EngineClient } from "@creel/worker";
-import { isLocal } from "./addresses.ts";
+import { isLocal } from "./own-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
 const ENGINE_TIMEOUT_MS = 10_000;

@@ -1,4 +1,5 @@
 import type {
+  AddressRequest,
   ClusterBackend,
   ClusterEvent,
   DistributeImageRequest,
@@ -18,14 +19,29 @@ import {
   recertify,
   restoreCluster,
 } from "@creel/manager";
-import { CreelError, isCreelError, messageWithHint, type Timer } from "@creel/shared";
+import { CreelError, isCreelError, messageOf, messageWithHint, type Timer } from "@creel/shared";
 import type { Job } from "@creel/shared/api/jobs";
 import type { Audit } from "@creel/shared/api/users";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { Identity } from "@creel/shared/tls";
 import { readAllNodes } from "../audit/nodes.ts";
-import { managerAddress, type NodeAddresses, resolveAddresses } from "./addresses.ts";
+import {
+  answersAs,
+  followedAddresses,
+  isSameMachine,
+  lostAddress,
+  managerMoved,
+  movedTo,
+  requestInstead,
+} from "./address-changes.ts";
+import {
+  hostOf,
+  managerAddress,
+  type NodeAddresses,
+  type RequestedAddresses,
+  resolveAddresses,
+} from "./addresses.ts";
 import { decodeBackup } from "./backup-file.ts";
 import { removeClusterResources } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
@@ -41,6 +57,8 @@ const DATA_PATH_PORT = 4789;
 const CONNECT_TIMEOUT_MS = 20_000;
 const RECONNECT_TIMEOUT_MS = 3_000;
 const RESTART_MS = 5_000;
+/** How often the machine is checked for another address. */
+const ADDRESS_CHECK_MS = 5_000;
 const AVAILABILITIES = {
   active: Availability.AVAILABILITY_ACTIVE,
   pause: Availability.AVAILABILITY_PAUSE,
@@ -65,6 +83,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
   #error = "";
   #stopped = false;
   #retry: Timer | undefined;
+  #addressCheck: Timer | undefined;
   #unsubscribeEvents: () => void = () => {};
   /** The latest transition, after which the next one starts. */
   #transition: Promise<unknown> | undefined;
@@ -77,6 +96,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
 
   /** Starts the membership stored on disk, if there is one, in the background. */
   resume(): void {
+    this.#watchAddress();
     if (!this.#files.read()) return;
     this.#state = "pending";
     void this.#runTransition(async () => {
@@ -94,7 +114,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
   /** Starts an existing membership; retries if that fails. */
   async #restart(stored: StoredIdentity & { state: MembershipState }, mode: StartMode): Promise<void> {
     try {
-      await this.#startMember(stored, mode);
+      await this.#startMember({ ...stored, state: (await this.#followed(stored)) ?? stored.state }, mode);
       this.#state = "active";
     } catch (error) {
       this.#state = "error";
@@ -113,9 +133,84 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     }
   }
 
+  /** The membership at the machine's new address, stored; undefined if there is none, or this may be a copy of a manager. */
+  async #followed({
+    state,
+    identity,
+  }: StoredIdentity & { state: MembershipState }): Promise<MembershipState | undefined> {
+    const addresses = followedAddresses(state.addresses);
+    if (!addresses) return undefined;
+    const { logger } = this.#dependencies;
+    // a manager that runs at its address while it changes is no copy
+    const mayBeCopy =
+      identity.role === NodeRole.NODE_ROLE_MANAGER && !(this.manager && this.#member?.startedAtItsAddress);
+    if (mayBeCopy && (!isSameMachine(addresses) || (await answersAs(identity, state.addresses.advertise))))
+      return undefined;
+    logger.warn(
+      { from: state.addresses.advertise, to: addresses.advertise },
+      "this node follows its machine's address",
+    );
+    const moved = movedTo(state, addresses);
+    try {
+      this.#files.writeState(moved);
+    } catch (error) {
+      // the next start finds the address again
+      logger.warn({ error: messageOf(error) }, "could not save this node's new address");
+    }
+    return moved;
+  }
+
+  #watchAddress(): void {
+    const { clock, logger } = this.#dependencies;
+    const check = async (): Promise<void> => {
+      const stored = this.#state === "active" ? this.#member?.storedMembership() : undefined;
+      const state = stored && (await this.#followed(stored));
+      if (state && !this.#stopped) await this.#startAgain({ ...stored, state }, {});
+    };
+    this.#addressCheck = clock.after(ADDRESS_CHECK_MS, async () => {
+      await this.#runTransition(check).catch((error: unknown) =>
+        logger.warn({ error: messageOf(error) }, "could not check this node's address"),
+      );
+      if (!this.#stopped) this.#watchAddress();
+    });
+  }
+
+  /** Replaces the running membership. Containers go on. */
+  async #startAgain(stored: StoredIdentity & { state: MembershipState }, mode: StartMode): Promise<void> {
+    this.#retry?.cancel();
+    this.#state = "pending";
+    // it may have failed before; the start reports what is still wrong
+    await this.#member?.stop().catch(() => {});
+    await this.#restart(stored, mode);
+  }
+
+  setAddress({ advertiseAddr, dataPathAddr, remoteAddrs }: AddressRequest): Promise<string> {
+    return this.#runTransition(async () => {
+      if (this.#state === "locked") throw new CreelError("swarm_locked");
+      const stored = this.#member?.storedMembership();
+      if (!stored) throw new CreelError("not_in_swarm");
+      const before = stored.state.addresses;
+      const managers = [...new Set([...remoteAddrs.map(managerAddress), ...stored.state.managers])];
+      const addresses =
+        advertiseAddr === "" && dataPathAddr === ""
+          ? before
+          : await this.#resolveAddresses(requestInstead(before, advertiseAddr, dataPathAddr));
+      const isManager = stored.identity.role === NodeRole.NODE_ROLE_MANAGER;
+      if (isManager && lostAddress(before) && (await answersAs(stored.identity, before.advertise)))
+        throw new CreelError("node_copied", { id: stored.identity.nodeId, addr: hostOf(before.advertise) });
+      const state = movedTo({ ...stored.state, managers }, addresses);
+      this.#files.writeState(state);
+      await this.#startAgain({ ...stored, state }, {});
+      if (this.#error !== "") throw new CreelError("membership_failed", { message: this.#error });
+      await this.#member?.waitConnected(CONNECT_TIMEOUT_MS);
+      return hostOf(addresses.advertise);
+    });
+  }
+
   /** Stops worker and manager; the stored membership remains. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#addressCheck?.cancel();
     this.#retry?.cancel();
     await this.#member?.stop();
   }
@@ -134,7 +229,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
   }
 
   nodeAddr(): string {
-    return this.#member?.state.addresses.advertise.replace(/:\d+$/, "") ?? "";
+    return hostOf(this.#member?.state.addresses.advertise ?? "");
   }
 
   error(): string {
@@ -308,6 +403,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     const manager = this.#member?.manager;
     if (manager) return manager;
     if (this.#state === "locked") throw new CreelError("swarm_locked");
+    if (this.#member?.isHeldBack) throw managerMoved(this.#member.state.addresses);
     if (this.#state === "error") throw new CreelError("membership_failed", { message: this.#error });
     throw new CreelError(this.#state === "inactive" ? "not_a_manager" : "worker_not_manager");
   }
@@ -324,6 +420,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
       listenAddr: request.listenAddr || current.listen,
       advertiseAddr: request.advertiseAddr || current.advertise,
       dataPathAddr: request.dataPathAddr || current.dataPath,
+      followAddress: request.advertiseAddr === "" && (current.held?.every(({ follows }) => follows) ?? false),
     });
     const state = { ...stored.state, addresses, managers: [addresses.advertise] };
     this.#retry?.cancel();
@@ -343,10 +440,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     const renewed = { ...stored, identity, state: { ...stored.state, managers } };
     this.#files.writeIdentity(renewed);
     this.#files.writeState(renewed.state);
-    this.#retry?.cancel();
-    this.#state = "pending";
-    await member.stop().catch(() => {});
-    await this.#restart(renewed, {});
+    await this.#startAgain(renewed, {});
     await this.#member?.waitConnected(CONNECT_TIMEOUT_MS);
   }
 
@@ -366,11 +460,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     return done;
   }
 
-  async #resolveAddresses(requested: {
-    listenAddr: string;
-    advertiseAddr: string;
-    dataPathAddr: string;
-  }): Promise<NodeAddresses> {
+  async #resolveAddresses(requested: RequestedAddresses): Promise<NodeAddresses> {
     const { networks } = await this.#dependencies.engine.networks.list({});
     return resolveAddresses(requested, new Set(networks.map(({ gateway }) => gateway)));
   }

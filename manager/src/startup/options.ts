@@ -28,7 +28,14 @@ export interface ManagerOptions {
   logger: Logger;
   raft?: Pick<
     RaftOptions,
-    "tickMs" | "electionTicks" | "heartbeatTicks" | "encryptionKey" | "logTail" | "electionSeed" | "open"
+    | "tickMs"
+    | "electionTicks"
+    | "heartbeatTicks"
+    | "encryptionKey"
+    | "logTail"
+    | "reserveBytes"
+    | "electionSeed"
+    | "open"
   >;
   /** The current settings for connections to the Internet. */
   proxies?: () => Proxies;

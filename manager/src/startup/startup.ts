@@ -1,4 +1,4 @@
-import { CreelError, type Millis, sleep } from "@creel/shared";
+import { CreelError, type Millis, messageOf, sleep } from "@creel/shared";
 import type { RaftServer } from "node-raft-server";
 import type { Dispatcher } from "../dispatcher/dispatcher.ts";
 import type { Membership } from "../membership/service.ts";
@@ -13,6 +13,7 @@ const JOIN_TIMEOUT_MS = 60_000;
 const RESUME_TIMEOUT_MS = 5_000;
 /** How long the leader waits for nodes after an outage of the managers. */
 const NODES_TIMEOUT_MS = 2_000;
+const ADDRESS_RETRY_MS = 2_000;
 const POLL_MS = 50;
 
 /** Brings a manager to the point where it can serve. */
@@ -65,7 +66,27 @@ export class Startup {
         { error: error.message },
         "no majority of managers is reachable; starting without a leader",
       );
+      void this.#updateAddressLater();
     }
+  }
+
+  async #updateAddressLater(): Promise<void> {
+    const { clock, logger } = this.#options;
+    while (!this.#cancelled && !this.#isAddressKnown()) {
+      await sleep(clock, ADDRESS_RETRY_MS);
+      if (this.#cancelled || this.#raft.status().leader === 0) continue;
+      await this.#updateAddress().catch((error: unknown) =>
+        logger.warn({ error: messageOf(error) }, "could not record this manager's new address; retrying"),
+      );
+    }
+  }
+
+  /** Without a leader, the log may not have been applied far enough to tell. */
+  #isAddressKnown(): boolean {
+    const { id, peers, leader } = this.#raft.status();
+    const recorded = this.#replica.view().node(this.#nodeId)?.manager?.addr ?? this.#options.addr;
+    const addresses = [peers.find((peer) => peer.id === id)?.address, recorded];
+    return leader !== 0 && addresses.every((addr) => addr === this.#options.addr);
   }
 
   /**
@@ -95,7 +116,7 @@ export class Startup {
   async #updateAddress(): Promise<void> {
     const { id, peers } = this.#raft.status();
     const { addr } = this.#options;
-    if (peers.find((peer) => peer.id === id)?.address === addr) return;
+    if (this.#isAddressKnown()) return;
     if (this.#replica.leading) return await this.#membership.updateOwnAddress(this.#nodeId, addr);
     const others = peers.filter((peer) => peer.id !== id).map((peer) => peer.address);
     const managers = [this.#replica.leaderAddr(), ...others].filter((manager) => manager !== "");

@@ -51,6 +51,8 @@ export const SwarmInitSchema = Type.Object({
   AutoLockManagers: maybe(Type.Boolean()),
   Availability,
   Spec: maybe(SwarmSpecSchema),
+  // Creel's own: the node follows the addresses when its machine gets others, as if it had chosen them
+  FollowAddress: maybe(Type.Boolean()),
 });
 
 export const SwarmUnlockSchema = Type.Object({ UnlockKey: maybe(Type.String()) });
@@ -62,6 +64,14 @@ export const SwarmJoinSchema = Type.Object({
   RemoteAddrs: maybe(Type.Array(Type.String())),
   JoinToken: maybe(Type.String()),
   Availability,
+  // Creel's own: the node follows the addresses when its machine gets others, as if it had chosen them
+  FollowAddress: maybe(Type.Boolean()),
+});
+
+export const NodeAddressSchema = Type.Object({
+  AdvertiseAddr: maybe(Type.String()),
+  DataPathAddr: maybe(Type.String()),
+  RemoteAddrs: maybe(Type.Array(Type.String())),
 });
 
 /** The root certificate that is trusted. */
@@ -88,6 +98,8 @@ export interface SwarmRoutes {
   /** Returns the node's id. */
   "POST /swarm/init": { body: Static<typeof SwarmInitSchema>; response: string };
   "POST /swarm/join": { body: Static<typeof SwarmJoinSchema> };
+  /** Gives the node that answers other addresses, or further addresses of managers. What is left out stays. */
+  "POST /creel/address": { body: Static<typeof NodeAddressSchema>; response: { Addr: string } };
   "POST /swarm/leave": { query: { force?: boolean } };
   "POST /swarm/update": {
     query: VersionQuery & {

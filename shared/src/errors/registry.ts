@@ -334,11 +334,23 @@ export const ERRORS = {
     text: "node {id} is already connected from {addr}",
     hint: "if this machine's data directory is a copy, run docker swarm leave --force here, then docker swarm join",
   },
+  mount_in_the_way: {
+    status: 409,
+    grpc: PRECONDITION,
+    text: "{path} is not removed, because something is mounted on {mount}",
+    hint: "unmount it, then try again",
+  },
+  address_lost: {
+    status: 500,
+    grpc: PRECONDITION,
+    text: "this node listens on {addr}, which its machine does not have",
+    hint: "give the machine this address again, or the node another: creel node set-address",
+  },
   manager_moved: {
     status: 500,
     grpc: PRECONDITION,
     text: "this manager's address {addr} does not belong to this machine",
-    hint: "give the machine this address again; if its data directory is a copy of another manager's, run docker swarm leave --force, then docker swarm join",
+    hint: "give the machine this address again, or the node another: creel node set-address; if its data directory is a copy of another manager's, run docker swarm leave --force, then docker swarm join",
   },
   session_replaced: {
     status: 409,

@@ -3,6 +3,7 @@ import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } f
 import { countedNames, type NamedDevice, namesByKind } from "@creel/shared/devices";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import {
+  type LostAddress,
   NodeDescription,
   type NodePlugin,
   type NodeResources,
@@ -31,6 +32,8 @@ export interface NodeFacts {
   identity(): { certificate: string; root: string };
   /** What this node has made of the cluster's plugins. */
   clusterPlugins?(): Promise<NodePlugin[]>;
+  /** An address of this node that its machine does not have. */
+  lostAddress?(): LostAddress | undefined;
   /** TCP port on which this node serves other nodes. */
   port: number;
   /** The public key of its proxy. */
@@ -86,6 +89,7 @@ export function workerEngine(
         tls: nodeTlsInfo(facts.identity()),
         port: facts.port,
         fullDisk: disk.check(info.dataRoot, clock.now()),
+        lostAddress: facts.lostAddress?.(),
         proxyKey: facts.proxyKey,
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: named.map(({ name }) => name),

@@ -70,6 +70,14 @@ export class Session {
     this.#stream?.close();
   }
 
+  /** Tries these managers, too. If one is new, the current stream may lead to an address that it has left. */
+  addManagers(addrs: string[]): void {
+    const added = addrs.filter((addr) => !this.#managers.includes(addr));
+    if (added.length === 0) return;
+    this.#managers = [...added, ...this.#managers];
+    this.reconnect();
+  }
+
   /** Stops for good, and lets the managers know, so that they need not wait for missing heartbeats. */
   async leave(): Promise<void> {
     this.#stop.abort();

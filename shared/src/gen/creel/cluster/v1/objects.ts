@@ -810,6 +810,8 @@ export interface NodeDescription {
   engineId: string;
   /** for each of `volumes`: seconds since the epoch */
   volumesCreatedAt: number[];
+  /** only while its machine lacks an address that the node does not follow */
+  lostAddress?: LostAddress | undefined;
   volumeFacts?: VolumeFacts | undefined;
 }
 
@@ -829,6 +831,14 @@ export interface VolumeFacts {
 export interface VolumeFacts_StacksEntry {
   key: string;
   value: string;
+}
+
+export interface LostAddress {
+  address: string;
+  /** the interface of the machine's default route */
+  uplink: string;
+  uplinkAddress: string;
+  since: number;
 }
 
 export interface FullDisk {
@@ -4146,6 +4156,7 @@ function createBaseNodeDescription(): NodeDescription {
     featureLevel: 0,
     engineId: "",
     volumesCreatedAt: [],
+    lostAddress: undefined,
     volumeFacts: undefined,
   };
 }
@@ -4215,6 +4226,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         writer.int64(v);
       }
       writer.join();
+    }
+    if (message.lostAddress !== undefined) {
+      LostAddress.encode(message.lostAddress, writer.uint32(1362).fork()).join();
     }
     if (message.volumeFacts !== undefined) {
       VolumeFacts.encode(message.volumeFacts, writer.uint32(1522).fork()).join();
@@ -4408,6 +4422,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
 
             break;
           }
+          case 170: {
+            if (tag !== 1362) {
+              break;
+            }
+
+            message.lostAddress = LostAddress.decode(reader, reader.uint32());
+            continue;
+          }
           case 190: {
             if (tag !== 1522) {
               break;
@@ -4516,6 +4538,11 @@ export const NodeDescription: MessageFns<NodeDescription> = {
         : globalThis.Array.isArray(object?.volumes_created_at)
         ? object.volumes_created_at.map((e: any) => globalThis.Number(e))
         : [],
+      lostAddress: isSet(object.lostAddress)
+        ? LostAddress.fromJSON(object.lostAddress)
+        : isSet(object.lost_address)
+        ? LostAddress.fromJSON(object.lost_address)
+        : undefined,
       volumeFacts: isSet(object.volumeFacts)
         ? VolumeFacts.fromJSON(object.volumeFacts)
         : isSet(object.volume_facts)
@@ -4592,6 +4619,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     if (message.volumesCreatedAt?.length) {
       obj.volumesCreatedAt = message.volumesCreatedAt.map((e) => Math.round(e));
     }
+    if (message.lostAddress !== undefined) {
+      obj.lostAddress = LostAddress.toJSON(message.lostAddress);
+    }
     if (message.volumeFacts !== undefined) {
       obj.volumeFacts = VolumeFacts.toJSON(message.volumeFacts);
     }
@@ -4639,6 +4669,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.featureLevel = object.featureLevel ?? 0;
     message.engineId = object.engineId ?? "";
     message.volumesCreatedAt = object.volumesCreatedAt?.map((e) => e) || [];
+    message.lostAddress = (object.lostAddress !== undefined && object.lostAddress !== null)
+      ? LostAddress.fromPartial(object.lostAddress)
+      : undefined;
     message.volumeFacts = (object.volumeFacts !== undefined && object.volumeFacts !== null)
       ? VolumeFacts.fromPartial(object.volumeFacts)
       : undefined;
@@ -4931,6 +4964,127 @@ export const VolumeFacts_StacksEntry: MessageFns<VolumeFacts_StacksEntry> = {
     const message = createBaseVolumeFacts_StacksEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseLostAddress(): LostAddress {
+  return { address: "", uplink: "", uplinkAddress: "", since: 0 };
+}
+
+export const LostAddress: MessageFns<LostAddress> = {
+  encode(message: LostAddress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.uint32(10).string(message.address);
+    }
+    if (message.uplink !== "") {
+      writer.uint32(18).string(message.uplink);
+    }
+    if (message.uplinkAddress !== "") {
+      writer.uint32(26).string(message.uplinkAddress);
+    }
+    if (message.since !== 0) {
+      writer.uint32(32).int64(message.since);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LostAddress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLostAddress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.uplink = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.uplinkAddress = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.since = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): LostAddress {
+    return {
+      address: isSet(object.address) ? globalThis.String(object.address) : "",
+      uplink: isSet(object.uplink) ? globalThis.String(object.uplink) : "",
+      uplinkAddress: isSet(object.uplinkAddress)
+        ? globalThis.String(object.uplinkAddress)
+        : isSet(object.uplink_address)
+        ? globalThis.String(object.uplink_address)
+        : "",
+      since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+    };
+  },
+
+  toJSON(message: LostAddress): unknown {
+    const obj: any = {};
+    if (message.address !== "") {
+      obj.address = message.address;
+    }
+    if (message.uplink !== "") {
+      obj.uplink = message.uplink;
+    }
+    if (message.uplinkAddress !== "") {
+      obj.uplinkAddress = message.uplinkAddress;
+    }
+    if (message.since !== 0) {
+      obj.since = Math.round(message.since);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<LostAddress>): LostAddress {
+    return LostAddress.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LostAddress>): LostAddress {
+    const message = createBaseLostAddress();
+    message.address = object.address ?? "";
+    message.uplink = object.uplink ?? "";
+    message.uplinkAddress = object.uplinkAddress ?? "";
+    message.since = object.since ?? 0;
     return message;
   },
 };

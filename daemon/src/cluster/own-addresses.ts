@@ -1,0 +1,64 @@
+// The addresses that a node has on its machine's interfaces, and what becomes of them when the machine gets others.
+import { readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
+
+/** An IPv4 address of this machine. */
+export interface InterfaceAddress {
+  name: string;
+  address: string;
+}
+
+/** An address of the node that its machine had when it was chosen. */
+export interface OwnAddress extends InterfaceAddress {
+  /** The interface's other addresses at that time: none of them is this one's successor. */
+  siblings: string[];
+  /** False if a user has given the address itself. */
+  follows: boolean;
+}
+
+/** Of the interfaces that are up. Link-local addresses are what a machine has while DHCP does not answer. */
+export function interfaceAddresses(): InterfaceAddress[] {
+  return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses
+      .filter(({ family, address }) => family === "IPv4" && !address.startsWith("169.254."))
+      .map(({ address }) => ({ name, address })),
+  );
+}
+
+/** Whether an interface of this machine has the address, also one whose cable is out. */
+export function isLocal(address: string): boolean {
+  if (interfaceAddresses().some((each) => each.address === address)) return true;
+  const routes = readFileSync("/proc/net/fib_trie", "utf8").replace(/\s+/g, " ");
+  return routes.includes(`-- ${address} /32 host LOCAL`);
+}
+
+/** The name of the default route's interface. */
+export function uplinkName(): string | undefined {
+  return /^(\S+)\t0{8}\t/m.exec(readFileSync("/proc/net/route", "utf8"))?.[1];
+}
+
+/** Records an address; nothing if no interface has it. */
+export function ownAddress(address: string, follows: boolean, all: InterfaceAddress[]): OwnAddress[] {
+  const name = all.find((each) => each.address === address)?.name;
+  if (name === undefined) return [];
+  const siblings = all.filter((each) => each.name === name && each.address !== address);
+  return [{ name, address, follows, siblings: siblings.map((each) => each.address) }];
+}
+
+/** The one new address of the same interface. Never that of another: it may be a public one, while a VPN is not up yet. */
+export function successorOf(own: OwnAddress, all: InterfaceAddress[]): string | undefined {
+  const [first, second] = all.filter(
+    ({ name, address }) => name === own.name && !own.siblings.includes(address),
+  );
+  return second ? undefined : first?.address;
+}
+
+/** What the firmware calls this machine: it stays when a virtual machine is stopped, and changes when one is cloned. */
+export function machineId(): string {
+  try {
+    return readFileSync("/sys/class/dmi/id/product_uuid", "utf8").trim();
+  } catch {
+    // not all machines have it
+    return "";
+  }
+}

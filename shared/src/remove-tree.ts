@@ -1,0 +1,40 @@
+// The only recursive removal in Creel's TypeScript. Node's own goes on into a folder that is mounted below, and deletes its files.
+import { readFileSync, realpathSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { CreelError } from "./errors/error.ts";
+
+const OPTIONS = { recursive: true, force: true, maxRetries: 5 };
+
+/** Removes a file, or a folder with its content, if it exists. Removes nothing if something is mounted at it or below. */
+export async function removeTree(path: string): Promise<void> {
+  refuseMounts(path);
+  await rm(path, OPTIONS);
+}
+
+/** Like {@link removeTree}. */
+export function removeTreeSync(path: string): void {
+  refuseMounts(path);
+  rmSync(path, OPTIONS);
+}
+
+/** Device numbers would not tell: a bind mount has that of its source. */
+function refuseMounts(path: string): void {
+  if (process.platform !== "linux") return;
+  let real: string;
+  try {
+    real = join(realpathSync(dirname(resolve(path))), basename(resolve(path)));
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
+    throw error;
+  }
+  const mount = mountPoints().find((each) => each === real || each.startsWith(`${real}/`));
+  if (mount !== undefined) throw new CreelError("mount_in_the_way", { path, mount });
+}
+
+function mountPoints(): string[] {
+  const unescaped = (text: string): string =>
+    text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
+  const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
+  return lines.map((line) => unescaped(line.split(" ")[4] ?? ""));
+}
