@@ -1,5 +1,5 @@
 import type { AgentMessage, DispatcherMessage } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import type { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { NodeDescription, Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Hook, SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
@@ -84,9 +84,22 @@ export interface DispatcherStream {
 /** Opens a stream to the manager at `addr` (host:port); rejects with `remote_unreachable` if it cannot connect. */
 export type DispatcherConnector = (addr: string) => Promise<DispatcherStream>;
 
+/** Why the proxy gets no answer from a task. */
+export interface Obstacle {
+  code: TaskError;
+  text: string;
+}
+
 /** The node's HTTP proxy. */
 export interface HttpProxy {
   update(update: RoutingUpdate): void;
+  /** Whether it sends requests to the tasks of the service. */
+  hasRoutes(serviceId: string): boolean;
+  /**
+   * Asks a task until it answers, and meanwhile tells why it does not. Resolves with false if its service has no route, or when
+   * `signal` aborts; never rejects.
+   */
+  awaitAnswer(task: Task, signal: AbortSignal, tell: (obstacle: Obstacle) => void): Promise<boolean>;
   /** Sends the task no more requests. Resolves when those that it has have ended, or after `ms`; never rejects. */
   drain(taskId: string, ms: number): Promise<void>;
 }

@@ -1,6 +1,13 @@
 export { TASK_LABEL } from "@creel/shared/task-template";
 export type { AddressLease } from "./attachments/attachments.ts";
-export type { DispatcherConnector, DispatcherStream, Engine, HostPaths, HttpProxy } from "./dependencies.ts";
+export type {
+  DispatcherConnector,
+  DispatcherStream,
+  Engine,
+  HostPaths,
+  HttpProxy,
+  Obstacle,
+} from "./dependencies.ts";
 export { connectEngine, type EngineClient } from "./engine/client.ts";
 export { type NodeFacts, workerEngine } from "./engine/engine.ts";
 export { nodeStreams } from "./engine/streams.ts";

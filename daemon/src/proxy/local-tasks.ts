@@ -4,12 +4,16 @@ import { type EngineClient, GATEWAY_BRIDGE, TASK_LABEL } from "@creel/worker";
 
 const RETRY_MS = 500;
 const TIMEOUT_MS = 10_000;
+const LISTENING_TIMEOUT_MS = 2_000;
 
 /** How the proxy reaches a task on its own node. */
 export interface LocalTask {
   id: string;
   /** On a bridge of the node, which all tasks have for their way out. Empty if the task has none. */
   address: string;
+  hasHostNetwork: boolean;
+  /** Absent in what the proxy of an earlier release has kept. */
+  containerId?: string;
   pid: number;
   /** The TCP ports that its image exposes. */
   exposed: number[];
@@ -38,15 +42,45 @@ export async function findTask(
 
 function toLocalTask(
   id: string,
-  { spec, state, endpoints, mergedExposedPorts }: Container,
+  { id: containerId, spec, state, endpoints, mergedExposedPorts }: Container,
 ): LocalTask | undefined {
   if (!state?.pid) return undefined;
   const bridged = endpoints.find(({ networkName }) => [GATEWAY_BRIDGE, "bridge"].includes(networkName));
-  const address = spec?.networkMode === "host" ? "127.0.0.1" : (bridged?.address ?? "");
+  const hasHostNetwork = spec?.networkMode === "host";
+  const address = hasHostNetwork ? "127.0.0.1" : (bridged?.address ?? "");
   const exposed = mergedExposedPorts
     .filter((port) => /^\d+(\/tcp)?$/.test(port))
     .map((port) => Number.parseInt(port, 10));
-  return { id, address, pid: state.pid, exposed, port: exposed.length === 1 ? exposed[0]! : 0 };
+  return {
+    id,
+    address,
+    hasHostNetwork,
+    containerId,
+    pid: state.pid,
+    exposed,
+    port: exposed.length === 1 ? exposed[0]! : 0,
+  };
+}
+
+/** Why a task that has been ready gets no requests of routes with these ports, though none may have been tried; empty if it does. */
+export async function lostPortText(
+  task: LocalTask,
+  routePorts: number[],
+  engine: EngineClient,
+): Promise<string> {
+  const obstacle = routePorts.map((port) => obstacleOf(task, port)).find(Boolean);
+  // the engine leaves out loopback addresses, by which the proxy reaches a task in the node's network
+  if (obstacle || !task.containerId || task.hasHostNetwork || routePorts.length === 0) return obstacle ?? "";
+  // without the engine nothing is known, and tasks serve on
+  const open = await engine.containers
+    .listening({ id: task.containerId }, { timeoutMs: LISTENING_TIMEOUT_MS })
+    .catch(() => undefined);
+  const lost = open && routePorts.map((port) => port || task.port).find((port) => !open.ports.includes(port));
+  return lost ? refusalText(task.id, `${lost}`) : "";
+}
+
+export function refusalText(taskId: string, port: string): string {
+  return `task ${taskId} accepts no connections on port ${port}: it must listen there, on all addresses`;
 }
 
 /** Why the task gets no requests of a route with this port; empty if it does. */

@@ -43,6 +43,8 @@ export interface ProcessStatus {
   routes: RouteMetrics[];
   /** Tasks and nodes that accept no connections. */
   failures: { id: string; isTask: boolean; addr: string; error: string }[];
+  /** Of the tasks of services on probation; absent from the proxy of an earlier release. */
+  visits?: { id: string; requests: number; errors: number }[];
 }
 
 /** One running creel-proxy, through its control socket. */

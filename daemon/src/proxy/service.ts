@@ -1,10 +1,11 @@
 import { toGrpc } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeChecksServer, NodeChecksService } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { NodeServer } from "@creel/shared/tls";
 import type { ProxySupervisor } from "./supervisor.ts";
 
-/** Lets managers ask about this node's proxy. */
+/** Lets managers ask about this node's proxy, and try its tasks. */
 export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
   const service: NodeProxyServer = {
     report: (_, done) =>
@@ -20,4 +21,17 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
   server.add(NodeProxyService, service, { report: managers, log: managers });
+  const checks: NodeChecksServer = {
+    ask: ({ request }, done) =>
+      proxy.checks.ask(request).then(
+        (answers) => done(null, { answers }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+    countVisits: (_, done) =>
+      proxy.visits().then(
+        (tasks) => done(null, { tasks }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
+  };
+  server.add(NodeChecksService, checks, { ask: managers, countVisits: managers });
 }

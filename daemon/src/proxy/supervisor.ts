@@ -3,18 +3,22 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node
 import { dirname, join } from "node:path";
 import { type Clock, type Logger, messageOf } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type {
   ProxyProblem,
   ProxyReport,
+  ProxyRoute,
   RoutingEntry,
   RoutingUpdate,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { proxyPort } from "@creel/shared/kinds/routes";
-import type { EngineClient, HttpProxy } from "@creel/worker";
+import type { EngineClient, HttpProxy, Obstacle } from "@creel/worker";
 import { lastRequests } from "./access-log.ts";
-import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
+import { findTask, type LocalTask, lostPortText, refusalText } from "./local-tasks.ts";
 import { basesIn, killProxy, type ProxyPaths } from "./process.ts";
 import { ProxyProcesses } from "./processes.ts";
+import { TaskChecks } from "./task-checks.ts";
 
 /** The managers' entries, and those that this node adds. */
 type Entry =
@@ -48,6 +52,7 @@ export function killProxies(roots: Roots): void {
  * and goes on without creeld and without managers.
  */
 export class ProxySupervisor implements HttpProxy {
+  readonly checks: TaskChecks;
   readonly #paths: ProxyPaths;
   readonly #tools: { engine: EngineClient; clock: Clock; logger: Logger };
   readonly #entries = new Map<string, Entry>();
@@ -66,6 +71,7 @@ export class ProxySupervisor implements HttpProxy {
     this.#paths = pathsOf(roots);
     this.#tools = { engine, clock, logger: logger.child({ part: "proxy" }) };
     this.#processes = new ProxyProcesses(this.#paths, this.#texts, clock, this.#tools.logger);
+    this.checks = new TaskChecks(this.#tools, (serviceId) => this.#routesOf(serviceId));
   }
 
   /** Adopts a running proxy with its routes, in the background. */
@@ -144,21 +150,63 @@ export class ProxySupervisor implements HttpProxy {
 
   async report(): Promise<ProxyReport> {
     const status = await this.#processes.current?.status().catch(() => undefined);
-    const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "" }));
-    const routes = Map.groupBy(this.#all("route"), ({ serviceId }) => serviceId);
-    for (const task of this.#all("task")) {
-      const serviceId = this.#listed.get(task.id) ?? "";
-      const forwarded = routes.get(serviceId)?.filter(({ redirect }) => redirect === "") ?? [];
-      const text = forwarded.map(({ port }) => obstacleOf(task, port)).find(Boolean);
-      if (text) problems.push({ text, serviceId });
-    }
+    const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "", taskId: "" }));
+    const ofTasks = new Map(
+      await Promise.all(
+        this.#all("task").map(async (task) => [task.id, await this.#problemOf(task)] as const),
+      ),
+    );
     for (const { id, isTask, addr, error } of status?.failures ?? []) {
-      const text = isTask
-        ? `task ${id} accepts no connections on port ${addr.split(":").at(-1)} (${error}): it must listen there, on all addresses`
-        : `cannot reach the proxy of node ${id} at ${addr} (${error}): this port must be open between the nodes`;
-      problems.push({ text: text.replace(/ \(os error \d+\)/, ""), serviceId: this.#listed.get(id) ?? "" });
+      const cause = error.replace(/ \(os error \d+\)/, "");
+      if (isTask) ofTasks.set(id, refusalText(id, `${addr.split(":").at(-1)} (${cause})`));
+      else {
+        const text = `cannot reach the proxy of node ${id} at ${addr} (${cause}): this port must be open between the nodes`;
+        problems.push({ text, serviceId: "", taskId: "" });
+      }
     }
-    return { problems, metrics: JSON.stringify(status?.routes ?? []) };
+    for (const [taskId, text] of ofTasks)
+      if (text !== "") problems.push({ text, serviceId: this.#listed.get(taskId) ?? "", taskId });
+    return {
+      problems: [...problems, ...this.checks.problems],
+      metrics: JSON.stringify(status?.routes ?? []),
+    };
+  }
+
+  /** The requests to the tasks of services on probation, by their ids. */
+  async visits(): Promise<Record<string, Visits>> {
+    const tasks: Record<string, Visits> = {};
+    for (const { id, requests, errors } of (await this.#processes.current?.status())?.visits ?? [])
+      tasks[id] = {
+        requests: requests + (tasks[id]?.requests ?? 0),
+        errors: errors + (tasks[id]?.errors ?? 0),
+      };
+    return tasks;
+  }
+
+  hasRoutes(serviceId: string): boolean {
+    return this.#routesOf(serviceId).length > 0;
+  }
+
+  async awaitAnswer(task: Task, signal: AbortSignal, tell: (obstacle: Obstacle) => void): Promise<boolean> {
+    await this.#adopted;
+    return await this.checks.awaitAnswer(task, signal, tell);
+  }
+
+  #problemOf(task: LocalTask): Promise<string> {
+    const serviceId = this.#listed.get(task.id) ?? "";
+    const backends = this.#entries.get(`backends/${serviceId}`);
+    const own =
+      backends?.$case === "backends"
+        ? backends.value.tasks.find(({ id }) => id === task.id)?.ports
+        : undefined;
+    const ports = this.#routesOf(serviceId).map(({ host, path, port }) => own?.[host + path] ?? port);
+    return lostPortText(task, [...new Set(ports)], this.#tools.engine);
+  }
+
+  /** Those that lead to the service's tasks. */
+  #routesOf(serviceId: string): ProxyRoute[] {
+    if (!this.#entries.has(`backends/${serviceId}`)) return [];
+    return this.#all("route").filter((route) => route.serviceId === serviceId && route.redirect === "");
   }
 
   lastRequests(host: string, count: number): Promise<string[]> {

@@ -55,7 +55,7 @@ describe("users and roles", function () {
       `services:
   web:
     image: base
-    command: [sh, -c, "echo written by blog; sleep 1000", ${CANARY}]
+    command: [sh, -c, "echo written by blog; busybox httpd -h /tmp; sleep 1000", ${CANARY}]
     environment: {PASSWORD: ${CANARY}}
     healthcheck: {test: [CMD, "true", ${CANARY}], interval: 1s}
     post_start: [{command: ["true", ${CANARY}], environment: [KEY=${CANARY}]}]

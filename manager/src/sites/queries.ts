@@ -130,7 +130,7 @@ export class RouteQueries {
 /** None for a line that was cut off. */
 function toEntry(line: string, node: string): AccessLogEntry[] {
   try {
-    const { time, client, method, host, path, status, microseconds, route } = JSON.parse(line);
+    const { time, client, method, host, path, status, microseconds, route, cause, task } = JSON.parse(line);
     const Time = new Date(time).toISOString();
     const request = {
       Client: String(client),
@@ -146,6 +146,8 @@ function toEntry(line: string, node: string): AccessLogEntry[] {
         Status: Number(status),
         Milliseconds: microseconds / 1000,
         Route: String(route),
+        ...(cause && { Cause: String(cause) }),
+        ...(task && { Task: String(task) }),
       },
     ];
   } catch {

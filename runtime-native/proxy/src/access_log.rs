@@ -1,5 +1,6 @@
 //! The access log: a line of JSON for each request. A thread writes it, so that a slow or full disk delays no request.
 
+use crate::answers::Cause;
 use crate::lock;
 use serde::Serialize;
 use std::fs::{self, OpenOptions};
@@ -25,6 +26,7 @@ pub struct Line<'a> {
     pub status: u16,
     pub took: Duration,
     pub route: &'a str,
+    pub cause: Option<&'a Cause>,
 }
 
 #[derive(Serialize)]
@@ -38,6 +40,10 @@ struct Written<'a> {
     status: u16,
     microseconds: u64,
     route: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    cause: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    task: &'a str,
 }
 
 #[derive(Default)]
@@ -78,6 +84,8 @@ impl AccessLog {
             status: line.status,
             microseconds: line.took.as_micros() as u64,
             route: line.route,
+            cause: line.cause.map_or("", |cause| short(&cause.code)),
+            task: line.cause.map_or("", |cause| short(&cause.task)),
         };
         let mut waiting = lock(&self.waiting);
         if waiting.is_empty() {

@@ -1,10 +1,43 @@
 //! The proxy's own answers. Their texts are fixed: nothing of a request is repeated in them.
 
 use crate::body::Download;
+use crate::table::Target;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
 use hyper::{Response, StatusCode};
 
 pub type Answer = Response<Download>;
+
+/// Why the proxy has answered with an error of its own: `Cause` of `AccessLogEntry` in shared/src/api/http-routes.ts.
+#[derive(Clone)]
+pub struct Cause {
+    pub code: String,
+    /// Empty if it is about none.
+    pub task: String,
+}
+
+impl Cause {
+    /// For the proxy that the client has asked, which writes the log.
+    pub fn to_field(&self) -> Option<HeaderValue> {
+        HeaderValue::try_from(format!("{}/{}", self.code, self.task)).ok()
+    }
+
+    pub fn from_field(field: &HeaderValue) -> Option<Self> {
+        let (code, task) = field.to_str().ok()?.split_once('/')?;
+        Some(Self {
+            code: code.into(),
+            task: task.into(),
+        })
+    }
+}
+
+pub fn because(mut answer: Answer, code: &'static str, task: Option<&HeaderValue>) -> Answer {
+    let task = task.and_then(|task| task.to_str().ok()).unwrap_or_default();
+    answer.extensions_mut().insert(Cause {
+        code: code.into(),
+        task: task.into(),
+    });
+    answer
+}
 
 pub fn text(status: StatusCode, text: impl Into<bytes::Bytes>) -> Answer {
     let mut answer = Response::new(Download::text(text));
@@ -32,11 +65,18 @@ pub fn redirect(url: String) -> Answer {
     answer
 }
 
-pub fn no_task() -> Answer {
-    text(
+/// `unusable`: a task that the route has, but that cannot be reached.
+pub fn no_task(unusable: Option<&Target>) -> Answer {
+    let answer = text(
         StatusCode::SERVICE_UNAVAILABLE,
         "No task of this site is ready.\n",
-    )
+    );
+    let code = match unusable {
+        None => "no-task",
+        Some(target) if target.upstream.is_local() => "refused",
+        Some(_) => "node-unreachable",
+    };
+    because(answer, code, unusable.map(|target| &target.task))
 }
 
 pub fn too_large() -> Answer {

@@ -45,6 +45,8 @@ pub struct Wish {
     pub task: Option<HeaderValue>,
     /// A task that has not answered it, and is asked again only if there is no other.
     pub failed: Option<HeaderValue>,
+    /// A task on probation has failed at it.
+    pub needs_proven_task: bool,
     /// The number of proxies that the request has passed.
     pub hops: u32,
     pub arrived: Instant,
@@ -55,6 +57,7 @@ impl Wish {
         Self {
             task,
             failed: None,
+            needs_proven_task: false,
             hops,
             arrived,
         }
@@ -64,6 +67,7 @@ impl Wish {
 pub struct Choice {
     pub task: HeaderValue,
     pub lease: Lease,
+    pub on_probation: bool,
 }
 
 /// None if no task has come in time.
@@ -105,11 +109,26 @@ fn pick(route: &Route, wish: &Wish, may_leave_node: bool) -> Option<Choice> {
     let take = |target: &Target| {
         let lease = target.upstream.lease()?;
         let task = target.task.clone();
-        Some(Choice { task, lease })
+        Some(Choice {
+            task,
+            lease,
+            on_probation: target.on_probation,
+        })
+    };
+    let may_spare = route.is_watched && route.has_proven_task();
+    let is_spared = |target: &Target| {
+        let upstream = &target.upstream;
+        // A request that is passed on may have been turned away by a resting task already.
+        may_spare
+            && target.on_probation
+            && (wish.needs_proven_task
+                || (wish.hops > 0 && !upstream.is_local())
+                || upstream.tally.rests(upstream.open_requests() > 0, Instant::now()))
     };
     let among = |local_only: bool| {
-        let fits =
-            |target: &&Target| target.upstream.is_usable() && (!local_only || target.upstream.is_local());
+        let fits = |target: &&Target| {
+            target.upstream.is_usable() && (!local_only || target.upstream.is_local()) && !is_spared(target)
+        };
         let candidates = || route.targets.iter().filter(fits);
         let wished = wish
             .task

@@ -79,6 +79,8 @@ pub struct Backends {
     pub service_id: String,
     pub tasks: Vec<Backend>,
     pub hold_seconds: u16,
+    #[serde(default)]
+    pub probation: u64,
 }
 
 #[derive(Deserialize)]
@@ -86,6 +88,10 @@ pub struct Backends {
 pub struct Backend {
     pub id: String,
     pub node_id: String,
+    #[serde(default)]
+    pub on_probation: bool,
+    #[serde(default)]
+    pub ports: HashMap<String, u16>,
 }
 
 #[derive(Deserialize)]

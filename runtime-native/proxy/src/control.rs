@@ -130,10 +130,12 @@ fn status(proxy: &Proxy) -> Value {
         .iter()
         .filter_map(|(id, route)| route.state.metrics.report(id));
     let failures = table.upstreams.values().filter_map(|upstream| upstream.failure());
+    let visits = table.upstreams.values().filter_map(|upstream| upstream.visits());
     json!({
         "retired": *proxy.retired.borrow(),
         "ports": lock(&proxy.sockets).ports,
         "routes": routes.collect::<Vec<_>>(),
         "failures": failures.collect::<Vec<_>>(),
+        "visits": visits.collect::<Vec<_>>(),
     })
 }

@@ -1,12 +1,12 @@
 //! Sends a request to a task, or to the proxy of its node, and to another one if that is safe.
 
-use crate::answers::{self, Answer};
+use crate::answers::{self, Answer, Cause};
 use crate::balancer::{self, Choice, Wish};
 use crate::body::{Download, Progress, Upload};
 use crate::connections::Connection;
 use crate::headers;
 use crate::proxy::Proxy;
-use crate::table::Route;
+use crate::table::{Route, Table};
 use crate::upstream::{Lease, Sender, Upstream};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderValue, SET_COOKIE, TRANSFER_ENCODING, UPGRADE};
@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Seconds from the end of a request to the header of its answer.
 const ANSWER_SECONDS: u32 = 300;
@@ -63,7 +63,12 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
         if attempt > 0 {
             route.state.metrics.count_retry();
         }
-        let Some(Choice { task, lease }) = balancer::choose(proxy, route, &wish).await else {
+        let Some(Choice {
+            task,
+            lease,
+            on_probation,
+        }) = balancer::choose(proxy, route, &wish).await
+        else {
             break;
         };
         let upstream = &lease.0;
@@ -85,21 +90,46 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
         }
         // Only the first proxy repeats it, so that attempts do not multiply.
         let spare = (is_repeatable && wish.hops == 0 && sends + 1 < MAX_SENDS).then(|| copy(&request));
+        let is_counted = route.is_watched && upstream.is_local();
+        if is_counted {
+            upstream
+                .tally
+                .note_request(upstream.open_requests() == 1, Instant::now());
+        }
+        // What a task on probation fails at, the old version answers.
+        let has_fallback = on_probation && spare.is_some();
+        let is_given_up = || has_fallback && is_withdrawn(proxy, route, &task);
         let sent = tokio::select! {
             biased;
             sent = send(&mut sender, request) => sent,
-            failure = give_up(proxy, &lease, progress.as_deref()) => Err(failure),
+            failure = give_up(proxy, &lease, progress.as_deref(), is_given_up) => Err(failure),
         };
+        let is_error = sent
+            .as_ref()
+            .map_or(true, |response| response.status().is_server_error());
+        let is_clients_fault = || {
+            progress
+                .as_ref()
+                .is_some_and(|upload| upload.failure.get().is_some())
+        };
+        if is_counted && !matches!(sent, Err(Failure::Unsent(_))) && !is_clients_fault() {
+            upstream.tally.note_answer(is_error, Instant::now());
+        }
         let sent = sent.and_then(|response| match upstream.is_local() {
             true => Ok(response),
             false => from_peer(response, upstream),
         });
         request = match (sent, spare) {
+            (_, Some(spare)) if is_error && has_fallback && route.has_proven_task() => {
+                sends += 1;
+                (wish.task, wish.needs_proven_task) = (None, true);
+                spare
+            }
             (Ok(response), _) => {
                 let cookie = session
                     .filter(|_| upstream.is_local())
                     .and_then(|it| it.cookie_for(&task));
-                let mut answer = pass_on(response, lease, sender, upgrade);
+                let mut answer = pass_on(response, &task, lease, sender, upgrade);
                 if let Some(cookie) = cookie {
                     answer.headers_mut().append(SET_COOKIE, cookie);
                 }
@@ -115,7 +145,7 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
                 spare
             }
             (Err(failure), _) => {
-                let answer = answer_for(&failure, progress.as_deref());
+                let answer = answer_for(&failure, progress.as_deref(), Some(&task));
                 let tells_peer = wish.hops > 0 && answer.status() == StatusCode::BAD_GATEWAY;
                 return if tells_peer {
                     answers::with(answer, headers::UNANSWERED, "true")
@@ -125,13 +155,31 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
             }
         };
     }
-    answers::no_task()
+    let table = proxy.table();
+    let targets = current(&table, route).map_or(&[][..], |route| &route.targets);
+    answers::no_task(targets.iter().find(|target| !target.upstream.is_usable()))
+}
+
+fn current<'a>(table: &'a Table, route: &Route) -> Option<&'a Arc<Route>> {
+    table.routes.get(route.id.to_str().ok()?)
+}
+
+fn is_withdrawn(proxy: &Proxy, route: &Route, task: &HeaderValue) -> bool {
+    current(&proxy.table(), route).is_some_and(|route| route.targets.iter().all(|target| target.task != task))
 }
 
 /// Reads what another proxy says with its answer.
 fn from_peer(mut response: Response<Incoming>, upstream: &Upstream) -> Result<Response<Incoming>, Failure> {
     if response.headers_mut().remove(headers::RETIRED).is_some() {
         upstream.forget_http2();
+    }
+    if let Some(cause) = response
+        .headers_mut()
+        .remove(headers::CAUSE)
+        .as_ref()
+        .and_then(Cause::from_field)
+    {
+        response.extensions_mut().insert(cause);
     }
     match response.headers().contains_key(headers::UNANSWERED) {
         true => Err(Failure::Unanswered),
@@ -186,12 +234,17 @@ async fn send(sender: &mut Sender, request: Request<Upload>) -> Result<Response<
 }
 
 /// Resolves when no answer is to be expected any more.
-async fn give_up(proxy: &'static Proxy, lease: &Lease, upload: Option<&Progress>) -> Failure {
+async fn give_up(
+    proxy: &'static Proxy,
+    lease: &Lease,
+    upload: Option<&Progress>,
+    is_given_up: impl Fn() -> bool,
+) -> Failure {
     let mut seconds = 0;
     // The task's own proxy is to give up first.
     while seconds < ANSWER_SECONDS * if lease.0.is_local() { 1 } else { 2 } {
         sleep(Duration::from_secs(1)).await;
-        if Box::pin(lease.0.is_lost(proxy)).await {
+        if is_given_up() || Box::pin(lease.0.is_lost(proxy)).await {
             return Failure::Unanswered;
         }
         if upload.is_none_or(|upload| upload.has_ended.load(Relaxed)) {
@@ -201,20 +254,27 @@ async fn give_up(proxy: &'static Proxy, lease: &Lease, upload: Option<&Progress>
     Failure::TimedOut
 }
 
-fn answer_for(failure: &Failure, upload: Option<&Progress>) -> Answer {
+fn answer_for(failure: &Failure, upload: Option<&Progress>, task: Option<&HeaderValue>) -> Answer {
     match (upload.and_then(|upload| upload.failure.get()), failure) {
         (Some(&StatusCode::PAYLOAD_TOO_LARGE), _) => answers::too_large(),
         (Some(status), _) => answers::text(*status, "The request's body has not arrived whole.\n"),
-        (None, Failure::TimedOut) => answers::text(
-            StatusCode::GATEWAY_TIMEOUT,
-            "The site has not answered in time.\n",
-        ),
-        (None, _) => answers::text(StatusCode::BAD_GATEWAY, "The site has not answered.\n"),
+        (None, Failure::TimedOut) => {
+            let answer = answers::text(
+                StatusCode::GATEWAY_TIMEOUT,
+                "The site has not answered in time.\n",
+            );
+            answers::because(answer, "timeout", task)
+        }
+        (None, _) => {
+            let answer = answers::text(StatusCode::BAD_GATEWAY, "The site has not answered.\n");
+            answers::because(answer, "unanswered", task)
+        }
     }
 }
 
 fn pass_on(
     mut response: Response<Incoming>,
+    task: &HeaderValue,
     lease: Lease,
     sender: Sender,
     upgrade: Option<(OnUpgrade, Arc<Connection>)>,
@@ -226,7 +286,7 @@ fn pass_on(
         return response.map(|body| Download::forwarded(body, lease, exclusive));
     }
     let Some((client, connection)) = upgrade.filter(|_| response.headers().contains_key(UPGRADE)) else {
-        return answer_for(&Failure::Unanswered, None);
+        return answer_for(&Failure::Unanswered, None, Some(task));
     };
     let task = hyper::upgrade::on(&mut response);
     tokio::spawn(async move {

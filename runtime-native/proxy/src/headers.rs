@@ -23,6 +23,8 @@ const HOPS: HeaderName = HeaderName::from_static("creel-hops");
 pub const RETIRED: HeaderName = HeaderName::from_static("creel-retired");
 /// Likewise: the task has got the request and not answered it.
 pub const UNANSWERED: HeaderName = HeaderName::from_static("creel-unanswered");
+/// Likewise: why that proxy has answered itself, and about which task.
+pub const CAUSE: HeaderName = HeaderName::from_static("creel-cause");
 
 /// The request's host as it was sent, which HTTP/2 and absolute URIs have outside the header. None unless there is exactly one.
 pub fn authority(request: &Parts) -> Option<HeaderValue> {

@@ -15,6 +15,7 @@ mod headers;
 mod metrics;
 mod paths;
 mod peer_tls;
+mod probation;
 mod proxy;
 mod request;
 mod sandbox;

@@ -1,7 +1,7 @@
 //! What happens to a request: its route is found, the route's rules are applied, and it is forwarded.
 
 use crate::access_log::Line;
-use crate::answers::{self, Answer};
+use crate::answers::{self, Answer, Cause};
 use crate::auth::Verdict;
 use crate::balancer::Wish;
 use crate::body::Upload;
@@ -37,7 +37,7 @@ pub async fn answer(
     let is_peer = connection.role == Role::Peers;
     let mut exchange = Exchange::begin(connection);
     let mut answer = match is_peer {
-        true => Box::pin(from_peer(proxy, &exchange, request)).await,
+        true => tell_cause(Box::pin(from_peer(proxy, &exchange, request)).await),
         false => from_client(proxy, &mut exchange, request).await,
     };
     if *proxy.retired.borrow() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
@@ -51,6 +51,15 @@ pub async fn answer(
     Ok(answer)
 }
 
+fn tell_cause(mut answer: Answer) -> Answer {
+    match answer.extensions().get().and_then(Cause::to_field) {
+        Some(field) => answer.headers_mut().insert(headers::CAUSE, field),
+        // a task does not speak for the proxy
+        None => answer.headers_mut().remove(headers::CAUSE),
+    };
+    answer
+}
+
 /// The proxy that the client has asked has applied the rules, and counts the request.
 async fn from_peer(proxy: &'static Proxy, exchange: &Exchange, request: Request<Incoming>) -> Answer {
     let (mut head, body) = request.into_parts();
@@ -61,7 +70,7 @@ async fn from_peer(proxy: &'static Proxy, exchange: &Exchange, request: Request<
     };
     let find = |table: &Table| table.routes.get(id.to_str().ok()?).cloned();
     let Some(route) = proxy.wait_for(arrived + ROUTE_WAIT, find).await else {
-        return answers::no_task();
+        return answers::no_task(None);
     };
     let mut forwarding = prepare(&route, exchange, head, body, Wish::new(Some(task), hops, arrived));
     forwarding.request.headers_mut().insert(HOST, authority);
@@ -122,6 +131,7 @@ async fn from_client(proxy: &'static Proxy, exchange: &mut Exchange, request: Re
                 .as_ref()
                 .and_then(|route| route.id.to_str().ok())
                 .unwrap_or_default(),
+            cause: answer.extensions().get(),
         });
     }
     answer
@@ -208,10 +218,11 @@ fn check(
         return Some(answers::too_large());
     }
     let busy = || {
-        answers::text(
+        let answer = answers::text(
             StatusCode::SERVICE_UNAVAILABLE,
             "This site has too many requests.\n",
-        )
+        );
+        answers::because(answer, "overloaded", None)
     };
     (!exchange.enter(&route.state)).then(busy)
 }

@@ -35,7 +35,18 @@ pub struct Route {
     pub targets: Vec<Target>,
     /// How long requests wait while there is no task; zero if the service is to have none.
     pub hold: Duration,
+    /// Whether its service is on probation, so that the answers of tasks are counted.
+    pub is_watched: bool,
     pub state: Arc<RouteState>,
+}
+
+impl Route {
+    /// Whether a task that is not on probation can take requests.
+    pub fn has_proven_task(&self) -> bool {
+        self.targets
+            .iter()
+            .any(|target| !target.on_probation && target.upstream.is_usable())
+    }
 }
 
 /// What a route keeps through changes.
@@ -52,6 +63,7 @@ pub struct RouteState {
 pub struct Target {
     pub task: HeaderValue,
     pub upstream: Arc<Upstream>,
+    pub on_probation: bool,
 }
 
 /// The entries that routes refer to, by their ids.
@@ -111,9 +123,10 @@ impl Table {
             return;
         };
         let backends = parts.backends.get(config.service_id.as_str());
+        let probation = backends.map_or(0, |backends| backends.probation);
         let mut targets = Vec::new();
         for backend in backends.iter().flat_map(|backends| &backends.tasks) {
-            let place = parts.place_of(backend, config.port);
+            let place = parts.place_of(backend, *backend.ports.get(&name).unwrap_or(&config.port));
             let (Some(place), Ok(task)) = (place, HeaderValue::from_str(&backend.id)) else {
                 continue;
             };
@@ -122,7 +135,12 @@ impl Table {
             let upstream =
                 upstream.or_insert_with_key(|place| known.unwrap_or_else(|| Upstream::new(place.clone())));
             let upstream = upstream.clone();
-            targets.push(Target { task, upstream });
+            upstream.tally.begin(probation);
+            targets.push(Target {
+                task,
+                upstream,
+                on_probation: backend.on_probation,
+            });
         }
         let old = before.routes.get(&name);
         let state = old.map(|old| old.state.clone()).unwrap_or_default();
@@ -139,6 +157,7 @@ impl Table {
             config: config.clone(),
             targets,
             hold: Duration::from_secs(backends.map_or(0, |backends| backends.hold_seconds.into())),
+            is_watched: probation != 0,
             state,
         });
         self.hosts

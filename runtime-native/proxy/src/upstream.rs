@@ -1,6 +1,7 @@
 //! Connections to a task on this node, or to the proxy of another node.
 
 use crate::body::Upload;
+use crate::probation::Tally;
 use crate::proxy::Proxy;
 use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, SHARED_WINDOW, STREAM_WINDOW};
 use crate::workers::{self, MAX_WORKERS};
@@ -49,6 +50,7 @@ pub enum Sender {
 
 pub struct Upstream {
     place: Place,
+    pub tally: Tally,
     requests: AtomicUsize,
     withdrawn: AtomicBool,
     is_down: AtomicBool,
@@ -80,6 +82,7 @@ impl Upstream {
     pub fn new(place: Place) -> Arc<Self> {
         Arc::new(Self {
             place,
+            tally: Tally::default(),
             requests: AtomicUsize::new(0),
             withdrawn: AtomicBool::new(false),
             is_down: AtomicBool::new(false),
@@ -122,6 +125,18 @@ impl Upstream {
 
     pub fn has_requests_of(&self, task: &str) -> bool {
         matches!(&self.place, Place::Task { id, .. } if id == task) && self.requests.load(SeqCst) > 0
+    }
+
+    pub fn open_requests(&self) -> usize {
+        self.requests.load(SeqCst)
+    }
+
+    /// The counts of a task on this node, for creeld.
+    pub fn visits(&self) -> Option<Value> {
+        match &self.place {
+            Place::Task { id, .. } => self.tally.report(id),
+            Place::Node { .. } => None,
+        }
     }
 
     /// Why it gets no requests, for creeld.

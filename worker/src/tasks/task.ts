@@ -8,7 +8,7 @@ import type { RunnerEnvironment } from "./environment.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import { joinedContainers } from "./neighbours.ts";
 import { Preparation } from "./preparation.ts";
-import { readinessCheck } from "./readiness.ts";
+import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
 import { graceSeconds, isLoadBalanced } from "./spec.ts";
 import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
@@ -73,6 +73,7 @@ const failed = (message: string, trouble: Trouble): End => ({
 export class TaskRunner {
   readonly #env: RunnerEnvironment;
   readonly #preparation: Preparation;
+  readonly #readiness: Readiness;
   /** Aborts when the task is to stop. */
   readonly #unwanted = new AbortController();
   #task: Task;
@@ -97,6 +98,11 @@ export class TaskRunner {
       task: () => this.#task,
       isUnwanted: () => this.#isUnwanted,
       nextChange: () => this.#nextChange(),
+    });
+    this.#readiness = new Readiness(env, {
+      onChange: () => this.#changed(),
+      onObstacle: (obstacle) =>
+        this.#report(TaskState.TASK_STATE_STARTING, "waiting for an answer", obstacle),
     });
     this.#task = task;
     this.#state = task.status?.state ?? TaskState.TASK_STATE_ASSIGNED;
@@ -153,6 +159,7 @@ export class TaskRunner {
             return failed("failed", { code: TaskError.TASK_ERROR_INTERNAL, text: messageOf(error) });
           });
     this.#ending = true;
+    this.#readiness.end();
     const hasExited = end?.exitCode !== undefined;
     // After an exit, this waits for a `docker restart` that is under way, and ends what it has started.
     if (this.#containerId !== "" && (end || !this.hadEnded))
@@ -320,7 +327,7 @@ export class TaskRunner {
       this.#hooksHaveRun() &&
       state.health !== "starting"
     ) {
-      if (state.health === "healthy" || (await this.#isListening()))
+      if (await this.#readiness.isReady(this.#task, id, state.health === "healthy"))
         this.#report(TaskState.TASK_STATE_RUNNING, "started");
     }
   }
@@ -350,22 +357,6 @@ export class TaskRunner {
     return false;
   }
 
-  #startedAt = 0;
-
-  /** Whether a task without a health check accepts connections, or has had enough time to. */
-  async #isListening(): Promise<boolean> {
-    const { ports, timeoutMs: patience } = readinessCheck(this.#task);
-    if (patience === 0) return true;
-    const { clock, engine, calls } = this.#env;
-    this.#startedAt ||= clock.now();
-    const waited = clock.now() - this.#startedAt;
-    if (waited >= patience) return true;
-    // an error counts as not listening, so that the timeout applies
-    if (await calls.retry(() => engine.isListening(this.#containerId, ports)).catch(() => false)) return true;
-    clock.after(Math.min(Math.max(waited / 4, 10), 200), () => this.#changed());
-    return false;
-  }
-
   /** Why the worker has stopped the task by itself. */
   #stoppedFor: Trouble | undefined;
 
@@ -380,6 +371,7 @@ export class TaskRunner {
 
   async #stop(trouble?: Trouble): Promise<void> {
     this.#stoppedFor = trouble;
+    this.#readiness.end();
     const drained = this.#env.proxy?.drain(this.#task.id, trouble ? 0 : graceSeconds(this.#task) * 1000);
     if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && !trouble) {
       await sleep(this.#env.clock, DRAIN_MS);

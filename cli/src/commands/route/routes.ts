@@ -76,9 +76,21 @@ export function logs(command: Command, bind: Bind): void {
 }
 
 /** Anybody can send a path, so it must not control the terminal. */
-function entryText({ Time, Node, Client, Method, Host, Path, Status, Milliseconds }: AccessLogEntry): string {
+function entryText({
+  Time,
+  Node,
+  Client,
+  Method,
+  Host,
+  Path,
+  Status,
+  Milliseconds,
+  Cause,
+  Task,
+}: AccessLogEntry): string {
   const text = `${Time} ${Node} ${Client} ${Method} ${Host}${Path} ${Status} ${Milliseconds.toFixed(1)}ms`;
-  return text.replace(/\p{C}/gu, "?");
+  const cause = Cause ? ` (${Cause}${Task ? `, task ${Task}` : ""})` : "";
+  return (text + cause).replace(/\p{C}/gu, "?");
 }
 
 export function ca(command: Command, bind: Bind): void {

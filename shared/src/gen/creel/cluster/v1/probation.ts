@@ -144,8 +144,8 @@ export interface Probation {
   overlap: Overlap;
   /** the tasks that the service had before */
   earlier: string[];
-  /** no task is replaced until the earlier ones have been asked */
-  awaitsBaseline: boolean;
+  /** it has a route or a published TCP port */
+  hasChecks: boolean;
   /** an old task stops as soon as its replacement gets traffic; also set by stacks/probation */
   releasesOld: boolean;
   passed: boolean;
@@ -155,10 +155,10 @@ export interface Probation {
     | undefined;
   /** new tasks that have passed the comparison */
   admitted: string[];
-  /** for people: why a running task has not passed it yet */
-  waiting: string;
+  /** why a running task has not passed it yet */
+  waiting: Objection | undefined;
   fault:
-    | ProbationFault
+    | Objection
     | undefined;
   /** the start of a look after the probation's end that has found nothing wrong */
   lookedAt: number;
@@ -168,6 +168,8 @@ export interface Probation {
   wasAsked: boolean;
   /** those that could not be asked about a new task */
   silentNodes: string[];
+  /** an error that the earlier version has too */
+  shared: Objection | undefined;
 }
 
 /** How the earlier version was when the probation began. */
@@ -182,7 +184,8 @@ export interface Baseline_AnswersEntry {
   value: Answers | undefined;
 }
 
-export interface ProbationFault {
+/** What is wrong with a new task. */
+export interface Objection {
   taskId: string;
   /** for people, after the task's name */
   text: string;
@@ -248,17 +251,18 @@ function createBaseProbation(): Probation {
     deployment: "",
     overlap: 0,
     earlier: [],
-    awaitsBaseline: false,
+    hasChecks: false,
     releasesOld: false,
     passed: false,
     baseline: undefined,
     admitted: [],
-    waiting: "",
+    waiting: undefined,
     fault: undefined,
     lookedAt: 0,
     visits: 0,
     wasAsked: false,
     silentNodes: [],
+    shared: undefined,
   };
 }
 
@@ -279,8 +283,8 @@ export const Probation: MessageFns<Probation> = {
     for (const v of message.earlier) {
       writer.uint32(42).string(v!);
     }
-    if (message.awaitsBaseline !== false) {
-      writer.uint32(48).bool(message.awaitsBaseline);
+    if (message.hasChecks !== false) {
+      writer.uint32(48).bool(message.hasChecks);
     }
     if (message.releasesOld !== false) {
       writer.uint32(56).bool(message.releasesOld);
@@ -294,11 +298,11 @@ export const Probation: MessageFns<Probation> = {
     for (const v of message.admitted) {
       writer.uint32(82).string(v!);
     }
-    if (message.waiting !== "") {
-      writer.uint32(90).string(message.waiting);
+    if (message.waiting !== undefined) {
+      Objection.encode(message.waiting, writer.uint32(90).fork()).join();
     }
     if (message.fault !== undefined) {
-      ProbationFault.encode(message.fault, writer.uint32(98).fork()).join();
+      Objection.encode(message.fault, writer.uint32(98).fork()).join();
     }
     if (message.lookedAt !== 0) {
       writer.uint32(104).int64(message.lookedAt);
@@ -311,6 +315,9 @@ export const Probation: MessageFns<Probation> = {
     }
     for (const v of message.silentNodes) {
       writer.uint32(130).string(v!);
+    }
+    if (message.shared !== undefined) {
+      Objection.encode(message.shared, writer.uint32(138).fork()).join();
     }
     return writer;
   },
@@ -373,7 +380,7 @@ export const Probation: MessageFns<Probation> = {
               break;
             }
 
-            message.awaitsBaseline = reader.bool();
+            message.hasChecks = reader.bool();
             continue;
           }
           case 7: {
@@ -413,7 +420,7 @@ export const Probation: MessageFns<Probation> = {
               break;
             }
 
-            message.waiting = reader.string();
+            message.waiting = Objection.decode(reader, reader.uint32());
             continue;
           }
           case 12: {
@@ -421,7 +428,7 @@ export const Probation: MessageFns<Probation> = {
               break;
             }
 
-            message.fault = ProbationFault.decode(reader, reader.uint32());
+            message.fault = Objection.decode(reader, reader.uint32());
             continue;
           }
           case 13: {
@@ -456,6 +463,14 @@ export const Probation: MessageFns<Probation> = {
             message.silentNodes.push(reader.string());
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.shared = Objection.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -475,10 +490,10 @@ export const Probation: MessageFns<Probation> = {
       deployment: isSet(object.deployment) ? globalThis.String(object.deployment) : "",
       overlap: isSet(object.overlap) ? overlapFromJSON(object.overlap) : 0,
       earlier: globalThis.Array.isArray(object?.earlier) ? object.earlier.map((e: any) => globalThis.String(e)) : [],
-      awaitsBaseline: isSet(object.awaitsBaseline)
-        ? globalThis.Boolean(object.awaitsBaseline)
-        : isSet(object.awaits_baseline)
-        ? globalThis.Boolean(object.awaits_baseline)
+      hasChecks: isSet(object.hasChecks)
+        ? globalThis.Boolean(object.hasChecks)
+        : isSet(object.has_checks)
+        ? globalThis.Boolean(object.has_checks)
         : false,
       releasesOld: isSet(object.releasesOld)
         ? globalThis.Boolean(object.releasesOld)
@@ -488,8 +503,8 @@ export const Probation: MessageFns<Probation> = {
       passed: isSet(object.passed) ? globalThis.Boolean(object.passed) : false,
       baseline: isSet(object.baseline) ? Baseline.fromJSON(object.baseline) : undefined,
       admitted: globalThis.Array.isArray(object?.admitted) ? object.admitted.map((e: any) => globalThis.String(e)) : [],
-      waiting: isSet(object.waiting) ? globalThis.String(object.waiting) : "",
-      fault: isSet(object.fault) ? ProbationFault.fromJSON(object.fault) : undefined,
+      waiting: isSet(object.waiting) ? Objection.fromJSON(object.waiting) : undefined,
+      fault: isSet(object.fault) ? Objection.fromJSON(object.fault) : undefined,
       lookedAt: isSet(object.lookedAt)
         ? globalThis.Number(object.lookedAt)
         : isSet(object.looked_at)
@@ -506,6 +521,7 @@ export const Probation: MessageFns<Probation> = {
         : globalThis.Array.isArray(object?.silent_nodes)
         ? object.silent_nodes.map((e: any) => globalThis.String(e))
         : [],
+      shared: isSet(object.shared) ? Objection.fromJSON(object.shared) : undefined,
     };
   },
 
@@ -526,8 +542,8 @@ export const Probation: MessageFns<Probation> = {
     if (message.earlier?.length) {
       obj.earlier = message.earlier;
     }
-    if (message.awaitsBaseline !== false) {
-      obj.awaitsBaseline = message.awaitsBaseline;
+    if (message.hasChecks !== false) {
+      obj.hasChecks = message.hasChecks;
     }
     if (message.releasesOld !== false) {
       obj.releasesOld = message.releasesOld;
@@ -541,11 +557,11 @@ export const Probation: MessageFns<Probation> = {
     if (message.admitted?.length) {
       obj.admitted = message.admitted;
     }
-    if (message.waiting !== "") {
-      obj.waiting = message.waiting;
+    if (message.waiting !== undefined) {
+      obj.waiting = Objection.toJSON(message.waiting);
     }
     if (message.fault !== undefined) {
-      obj.fault = ProbationFault.toJSON(message.fault);
+      obj.fault = Objection.toJSON(message.fault);
     }
     if (message.lookedAt !== 0) {
       obj.lookedAt = Math.round(message.lookedAt);
@@ -558,6 +574,9 @@ export const Probation: MessageFns<Probation> = {
     }
     if (message.silentNodes?.length) {
       obj.silentNodes = message.silentNodes;
+    }
+    if (message.shared !== undefined) {
+      obj.shared = Objection.toJSON(message.shared);
     }
     return obj;
   },
@@ -572,21 +591,26 @@ export const Probation: MessageFns<Probation> = {
     message.deployment = object.deployment ?? "";
     message.overlap = object.overlap ?? 0;
     message.earlier = object.earlier?.map((e) => e) || [];
-    message.awaitsBaseline = object.awaitsBaseline ?? false;
+    message.hasChecks = object.hasChecks ?? false;
     message.releasesOld = object.releasesOld ?? false;
     message.passed = object.passed ?? false;
     message.baseline = (object.baseline !== undefined && object.baseline !== null)
       ? Baseline.fromPartial(object.baseline)
       : undefined;
     message.admitted = object.admitted?.map((e) => e) || [];
-    message.waiting = object.waiting ?? "";
+    message.waiting = (object.waiting !== undefined && object.waiting !== null)
+      ? Objection.fromPartial(object.waiting)
+      : undefined;
     message.fault = (object.fault !== undefined && object.fault !== null)
-      ? ProbationFault.fromPartial(object.fault)
+      ? Objection.fromPartial(object.fault)
       : undefined;
     message.lookedAt = object.lookedAt ?? 0;
     message.visits = object.visits ?? 0;
     message.wasAsked = object.wasAsked ?? false;
     message.silentNodes = object.silentNodes?.map((e) => e) || [];
+    message.shared = (object.shared !== undefined && object.shared !== null)
+      ? Objection.fromPartial(object.shared)
+      : undefined;
     return message;
   },
 };
@@ -795,12 +819,12 @@ export const Baseline_AnswersEntry: MessageFns<Baseline_AnswersEntry> = {
   },
 };
 
-function createBaseProbationFault(): ProbationFault {
+function createBaseObjection(): Objection {
   return { taskId: "", text: "" };
 }
 
-export const ProbationFault: MessageFns<ProbationFault> = {
-  encode(message: ProbationFault, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const Objection: MessageFns<Objection> = {
+  encode(message: Objection, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.taskId !== "") {
       writer.uint32(10).string(message.taskId);
     }
@@ -810,7 +834,7 @@ export const ProbationFault: MessageFns<ProbationFault> = {
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): ProbationFault {
+  decode(input: BinaryReader | Uint8Array, length?: number): Objection {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -819,7 +843,7 @@ export const ProbationFault: MessageFns<ProbationFault> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProbationFault();
+      const message = createBaseObjection();
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -851,7 +875,7 @@ export const ProbationFault: MessageFns<ProbationFault> = {
     }
   },
 
-  fromJSON(object: any): ProbationFault {
+  fromJSON(object: any): Objection {
     return {
       taskId: isSet(object.taskId)
         ? globalThis.String(object.taskId)
@@ -862,7 +886,7 @@ export const ProbationFault: MessageFns<ProbationFault> = {
     };
   },
 
-  toJSON(message: ProbationFault): unknown {
+  toJSON(message: Objection): unknown {
     const obj: any = {};
     if (message.taskId !== "") {
       obj.taskId = message.taskId;
@@ -873,11 +897,11 @@ export const ProbationFault: MessageFns<ProbationFault> = {
     return obj;
   },
 
-  create(base?: DeepPartial<ProbationFault>): ProbationFault {
-    return ProbationFault.fromPartial(base ?? {});
+  create(base?: DeepPartial<Objection>): Objection {
+    return Objection.fromPartial(base ?? {});
   },
-  fromPartial(object: DeepPartial<ProbationFault>): ProbationFault {
-    const message = createBaseProbationFault();
+  fromPartial(object: DeepPartial<Objection>): Objection {
+    const message = createBaseObjection();
     message.taskId = object.taskId ?? "";
     message.text = object.text ?? "";
     return message;

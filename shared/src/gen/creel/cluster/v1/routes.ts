@@ -252,6 +252,8 @@ export interface ProxyProblem {
   text: string;
   /** empty: it concerns all routes */
   serviceId: string;
+  /** the task that cannot be reached, if that is the problem */
+  taskId: string;
 }
 
 export interface ProxyLogRequest {
@@ -3277,7 +3279,7 @@ export const ProxyReport: MessageFns<ProxyReport> = {
 };
 
 function createBaseProxyProblem(): ProxyProblem {
-  return { text: "", serviceId: "" };
+  return { text: "", serviceId: "", taskId: "" };
 }
 
 export const ProxyProblem: MessageFns<ProxyProblem> = {
@@ -3287,6 +3289,9 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
     }
     if (message.serviceId !== "") {
       writer.uint32(18).string(message.serviceId);
+    }
+    if (message.taskId !== "") {
+      writer.uint32(26).string(message.taskId);
     }
     return writer;
   },
@@ -3320,6 +3325,14 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
             message.serviceId = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3340,6 +3353,11 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
         : isSet(object.service_id)
         ? globalThis.String(object.service_id)
         : "",
+      taskId: isSet(object.taskId)
+        ? globalThis.String(object.taskId)
+        : isSet(object.task_id)
+        ? globalThis.String(object.task_id)
+        : "",
     };
   },
 
@@ -3351,6 +3369,9 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
     if (message.serviceId !== "") {
       obj.serviceId = message.serviceId;
     }
+    if (message.taskId !== "") {
+      obj.taskId = message.taskId;
+    }
     return obj;
   },
 
@@ -3361,6 +3382,7 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
     const message = createBaseProxyProblem();
     message.text = object.text ?? "";
     message.serviceId = object.serviceId ?? "";
+    message.taskId = object.taskId ?? "";
     return message;
   },
 };

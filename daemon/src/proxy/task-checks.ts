@@ -1,0 +1,126 @@
+import { type Clock, type Logger, sleep } from "@creel/shared";
+import { answerText, checksOf } from "@creel/shared/checks";
+import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Answer, type AskRequest, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
+import type { EngineClient, Obstacle } from "@creel/worker";
+import { ask } from "./ask.ts";
+import { listenersOf, listenerText } from "./listeners.ts";
+import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
+
+/** For an answer. While a task is not ready it doubles, as a first page may take long. */
+const ANSWER_MS = { first: 5_000, longest: 80_000 };
+/** A usual start takes no longer, so nothing is said before. */
+const QUIET_MS = 3_000;
+/** If some of a task's ports answer, the others are waited for so long: they must not keep visitors from those that work. */
+const OTHER_PORTS_MS = 30_000;
+/** A series of requests begins no further one after this time. */
+const SERIES_MS = 1_000;
+const MAX_SERIES = 50;
+const MAX_LISTED = 4;
+
+interface Tools {
+  engine: EngineClient;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** Asks this node's tasks: whether a new one is ready, and on behalf of the leader. */
+export class TaskChecks {
+  readonly #tools: Tools;
+  readonly #routesOf: (serviceId: string) => ProxyRoute[];
+  readonly #unready = new Map<string, ProxyProblem>();
+
+  constructor(tools: Tools, routesOf: (serviceId: string) => ProxyRoute[]) {
+    this.#tools = tools;
+    this.#routesOf = routesOf;
+  }
+
+  /** Why the tasks that are starting cannot be reached. */
+  get problems(): ProxyProblem[] {
+    return [...this.#unready.values()];
+  }
+
+  /** See `awaitAnswer` of the worker's `HttpProxy`. */
+  async awaitAnswer(task: Task, signal: AbortSignal, tell: (obstacle: Obstacle) => void): Promise<boolean> {
+    const { clock } = this.#tools;
+    const { id, serviceId } = task;
+    const startedAt = clock.now();
+    let local: LocalTask | undefined;
+    let timeoutMs = ANSWER_MS.first;
+    try {
+      while (!signal.aborted) {
+        // the routes may be corrected meanwhile
+        const checks = checksOf({ labels: task.serviceLabels, task: task.spec }, this.#routesOf(serviceId));
+        if (checks.length === 0) return false;
+        local ??= await findTask(id, () => !signal.aborted, this.#tools);
+        const tries = local ? await tryPorts(local, checks, timeoutMs) : [];
+        const failed = tries.filter(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
+        const waited = clock.now() - startedAt;
+        if (local && (failed.length === 0 || (failed.length < tries.length && waited >= OTHER_PORTS_MS)))
+          return true;
+        if (failed.some(({ answer }) => answer?.outcome === Outcome.OUTCOME_TIMEOUT))
+          timeoutMs = Math.min(2 * timeoutMs, ANSWER_MS.longest);
+        if (local && failed[0] && waited >= QUIET_MS) {
+          const obstacle = await explain(local, failed[0]);
+          const text = failed[0].answer ? `task ${id} is not ready: ${obstacle.text}` : obstacle.text;
+          this.#unready.set(id, { text, serviceId, taskId: id });
+          tell(obstacle);
+        }
+        await sleep(clock, Math.min(Math.max(waited / 10, 10), 500));
+      }
+      return false;
+    } finally {
+      this.#unready.delete(id);
+    }
+  }
+
+  /** A series of requests, one after the other. None if the task cannot be asked. */
+  async ask({ taskId, check, count }: AskRequest): Promise<Answer[]> {
+    const { clock } = this.#tools;
+    let attempts = 0;
+    const local = await findTask(taskId, () => attempts++ < 2, this.#tools);
+    if (!local || !check || obstacleOf(local, check.port) !== "") return [];
+    const answers: Answer[] = [];
+    const end = clock.now() + SERIES_MS;
+    do answers.push(await ask(local.address, { ...check, port: check.port || local.port }, ANSWER_MS.first));
+    while (answers.length < Math.min(count, MAX_SERIES) && clock.now() < end);
+    return answers;
+  }
+}
+
+/** A check, and its answer if it could be sent. */
+interface Try {
+  check: Check;
+  answer?: Answer;
+}
+
+function tryPorts(local: LocalTask, checks: Check[], timeoutMs: number): Promise<Try[]> {
+  const ofEachPort = checks.filter((check) => check === checks.find(({ port }) => port === check.port));
+  return Promise.all(
+    ofEachPort.map(async (each) => {
+      if (obstacleOf(local, each.port) !== "") return { check: each };
+      const check = { ...each, port: each.port || local.port };
+      return { check, answer: await ask(local.address, check, timeoutMs) };
+    }),
+  );
+}
+
+async function explain(local: LocalTask, { check, answer }: Try): Promise<Obstacle> {
+  const { TASK_ERROR_LISTENS_ELSEWHERE: ELSEWHERE, TASK_ERROR_UNREACHABLE: UNREACHABLE } = TaskError;
+  if (!answer) return { code: ELSEWHERE, text: obstacleOf(local, check.port) };
+  // in the node's network, the listeners are those of all programs
+  if (answer.outcome !== Outcome.OUTCOME_REFUSED || local.hasHostNetwork)
+    return { code: UNREACHABLE, text: `it ${answerText(check, answer)}` };
+  const listeners = (await listenersOf(local.pid)).sort((a, b) => a.port - b.port);
+  const onPort = listeners.filter(({ port }) => port === check.port);
+  const list = (some: typeof listeners) =>
+    [...new Set(some.map(listenerText))].slice(0, MAX_LISTED).join(", ");
+  if (listeners.length === 0 || onPort.some(({ address }) => address === ""))
+    return { code: UNREACHABLE, text: `it does not accept connections on port ${check.port} yet` };
+  const text =
+    onPort.length > 0
+      ? `it listens only on ${list(onPort)}: it must listen on all addresses (0.0.0.0)`
+      : `it listens on ${list(listeners)}, but its route leads to port ${check.port}: change the program or the label creel.http.port`;
+  return { code: ELSEWHERE, text };
+}

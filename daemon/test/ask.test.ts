@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer as httpServer } from "node:http";
+import { createServer as http2Server } from "node:http2";
+import { type AddressInfo, createServer, type Server } from "node:net";
+import { Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { ask } from "../src/proxy/ask.ts";
+import { listenersOf, listenerText } from "../src/proxy/listeners.ts";
+
+describe("Creel's own requests to a task", function () {
+  this.timeout(30_000);
+  const servers: Server[] = [];
+  after(() => {
+    for (const server of servers) server.close();
+  });
+  async function listen(server: Server): Promise<number> {
+    servers.push(server.listen(0, "127.0.0.1"));
+    await once(server, "listening");
+    return (server.address() as AddressInfo).port;
+  }
+  const askAt = (port: number, more: Partial<Check> = {}, timeoutMs = 10_000) =>
+    ask(
+      "127.0.0.1",
+      Check.fromPartial({ port, host: "shop.example", path: "/a", isRoute: true, ...more }),
+      timeoutMs,
+    );
+
+  it("look like those of the proxy", async () => {
+    const port = await listen(
+      httpServer(({ url, headers }, response) => {
+        const isRight =
+          url === "/a" && headers.host === "shop.example" && headers["x-forwarded-proto"] === "https";
+        response.writeHead(isRight ? 204 : 400).end();
+      }),
+    );
+    assert.deepEqual(await askAt(port, { https: true }), { outcome: Outcome.OUTCOME_ANSWERED, status: 204 });
+  });
+
+  it("get an answer from a server that speaks only HTTP/2, as those of gRPC do", async () => {
+    const port = await listen(http2Server((_, response) => response.writeHead(415).end()));
+    assert.equal((await askAt(port)).status, 415);
+    assert.equal((await askAt(port, { h2c: true })).status, 415);
+  });
+
+  it("tell a closed port, silence and another protocol apart", async () => {
+    const silent = await listen(createServer((socket) => socket.resume().on("error", () => {})));
+    assert.equal((await askAt(silent, {}, 500)).outcome, Outcome.OUTCOME_TIMEOUT);
+    assert.equal((await askAt(silent, { path: "" })).outcome, Outcome.OUTCOME_ANSWERED);
+    const other = await listen(
+      createServer((socket) =>
+        socket
+          .resume()
+          .on("error", () => {})
+          .end("-ERR\r\n"),
+      ),
+    );
+    assert.equal((await askAt(other)).outcome, Outcome.OUTCOME_CLOSED);
+    const server = createServer();
+    const closed = await listen(server);
+    await once(server.close(), "close");
+    assert.equal((await askAt(closed)).outcome, Outcome.OUTCOME_REFUSED);
+  });
+
+  it("can say what it listens on", async () => {
+    const port = await listen(createServer());
+    assert.ok((await listenersOf(process.pid)).map(listenerText).includes(`127.0.0.1:${port}`));
+  });
+});
