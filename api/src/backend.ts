@@ -17,6 +17,7 @@ import type { ClusterStatus } from "@creel/shared/api/status";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
@@ -236,6 +237,15 @@ export interface MonitorBackend {
   status(): Promise<ClusterStatus>;
   /** The state and its changes, until `signal` aborts. */
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
+  /** The verdicts on some services, those of a stack, or all, whenever they may have changed. `change` is what is waited for. */
+  verdicts(
+    request: {
+      serviceIds: string[];
+      stack: string;
+      change?: { since: number; timeoutMs: number; isRollback: boolean } | undefined;
+    },
+    signal: AbortSignal,
+  ): AsyncIterable<ServiceVerdict[]>;
   /** The containers of all nodes, or the tasks of some services. */
   stats(serviceIds: string[]): Promise<ClusterStats>;
   /** The sum of some series of the nodes' histories; an empty `nodeId` stands for all nodes. */

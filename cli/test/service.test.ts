@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import type { Service, ServiceSpec } from "@creel/shared/api/services";
+import type { ServiceSpec } from "@creel/shared/api/services";
 import { collectUlimits } from "../src/commands/service/limits.ts";
-import { progressOf, type TaskView } from "../src/commands/service/progress.ts";
 import { applyOptions } from "../src/commands/service/spec.ts";
 import type { SpecOptions } from "../src/commands/service/spec-options.ts";
 import { parsePorts } from "../src/options/ports.ts";
@@ -187,93 +186,5 @@ describe("a service's spec", () => {
       "f g",
     ]);
     assert.throws(() => shellWords("'open"), /unterminated/);
-  });
-});
-
-describe("progress", () => {
-  const service = (running: number, desired: number, update?: Service["UpdateStatus"]): Service => ({
-    ID: "s",
-    Version: { Index: 1 },
-    Spec: bare(),
-    CreatedAt: "",
-    UpdatedAt: "",
-    Endpoint: { Spec: {} },
-    ServiceStatus: { RunningTasks: running, DesiredTasks: desired, CompletedTasks: 0 },
-    ...(update && { UpdateStatus: update }),
-  });
-  const task = (Slot: number, State: string, Err?: string, DesiredState = "running"): TaskView => ({
-    ID: `${Slot}${State}`,
-    Slot,
-    NodeID: "n1",
-    DesiredState,
-    Status: { State, Timestamp: "2026-01-01", ...(Err && { Err }) },
-  });
-  const judge = (it: Service, tasks: TaskView[], isRollback = false) =>
-    progressOf(it, tasks, tasks, () => "node1", isRollback);
-
-  it("lists reasons for waiting", () => {
-    const tasks = [
-      task(1, "running"),
-      task(2, "pending", "no suitable node (insufficient resources on 3 nodes)"),
-      task(3, "pending", "no suitable node (insufficient resources on 3 nodes)"),
-      task(4, "preparing"),
-      task(5, "failed", "task: non-zero exit (3)", "shutdown"),
-      task(5, "ready", undefined, "ready"),
-    ];
-    const progress = judge(service(1, 5), tasks);
-    assert.equal(progress.done, false);
-    assert.equal(progress.headline, "1 of 5 tasks run");
-    assert.deepEqual(progress.reasons, [
-      "2 tasks waiting for a node: no suitable node (insufficient resources on 3 nodes)",
-      "1 task preparing on node1: image, mounts, networks",
-      "1 task ready on node1, waits for its turn to start: the one before ended: task: non-zero exit (3)",
-    ]);
-  });
-  it("is done when all tasks run and no update is in progress", () => {
-    assert.equal(judge(service(2, 2), [task(1, "running"), task(2, "running")]).done, true);
-    assert.equal(judge(service(2, 2, { State: "updating", Message: "" }), [task(1, "running")]).done, false);
-    assert.deepEqual(judge(service(3, 2), []).reasons, ["1 task still stopping"]);
-    assert.equal(judge(service(0, 0), []).headline, "0 of 0 tasks run");
-  });
-  it("counts completed tasks of a job", () => {
-    const job = (running: number, desired: number, completed: number, mode: object): Service => ({
-      ...service(running, desired),
-      Spec: { ...bare(), Mode: mode },
-      ServiceStatus: { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed },
-    });
-    const count = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 5 } };
-    const waiting = [
-      task(0, "pending", "no suitable node", "complete"),
-      task(1, "complete", undefined, "complete"),
-    ];
-    assert.equal(judge(job(1, 2, 4, count), waiting).done, false);
-    assert.deepEqual(judge(job(1, 2, 4, count), waiting).reasons, [
-      "1 task waiting for a node: no suitable node",
-    ]);
-    assert.equal(judge(job(0, 2, 5, count), []).done, true);
-    assert.equal(judge(job(1, 1, 1, { GlobalJob: {} }), []).done, false);
-    assert.equal(judge(job(0, 0, 2, { GlobalJob: {} }), []).done, true);
-    assert.equal(judge(job(0, 0, 0, { GlobalJob: {} }), []).done, false);
-  });
-  it("stops with the cause", () => {
-    const paused = judge(service(1, 2, { State: "paused", Message: "task x failed" }), []);
-    assert.equal(paused.stopped, "service update paused: task x failed");
-    const back = { State: "rollback_completed", Message: "m" };
-    assert.equal(judge(service(1, 1, back), []).stopped, "service rolled back: m");
-    assert.equal(judge(service(1, 1, back), [], true).stopped, undefined);
-  });
-  it("does not count a task that fails repeatedly", () => {
-    const first = judge(service(0, 1), [task(1, "starting")]);
-    const again = judge(service(0, 1), [task(1, "failed", "exit", "shutdown"), task(1, "starting")]);
-    assert.equal(again.advanced, first.advanced);
-    assert.ok(judge(service(1, 1), [task(1, "running")]).advanced > first.advanced);
-  });
-  it("measures a job by its completed tasks", () => {
-    const job = service(1, 2);
-    job.Spec.Mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 4 } };
-    job.ServiceStatus!.CompletedTasks = 3;
-    assert.equal(judge(job, []).headline, "3 of 4 tasks done, 1 running");
-    job.ServiceStatus!.CompletedTasks = 4;
-    assert.equal(judge(job, []).done, true);
   });
 });

@@ -9,6 +9,16 @@ export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Prom
     stats: (serviceIds) => monitor.stats(serviceIds),
     history: (query) => monitor.history(query),
     status: async () => limitedStatus(await monitor.status(), await currentScope()),
+    async *verdicts(request, signal) {
+      for await (const verdicts of monitor.verdicts(request, signal)) {
+        const scope = await currentScope();
+        yield verdicts.map((each) =>
+          mayLookInto({ Kind: "service", ID: each.ID, Name: each.Name }, scope)
+            ? each
+            : { ...each, Cause: undefined },
+        );
+      }
+    },
     async *watch(signal) {
       for await (const changes of monitor.watch(signal)) yield limitedChanges(changes, await currentScope());
     },

@@ -38,6 +38,7 @@ import { systemRoutes } from "./system.ts";
 import { taskConnectionRoutes } from "./task-connection.ts";
 import { taskRoutes } from "./tasks.ts";
 import { userRoutes } from "./users.ts";
+import { verdictRoutes } from "./verdicts.ts";
 import { volumeRoutes } from "./volumes.ts";
 import { whyRoutes } from "./why.ts";
 
@@ -78,6 +79,7 @@ export function registerRoutes(routes: RouteTable, context: ApiContext): void {
   rebalanceRoutes(routes, context);
   secretAndConfigRoutes(routes, context);
   statusRoutes(routes, context);
+  verdictRoutes(routes, context);
   alertRoutes(routes, context);
   pluginRoutes(routes, context);
   clusterPluginRoutes(routes, context);

@@ -8,15 +8,18 @@ const SILENCE_MS = 15_000;
 const RETRY_MS = 1_000;
 
 /** The lines of one connection. Throws when it ends or falls silent, unless `signal` has aborted. */
-export async function* watchOnce(client: Client, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
+export async function* liveLines<T>(
+  open: (signal: AbortSignal) => AsyncIterable<T>,
+  signal: AbortSignal,
+): AsyncGenerator<T> {
   const over = new AbortController();
   const end = () => over.abort();
   signal.addEventListener("abort", end);
   const timer = setTimeout(end, SILENCE_MS);
   try {
-    for await (const changes of client.lines("GET /creel/watch", { signal: over.signal })) {
+    for await (const line of open(over.signal)) {
       timer.refresh();
-      yield changes;
+      yield line;
     }
     throw new DaemonError(0, "the manager has ended the connection");
   } catch (error) {
@@ -28,6 +31,11 @@ export async function* watchOnce(client: Client, signal: AbortSignal): AsyncGene
     signal.removeEventListener("abort", end);
     end();
   }
+}
+
+/** The cluster's changes, for as long as one connection lasts. */
+export function watchOnce(client: Client, signal: AbortSignal): AsyncGenerator<OverviewChanges> {
+  return liveLines((over) => client.lines("GET /creel/watch", { signal: over }), signal);
 }
 
 /**

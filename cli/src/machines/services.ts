@@ -1,18 +1,22 @@
-import type { Service } from "@creel/shared/api/services";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import { currentVerdicts } from "../live/verdicts.ts";
 import type { Client } from "../rest/client.ts";
 
-/** The services that should run all the time. */
-export async function servicesOf(cluster: Client): Promise<Service[]> {
-  const all = await cluster.call("GET /services", { query: { status: true } });
-  return all.filter(({ Spec }) => Spec.Mode.Replicated || Spec.Mode.Global);
+/** The managers' verdicts on the services that should run all the time. */
+export async function servicesOf(cluster: Client): Promise<ServiceVerdict[]> {
+  return (await currentVerdicts(cluster)).filter(({ Kind }) => Kind === "service");
 }
 
-/** A service that has fewer running tasks than it had, and should have. */
-export function lostTasks(before: Service[], now: Service[]): string | undefined {
-  for (const { ID, Spec, ServiceStatus } of now) {
-    const had = before.find((each) => each.ID === ID)?.ServiceStatus?.RunningTasks ?? 0;
-    if (ServiceStatus && ServiceStatus.RunningTasks < Math.min(had, ServiceStatus.DesiredTasks))
-      return `${Spec.Name} has ${ServiceStatus.RunningTasks} of its ${had} tasks: see creel why service ${Spec.Name}`;
+/** A service that is worse off than it was: it had converged and has not again, or has fewer tasks ready. */
+export function lostTasks(before: ServiceVerdict[], now: ServiceVerdict[]): string | undefined {
+  for (const { ID, Name, State, Ready, Desired, Cause } of now) {
+    const was = before.find((each) => each.ID === ID);
+    if (!was) continue;
+    const advice = `see creel why service ${Name}`;
+    if (Ready < Math.min(was.Ready, Desired))
+      return `${Name} has ${Ready} of its ${was.Ready} tasks: ${advice}`;
+    if (was.State === "converged" && State !== "converged")
+      return `${Name} has not converged again${Cause ? ` (${Cause.Text})` : ""}: ${advice}`;
   }
   return undefined;
 }

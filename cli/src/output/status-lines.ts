@@ -1,5 +1,14 @@
+import { printable } from "./printable.ts";
 import { paint } from "./style.ts";
 import { truncate } from "./text-width.ts";
+
+/** The line of one object. Its detail is less important. */
+export interface StatusRow {
+  text: string;
+  detail?: string | undefined;
+  /** A detail that changes often, and is shown only on a terminal. */
+  liveDetail?: string | undefined;
+}
 
 /**
  * Progress on standard output. On a terminal the lines are updated in place; elsewhere each change prints a new line.
@@ -25,6 +34,27 @@ export class StatusLines {
     this.#shown = text;
   }
 
+  /** A line for each object. Without a terminal, only those that have changed are printed. */
+  showRows(rows: StatusRow[]): void {
+    const lines = rows.map(({ text, detail, liveDetail }) =>
+      printable([text, detail, this.#terminal && liveDetail].filter(Boolean).join("; ")),
+    );
+    const before = this.#shown;
+    this.#shown = lines.join("\n");
+    if (this.#quiet || (this.#shown === before && (this.#lines > 0 || !this.#terminal))) return;
+    if (!this.#terminal) {
+      const known = new Set(before.split("\n"));
+      for (const line of lines) if (!known.has(line)) process.stdout.write(`${line}\n`);
+      return;
+    }
+    // the cursor cannot go back to lines that have left the screen
+    const room = Math.max((process.stdout.rows || 24) - 2, 1);
+    const more = lines.length > room + 1 ? [`and ${lines.length - room} more`] : [];
+    this.#draw([...lines.slice(0, more.length > 0 ? room : undefined), ...more], (i) =>
+      more.length > 0 && i === room ? 0 : (rows[i]?.text.length ?? 0),
+    );
+  }
+
   /** Prints the final lines, which replace the progress on a terminal. */
   finish(lines: string[]): void {
     if (this.#quiet) return;
@@ -43,14 +73,19 @@ export class StatusLines {
     if (this.#terminal) this.#shown = "";
   }
 
-  #draw(lines: string[]): void {
+  /** `plainLength`: how much of a line is not dimmed. */
+  #draw(
+    lines: string[],
+    plainLength = (i: number): number => (i === 0 ? Number.POSITIVE_INFINITY : 0),
+  ): void {
     const width = (process.stdout.columns || 80) - 1;
     const up = this.#lines > 0 ? `\x1b[${this.#lines}A` : "";
     const text = lines.map((line, i) => {
       const visible = truncate(line, width);
-      return i === 0 ? visible : paint("dim", visible);
+      const dimmed = visible.slice(plainLength(i));
+      return `${visible.slice(0, plainLength(i))}${dimmed && paint("dim", dimmed)}\n`;
     });
-    process.stdout.write(`${up}\r\x1b[J${text.join("\n")}\n`);
+    process.stdout.write(`${up}\r\x1b[J${text.join("")}`);
     this.#lines = lines.length;
   }
 }

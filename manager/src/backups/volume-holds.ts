@@ -4,18 +4,13 @@ import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type Operation, type OperationVolume, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { isFailure } from "@creel/shared/verdict";
+import { verdictOf } from "../causes/verdict.ts";
 import { newCause, setDesiredState } from "../loops/actions.ts";
 import type { Loop } from "../loops/loop.ts";
-import {
-  hasFailed,
-  isDown,
-  isLive,
-  isWanted,
-  occupiesNode,
-  type StoreView,
-  type TaskRecord,
-} from "../store/mod.ts";
-import { failureText, nodeName } from "../task-texts.ts";
+import { endedByItself } from "../loops/restart-policy.ts";
+import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { nodeName } from "../task-texts.ts";
 import {
   createdOn,
   dataVolumes,
@@ -32,8 +27,8 @@ import {
 
 /** For the tasks to stop, and to start again. */
 const PHASE_TIMEOUT_MS = 15 * 60_000;
-/** For a task that finds no node. */
-const UNPLACED_MS = 30_000;
+/** How often services that start are looked at. */
+const TICK_MS = 250;
 /** A task without a health check has to run for so long before a move gives up the old copy. */
 const STEADY_MS = 2_000;
 const MAX_FAILURES = 3;
@@ -120,31 +115,35 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
 }
 
 function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
-  const { kind, toNodeId, phaseSince } = operation;
-  const tasks = tasksOf(view, operation);
-  const live = tasks.filter(isLive);
-  const failed = tasks.filter((task) => hasFailed(task) && task.updatedAt >= phaseSince);
-  const isGivenUp = (task: TaskRecord) =>
-    !tasks.some(
-      (other) => other.serviceId === task.serviceId && (isWanted(other) || other.createdAt > task.createdAt),
-    );
-  const unplaced = live.find((task) => task.nodeId === "" && task.err !== "");
+  const { toNodeId, phaseSince } = operation;
+  const tasks = tasksOf(view, operation).filter(
+    (task) => isWanted(task) || (endedByItself(task) && task.updatedAt >= phaseSince),
+  );
+  const verdicts = [...Map.groupBy(tasks, ({ serviceId }) => serviceId)].flatMap(([id, only]) => {
+    const service = view.service(id);
+    if (!service) return [];
+    const isChecked = Boolean(service.spec?.task?.container?.healthcheck?.test.length);
+    const steadyMs = operation.kind === "move" && !isChecked ? STEADY_MS : 0;
+    const expected = {
+      since: phaseSince,
+      timeoutMs: -1,
+      only,
+      steadyMs,
+      maxFailures: MAX_FAILURES,
+      mayRepeat: true,
+    };
+    return { name: service.spec?.name, ...verdictOf(view, service, now, expected) };
+  });
+  const stuck = verdicts.find(({ state }) => isFailure(state));
   let problem = "";
   if (isDown(view.node(toNodeId))) problem = "that node is down";
-  else if (failed.length >= MAX_FAILURES || failed.some(isGivenUp))
-    problem = `service ${failed[0]!.group.serviceName} fails: ${failureText(failed[0]!.err)}`;
-  else if (unplaced && now >= phaseSince + UNPLACED_MS)
-    problem = `service ${unplaced.group.serviceName} waits: ${unplaced.err}`;
+  else if (stuck?.cause)
+    problem = `service ${stuck.name} ${stuck.cause.task ? "fails" : "waits"}: ${stuck.cause.text}`;
   else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
   if (problem !== "") return fail(operation, notStartedText(view, operation, problem), now);
 
-  const isStarting = live.some((task) => task.state < TaskState.TASK_STATE_RUNNING || task.err !== "");
-  if (isStarting || failed.some(isWanted))
-    return { wakeAt: phaseSince + (now < phaseSince + UNPLACED_MS ? UNPLACED_MS : PHASE_TIMEOUT_MS) };
-  const steadyAt = (task: TaskRecord) =>
-    kind === "move" && !task.spec.container?.healthcheck?.test.length ? task.runningSince + STEADY_MS : 0;
-  const wakeAt = live.reduce((time, task) => Math.max(time, steadyAt(task)), 0);
-  if (now < wakeAt) return { wakeAt };
+  if (verdicts.some(({ state }) => state !== "converged")) return { wakeAt: now + TICK_MS };
+  const live = tasks.filter(isLive);
   const stoppedFor = live.reduce((ms, task) => Math.max(ms, task.runningSince - operation.stoppedAt), 0);
   return enter({ ...operation, stoppedFor }, Phase.PHASE_RELEASING, now);
 }

@@ -38,12 +38,13 @@ export class Progress {
   readonly #service: Service;
   readonly #now: Millis;
 
-  constructor(view: StoreView, service: Service, now: Millis) {
-    const all = view.recordsOfService(service.id);
+  /** With `only`, it looks at these tasks alone, whatever their spec, and at their slots. */
+  constructor(view: StoreView, service: Service, now: Millis, only?: TaskRecord[]) {
+    const all = only ? [] : view.recordsOfService(service.id);
     this.#service = service;
     this.#now = now;
-    this.tasks = currentTasks(view, service).sort(byAge);
-    this.wanted = wantedCount(view, service);
+    this.tasks = (only ?? currentTasks(view, service)).toSorted(byAge);
+    this.wanted = only ? this.#count(() => true) : wantedCount(view, service);
     this.outdated = isJob(service)
       ? []
       : all.filter((task) => isLive(task) && task.specVersion !== service.specVersion);

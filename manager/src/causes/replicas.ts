@@ -3,6 +3,7 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import { endedByItself, endedWithin, STARTUP_PERIOD } from "../loops/restart-policy.ts";
 import { slotsOf } from "../loops/slots.ts";
 import {
+  errorCodeOf,
   hasFailed,
   isFinished,
   isJob,
@@ -19,9 +20,6 @@ import {
 const CRASHES = 3;
 const CRASH_WINDOW_MS = 10 * 60_000;
 const STABLE_MS = 60_000;
-
-/** How long a first start may take, with its download and its health check, before it is a problem. */
-export const START_MS = 120_000;
 
 /** A replica that does not run. */
 export interface MissingReplica {
@@ -71,6 +69,8 @@ export function replicasOf(view: StoreView, service: Service, now: Millis): Repl
   if (replicas.desired < mode.value.replicas)
     replicas.missing.push({ since: service.meta?.updatedAt ?? now, isStarting: true, lostNodeId: "" });
   replicas.desired = mode.value.replicas;
+  // and those whose tasks it has not stopped yet
+  replicas.running = Math.min(replicas.running, replicas.desired);
   return replicas;
 }
 
@@ -116,10 +116,12 @@ function missingReplica(view: StoreView, task: TaskRecord): MissingReplica {
   const movedFrom = madeBy?.kind === CauseKind.CAUSE_NODE_DOWN ? madeBy.subject : "";
   const lostNodeId = [nodeId, movedFrom].find((id) => view.node(id) && !isReady(view.node(id))) ?? "";
   const hasRun = task.state >= TaskState.TASK_STATE_RUNNING;
+  // a server may take its time to listen
+  const code = errorCodeOf(task);
   const isReplacement = madeBy?.kind === CauseKind.CAUSE_RESTART || movedFrom !== "";
   return {
     since: hasRun ? Math.max(task.updatedAt, view.node(nodeId)?.status?.since ?? 0) : task.createdAt,
-    isStarting: !hasRun && !isReplacement && task.err === "",
+    isStarting: !hasRun && !isReplacement && (code === undefined || code === "unreachable"),
     lostNodeId,
   };
 }

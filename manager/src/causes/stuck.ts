@@ -35,10 +35,16 @@ const MAX_FAILURES = 5;
 /**
  * Why a service cannot reach its desired state without intervention: no node can run a task, a task repeatedly fails at
  * its start, or a failed task is not restarted. Undefined if the service has reached that state, or while any task still
- * makes progress.
+ * makes progress. With `only`, it looks at some tasks alone, which could not be placed before a certain time.
  */
-export function stuckCause(view: StoreView, service: Service, now: Millis): VerdictCause | undefined {
-  const port = now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
+export function stuckCause(
+  view: StoreView,
+  service: Service,
+  now: Millis,
+  only?: { tasks: TaskRecord[]; since: Millis },
+): VerdictCause | undefined {
+  const port =
+    only || now - (service.meta?.updatedAt ?? 0) < AWAITED_MS ? "" : awaitedPortText(view, service);
   let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
@@ -49,8 +55,14 @@ export function stuckCause(view: StoreView, service: Service, now: Millis): Verd
   const counts = (task: TaskRecord) =>
     !isFinished(task) ||
     (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
+  const chosen = new Set(only?.tasks);
   for (const tasks of slotsOf(view, service).values()) {
-    const slot = judgeSlot(tasks.filter(counts), now, maxRejections);
+    const slot = judgeSlot(
+      tasks.filter(only ? (task) => chosen.has(task) : counts),
+      only?.since ?? 0,
+      now,
+      maxRejections,
+    );
     if (slot === "on-its-way") return undefined;
     if (slot !== "well") cause ??= slot;
   }
@@ -69,6 +81,7 @@ export function awaitedPortText(view: StoreView, { id, spec }: Service): string 
 /** Whether a slot has reached its desired state or still may, or else why it cannot. */
 function judgeSlot(
   tasks: TaskRecord[],
+  since: Millis,
   now: Millis,
   maxRejections: () => number,
 ): "well" | "on-its-way" | VerdictCause {
@@ -78,7 +91,7 @@ function judgeSlot(
   if (task.state === TaskState.TASK_STATE_RUNNING && now - task.runningSince >= STARTUP_PERIOD) return "well";
   const code = errorCodeOf(task);
   if (code === "no-address" || code === "no-place")
-    return now - task.statusAt >= UNPLACED_MS ? { code, text: task.err } : "on-its-way";
+    return now - Math.max(task.statusAt, since) >= UNPLACED_MS ? { code, text: task.err } : "on-its-way";
   return (
     repeatedFailure(tasks, task, maxRejections) ??
     (task.state === TaskState.TASK_STATE_RUNNING && !code ? "well" : "on-its-way")

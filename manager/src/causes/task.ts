@@ -69,6 +69,7 @@ export function presentCauses(
 }
 
 function startingText(task: TaskRecord, on: string): string {
+  if (task.err !== "") return `is not ready on ${on}: ${task.err}`;
   const check = task.spec.container?.healthcheck;
   const checked = check !== undefined && check.test.length > 0 && check.test[0] !== "NONE";
   return checked ? `is starting on ${on}; its health check has not passed yet` : `is starting on ${on}`;

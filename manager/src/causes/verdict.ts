@@ -3,11 +3,22 @@ import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts
 import { hasSchedule } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { mayRestart } from "../loops/restart-policy.ts";
-import { failedTaskIdOf, hasFailed, isJob, isLive, isUpdating, type StoreView } from "../store/mod.ts";
+import {
+  failedTaskIdOf,
+  hasFailed,
+  isJob,
+  isLive,
+  isReplicated,
+  isUpdating,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { endCause, endCode, type VerdictCause } from "./cause.ts";
 import { lastProgress, patienceOf } from "./deadline.ts";
-import { endText, taskName } from "./format.ts";
+import { endText, failureText, taskName } from "./format.ts";
 import { Progress } from "./progress.ts";
+import { type Replicas, replicasOf } from "./replicas.ts";
+import { type Shortfall, shortfallOf } from "./shortfall.ts";
 import { stuckCause } from "./stuck.ts";
 import { waitingCause } from "./waiting.ts";
 
@@ -26,6 +37,12 @@ export interface Expectation {
   timeoutMs: number;
   /** How long its tasks have to be ready, if not for a second. */
   steadyMs?: number;
+  /** How long the service itself has to be unchanged. */
+  unchangedMs?: number;
+  /** The change concerns only these tasks, whatever their spec, and has to get each of their slots ready. */
+  only?: TaskRecord[];
+  /** So many failed tasks end the change, also if they had run for a while. */
+  maxFailures?: number;
   /** Its tasks have to end well, as those of a job. */
   completes?: boolean;
   /** When a rollback of the service counts as the failure of the change. Absent: the rollback is what was asked for. */
@@ -42,6 +59,11 @@ export interface Verdict {
   /** Absent if it has converged. */
   cause?: VerdictCause | undefined;
   progress: Progress;
+  /** Whether no task of an earlier spec is left to be replaced. */
+  isReplaced: boolean;
+  /** How its slots are, with tasks of any spec. Computed when it is first read, as is `shortfall`. */
+  readonly replicas: Replicas;
+  readonly shortfall: Shortfall | undefined;
   /** When the change times out, unless it makes progress before. */
   deadline: Millis;
 }
@@ -51,42 +73,86 @@ export interface Verdict {
  * expectation it judges the present alone: nothing times out, and a rollback is an update like any other.
  */
 export function verdictOf(view: StoreView, service: Service, now: Millis, expected?: Expectation): Verdict {
-  const progress = new Progress(view, service, now);
-  const { tasks, wanted } = progress;
+  const progress = new Progress(view, service, now, expected?.only);
+  const { tasks } = progress;
   const progressedAt = lastProgress(tasks, expected?.since ?? now);
   const deadline = progressedAt + patienceOf(service, tasks, expected?.timeoutMs ?? -1);
+  const isReplaced = progress.outdated.length === 0 && !isUpdating(service);
+  let replicas: Replicas | undefined;
+  const slots = () => {
+    replicas ??= replicasOf(view, service, now);
+    return replicas;
+  };
   const verdict = (state: VerdictState, cause?: VerdictCause): Verdict => ({
     state,
     cause,
     progress,
+    isReplaced,
     deadline,
+    get replicas() {
+      return slots();
+    },
+    get shortfall() {
+      return shortfallOf(slots(), now);
+    },
   });
-  if (expected && hasSchedule(service.spec)) return verdict("converged");
+  if (expected && !expected.only && hasSchedule(service.spec)) return verdict("converged");
 
-  const update = failedUpdateState(service, expected);
+  const update = expected?.only ? undefined : failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));
 
-  const awaitsPort = service.spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort) ?? false;
-  const isSettled = progress.outdated.length + progress.stopping.length === 0 && !isUpdating(service);
-  const isDone =
-    isJob(service) || expected?.completes
-      ? progress.completed >= wanted
-      : isSettled && !awaitsPort && progress.readyFor(expected?.steadyMs ?? STEADY_MS) >= wanted;
-  // Failures before a change has got through are no reason to give it up: a database may have come at last.
-  const hasRecovered = expected && !awaitsPort && progress.readyFor(0) >= wanted;
+  const isDone = hasConverged(service, progress, isReplaced, now, expected);
   if (expected && isDone) return verdict("converged");
-
-  const stuck =
-    (expected && !expected.mayRepeat
-      ? repeatedEnd(view, service, progress, expected.since, now)
-      : undefined) ??
-    (hasRecovered || (awaitsPort && expected?.mayGetPorts) ? undefined : stuckCause(view, service, now));
+  const stuck = expected
+    ? changeStuck(view, service, progress, now, expected)
+    : stuckCause(view, service, now);
   if (stuck) return verdict("stuck", stuck);
   if (isDone) return verdict("converged");
 
   const waiting = waitingCause(view, service, progress);
   if (now < deadline) return verdict("converging", waiting);
   return verdict("timed-out", timeoutCause(view, progress, waiting, now - progressedAt));
+}
+
+const awaitsPort = ({ spec }: Service): boolean =>
+  spec?.endpoint?.ports.some(({ awaitedPort }) => awaitedPort) ?? false;
+
+function hasConverged(
+  service: Service,
+  progress: Progress,
+  isReplaced: boolean,
+  now: Millis,
+  expected?: Expectation,
+): boolean {
+  const { tasks, wanted, stopping } = progress;
+  const { steadyMs = STEADY_MS, unchangedMs, completes, only } = expected ?? {};
+  if (only) return progress.readyFor(steadyMs) >= wanted;
+  if (isJob(service) || completes) return progress.completed >= wanted;
+  if (unchangedMs && now - (service.meta?.updatedAt ?? 0) < unchangedMs) return false;
+  const hasSurplus =
+    isReplicated(service) && new Set(tasks.filter(isLive).map(({ slot }) => slot)).size > wanted;
+  const isSettled = isReplaced && !hasSurplus && stopping.length === 0 && !awaitsPort(service);
+  return isSettled && progress.readyFor(steadyMs) >= wanted;
+}
+
+/** Why a change cannot get through; undefined while it may. */
+function changeStuck(
+  view: StoreView,
+  service: Service,
+  progress: Progress,
+  now: Millis,
+  { since, only, maxFailures, mayRepeat, mayGetPorts }: Expectation,
+): VerdictCause | undefined {
+  const failed = progress.tasks.filter((task) => hasFailed(task) && task.updatedAt >= since);
+  const [first] = failed;
+  if (first && failed.length >= (maxFailures ?? Number.POSITIVE_INFINITY))
+    return { code: endCode(first), text: failureText(first.err), task: first };
+  const repeated = mayRepeat ? undefined : repeatedEnd(view, service, progress, since, now);
+  // Earlier failures are no reason to give up tasks that are ready: their database may have come at last.
+  const mayGetThrough = awaitsPort(service) ? mayGetPorts : progress.readyFor(0) >= progress.wanted;
+  return (
+    repeated ?? (mayGetThrough ? undefined : stuckCause(view, service, now, only && { tasks: only, since }))
+  );
 }
 
 function failedUpdateState({ updateStatus }: Service, expected?: Expectation): VerdictState | undefined {

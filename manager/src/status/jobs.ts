@@ -1,11 +1,13 @@
-import { type Millis, minOf } from "@creel/shared";
+import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
-import { type Replicas, START_MS } from "../causes/replicas.ts";
+import type { Replicas } from "../causes/replicas.ts";
+import { START_MS } from "../causes/shortfall.ts";
+import type { Verdict } from "../causes/verdict.ts";
 import { scheduleCauses } from "../jobs/describe.ts";
 import { openRun } from "../jobs/runs.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -15,7 +17,7 @@ import { whyService } from "../why/service.ts";
 export function jobFinding(
   view: StoreView,
   job: Service,
-  replicas: Replicas,
+  { replicas, shortfall }: Verdict,
   now: Millis,
 ): Finding | undefined {
   const Subject = serviceSubject(job);
@@ -36,16 +38,15 @@ export function jobFinding(
     if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
     if (!isInRun(job)) return undefined;
   }
-  const { desired, completed, failures, missing } = replicas;
+  const { desired, completed } = replicas;
   if (completed >= desired) return undefined;
-  const [failure] = failures;
-  if (failure)
-    return finding(" has failed", failure.updatedAt, () => [
-      `${taskName(view, failure)}: ${endText(view, failure)}`,
-    ]);
-  const since = minOf(missing.map((each) => each.since));
-  if (now - since >= START_MS)
-    return finding(" does not start", since, () => causeLines(whyService(view, job, now)));
+  if (shortfall?.code === "failing") {
+    const { task } = shortfall;
+    return finding(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
+  }
+  // a job's task may wait for its turn, or for its next attempt
+  if (shortfall && now - shortfall.since >= START_MS)
+    return finding(" does not start", shortfall.since, () => causeLines(whyService(view, job, now)));
   const progress = `: ${completed} of ${plural(desired, "task")} completed`;
   return { ...finding(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
 }

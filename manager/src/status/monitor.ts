@@ -2,6 +2,7 @@ import type { Clock, Millis } from "@creel/shared";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
@@ -13,6 +14,7 @@ import { ActivityLog } from "./activity.ts";
 import { type Health, healthOf, statusOf } from "./health.ts";
 import type { RaftFacts } from "./nodes.ts";
 import { summariesOf } from "./summaries.ts";
+import { followVerdicts, type VerdictRequest } from "./verdicts.ts";
 import { type Snapshot, watch } from "./watch.ts";
 
 /** How long a status waits for a leader: longer than an election takes. */
@@ -104,21 +106,30 @@ export class Monitor {
 
   /** The state and its changes, until `signal` aborts or the manager stops. */
   watch(signal: AbortSignal): AsyncIterable<OverviewChanges> {
-    const onChange = (listener: () => void) => {
-      this.#listeners.add(listener);
-      return () => {
-        this.#listeners.delete(listener);
-        if (this.#listeners.size === 0) this.#snapshot = undefined;
-      };
-    };
+    const onChange = this.#onChange.bind(this);
     const { clock } = this.#options;
     const sources = { snapshot: () => this.#current(), onChange, usage: this.#liveUsage, clock };
     return watch({ ...sources, activity: this.#activity }, AbortSignal.any([signal, this.#stopped.signal]));
   }
 
+  /** The verdicts on some services whenever they may have changed, until `signal` aborts or the manager stops. */
+  verdicts(request: VerdictRequest, signal: AbortSignal): AsyncIterable<ServiceVerdict[]> {
+    const { replica, clock } = this.#options;
+    const sources = { view: () => replica.view(), onChange: this.#onChange.bind(this), clock };
+    return followVerdicts(sources, request, AbortSignal.any([signal, this.#stopped.signal]));
+  }
+
   stop(): void {
     this.#stopped.abort();
     this.#usage.stop();
+  }
+
+  #onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => {
+      this.#listeners.delete(listener);
+      if (this.#listeners.size === 0) this.#snapshot = undefined;
+    };
   }
 
   #current(): Snapshot {

@@ -1,11 +1,12 @@
-import { type Millis, minOf, type WhyCause } from "@creel/shared";
+import type { Millis, WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
-import { type Replicas, replicasOf, START_MS } from "../causes/replicas.ts";
-import { isJob, isUpdating, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import type { Replicas } from "../causes/replicas.ts";
+import { type Verdict, verdictOf } from "../causes/verdict.ts";
+import { isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
 import { jobFinding, jobState } from "./jobs.ts";
 import { nodeDownId } from "./nodes.ts";
@@ -28,10 +29,11 @@ export function serviceHealth(
   now: Millis,
   isOnHold: boolean,
 ): ServiceHealth {
-  const replicas = replicasOf(view, service, now);
-  const own = (isJob(service) ? jobFinding : replicaFinding)(view, service, replicas, now);
+  const verdict = verdictOf(view, service, now);
+  const { replicas } = verdict;
+  const own = (isJob(service) ? jobFinding : replicaFinding)(view, service, verdict, now);
   if (isOnHold && own?.Kind === "replicas-missing") own.Severity = "pending";
-  const findings = [own, updateFinding(view, service, now)].filter((each) => each !== undefined);
+  const findings = [own, updateFinding(view, service, verdict, now)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
   return {
@@ -55,47 +57,50 @@ const isUpdateCause = ({ code }: WhyCause) => code === "update" || code === "upd
 function replicaFinding(
   view: StoreView,
   service: Service,
-  { desired, running, missing, failures }: Replicas,
+  { replicas: { desired, running }, shortfall }: Verdict,
   now: Millis,
 ): Finding | undefined {
+  if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
   const count = `${running} of ${plural(desired, "task")} ${desired === 1 ? "runs" : "run"}`;
   const common = {
     ID: `service/${service.id}`,
     Subject,
+    since: shortfall.since,
     causes: () => causeLines(whyService(view, service, now), (cause) => !isUpdateCause(cause)),
   };
   const Severity = running === 0 ? "critical" : "warning";
-  if (failures.length > 0) {
+  if (shortfall.code === "failing") {
     const Summary = `${Subject.Name} is in a crash loop: ${count}`;
-    const since = minOf(failures.map(({ updatedAt }) => updatedAt));
     // between the end of a task and its replacement, `why` has nothing to say
-    const [failure] = failures as [TaskRecord];
+    const failure = shortfall.task;
     const causes = () => {
       const lines = common.causes();
       return lines.length > 0 ? lines : [`${taskName(view, failure)}: ${endText(view, failure)}`];
     };
-    return { ...common, causes, Kind: "crash-loop", Severity, Summary, since, patience: 0 };
+    return { ...common, causes, Kind: "crash-loop", Severity, Summary, patience: 0 };
   }
-  if (missing.length === 0) return undefined;
-  const failed = missing.filter(({ isStarting, since }) => !isStarting || now - since >= START_MS);
-  const followsNode = failed.length > 0 && failed.every(({ lostNodeId }) => lostNodeId !== "");
+  const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
   return {
     ...common,
     Kind: "replicas-missing",
-    Severity: failed.length === 0 ? "pending" : Severity,
+    Severity: shortfall.code === "starting" ? "pending" : Severity,
     Summary: `${Subject.Name}: ${count}`,
-    since: minOf(missing.map(({ since }) => since)),
     patience: PATIENCE_MS,
-    ...(followsNode && { CausedBy: nodeDownId(failed[0]!.lostNodeId) }),
+    ...(lostNodeId !== "" && { CausedBy: nodeDownId(lostNodeId) }),
   };
 }
 
 /** A failed update is a problem until the service is updated again. */
-function updateFinding(view: StoreView, service: Service, now: Millis): Finding | undefined {
+function updateFinding(
+  view: StoreView,
+  service: Service,
+  { state }: Verdict,
+  now: Millis,
+): Finding | undefined {
   const status = service.updateStatus;
   if (!status) return undefined;
-  const isPaused = status.state.endsWith("paused");
+  const isPaused = state === "paused";
   if (!isPaused && !status.failure && !isUpdating(service)) return undefined;
   const Subject = serviceSubject(service);
   const hasFailed = isPaused || Boolean(status.failure);

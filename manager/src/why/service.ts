@@ -7,7 +7,7 @@ import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
-import { stuckText, verdictOf } from "../causes/verdict.ts";
+import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
 import { scheduleCauses } from "../jobs/describe.ts";
 import { deploymentCauses } from "../stacks/why.ts";
 import {
@@ -33,6 +33,7 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
   const tasks = view.recordsOfService(service.id);
   const live = tasks.filter(isLive);
   const cache = new WhyCache(view);
+  const verdict = verdictOf(view, service, now);
   const causes = mergeCauses(
     live.flatMap((task) =>
       taskCauses(view, task, now, cache).map((cause) => ({ ...cause, tasks: [taskName(view, task)] })),
@@ -53,8 +54,8 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
     id: service.id,
     name: service.spec?.name ?? service.id,
     now,
-    summary: summary(view, service, tasks, live),
-    stuck: stuckText(verdictOf(view, service, now)),
+    summary: summary(view, service, verdict),
+    stuck: stuckText(verdict),
     causes: causes.slice(0, MAX_CAUSES),
   };
 }
@@ -146,18 +147,11 @@ function updateCauses(view: StoreView, service: Service): WhyCause[] {
   return [newCause(code, status.completedAt || status.startedAt, `${status.message}${cause}`)];
 }
 
-function summary(view: StoreView, service: Service, tasks: TaskRecord[], live: TaskRecord[]): string {
+function summary(view: StoreView, service: Service, { replicas }: Verdict): string {
   const name = service.spec?.name ?? service.id;
-  const running = live.filter(({ state }) => state === RUNNING).length;
-  const mode = service.spec?.mode;
-  if (isJob(service)) {
-    const iteration = service.jobStatus?.iteration ?? 0;
-    const done = tasks.filter(
-      (task) => task.state === TaskState.TASK_STATE_COMPLETE && task.group.jobIteration === iteration,
-    );
-    return `${name}: ${plural(done.length, "task")} completed, ${running} ${running === 1 ? "runs" : "run"}`;
-  }
-  const wanted = mode?.$case === "replicated" ? mode.value.replicas : new Set(live.map(slotKey)).size;
+  const { desired: wanted, running, completed } = replicas;
+  if (isJob(service))
+    return `${name}: ${plural(completed, "task")} completed, ${running} ${running === 1 ? "runs" : "run"}`;
   const text = `${name}: ${running} of ${plural(wanted, "task")} ${wanted === 1 ? "runs" : "run"}`;
   return view.service(service.id) ? text : `${text}; it was removed`;
 }

@@ -19,6 +19,7 @@ import type { SystemRoutes } from "./system.ts";
 import type { TaskRoutes } from "./tasks.ts";
 import type { UsageRoutes } from "./usage.ts";
 import type { UserRoutes } from "./users.ts";
+import type { VerdictRoutes } from "./verdicts.ts";
 import type { VolumeRoutes } from "./volumes.ts";
 import type { WhyRoutes } from "./why.ts";
 
@@ -51,6 +52,7 @@ export interface Routes
     TaskRoutes,
     UserRoutes,
     UsageRoutes,
+    VerdictRoutes,
     VolumeRoutes,
     ClusterVolumeRoutes,
     WhyRoutes {}

@@ -1,23 +1,20 @@
-import { setTimeout as delay } from "node:timers/promises";
-import { isScheduled } from "@creel/shared/schedule";
+import { append } from "@creel/shared";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import { isFailure } from "@creel/shared/verdict";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { followVerdicts } from "../../live/verdicts.ts";
 import { parseDuration } from "../../options/values.ts";
-import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { whyLines } from "../why/why.ts";
-import { type Progress, progressOf, type TaskView } from "./progress.ts";
+import { convergedText, failureText, progressRow } from "./progress.ts";
 
-/** How long a service must stay in the desired state to count as converged. */
-const STABLE_MS = 1000;
-const POLL_MS = 150;
 const GIVE_UP_MS = 60_000;
 const INTERRUPTED = 130;
-const MAX_REASONS = 5;
-/** Interval of requests to `/creel/why`, which finds services that cannot converge. */
-const WHY_INTERVAL_MS = 1000;
 const MAX_CAUSES = 8;
+/** Of one request, so that its URL stays short. */
+const MAX_SERVICES = 200;
 
 /** Options for waiting. */
 export interface WaitOptions {
@@ -55,10 +52,11 @@ export async function waitFor(
   process.once("SIGINT", stop);
   try {
     const causes: string[] = [];
-    for (const id of ids) {
-      const cause = await waitForConvergence(context, id, o, interrupt.signal);
-      if (cause !== undefined) causes.push(cause);
-    }
+    for (let from = 0; from < ids.length; from += MAX_SERVICES)
+      append(
+        causes,
+        await followServices(context, ids.slice(from, from + MAX_SERVICES), o, interrupt.signal),
+      );
     for (const cause of causes) context.warn(cause);
     if (causes.length > 0) throw new Exit(1);
   } catch (error) {
@@ -70,104 +68,44 @@ export async function waitFor(
   }
 }
 
-/** Resolves with undefined when the service has converged, else with the cause why it has not. */
-async function waitForConvergence(
+/** Shows a line for each service until all have converged or failed; resolves with the causes of the failures. */
+async function followServices(
   context: Context,
-  id: string,
+  ids: string[],
   o: WaitOptions & { rollback?: boolean },
   signal: AbortSignal,
-): Promise<string | undefined> {
-  const limit = (o.timeout ?? GIVE_UP_MS * 1e6) / 1e6;
-  const statusLines = new StatusLines(o.quiet ?? false);
-  const nodes = new NodeNames(context);
-  let stableSince = 0;
-  let mostAdvanced = Number.NEGATIVE_INFINITY;
-  let progressedAt = Date.now();
-  let whyCheckedAt = progressedAt;
-  let previousState = "";
-  for (;;) {
-    const found = await fetchProgress(context, id, nodes, o.rollback ?? false);
-    if (found === undefined) return `service ${id} is gone`;
-    const { progress, name, state, scheduled } = found;
-    if (scheduled) {
-      statusLines.finish([`Job ${name} runs at the times of its schedule: see creel job ls`]);
-      return undefined;
-    }
-    const now = Date.now();
-    if (progress.advanced > mostAdvanced || state !== previousState) {
-      previousState = state;
-      mostAdvanced = Math.max(mostAdvanced, progress.advanced);
-      progressedAt = now;
-    }
-    stableSince = progress.done ? stableSince || now : 0;
-    if (progress.stopped !== undefined) {
-      statusLines.finish([progress.headline]);
-      return [progress.stopped, ...progress.reasons].join("\n  ");
-    }
-    if (stableSince > 0 && now - stableSince >= STABLE_MS) {
-      statusLines.finish([`verify: Service ${name} converged`]);
-      return undefined;
-    }
-    if (!progress.done && now - whyCheckedAt >= WHY_INTERVAL_MS) {
-      whyCheckedAt = now;
-      const { Stuck, ...why } = await context.client.call("GET /creel/why", { query: { service: id } });
-      if (Stuck !== undefined) {
-        statusLines.finish([progress.headline]);
-        return [`service ${name} cannot converge: ${Stuck}`, ...whyLines(why).slice(0, MAX_CAUSES)].join(
-          "\n",
-        );
+): Promise<string[]> {
+  const timeout = o.timeout === undefined ? GIVE_UP_MS : Math.ceil(o.timeout / 1e6);
+  const query = { service: ids, timeout, rollback: o.rollback ?? false };
+  const lines = new StatusLines(o.quiet ?? false);
+  const open = new Set(ids);
+  const causes: string[] = [];
+  for await (const { Services } of followVerdicts(context.client, query, signal)) {
+    for (const id of open) {
+      const verdict = Services.find(({ ID }) => ID === id);
+      if (verdict?.State === "converging") continue;
+      open.delete(id);
+      if (!verdict) causes.push(`service ${id} is gone`);
+      else if (!isFailure(verdict.State)) lines.finish([convergedText(verdict)]);
+      else {
+        lines.finish([progressRow(verdict, ids.length > 1).text]);
+        causes.push(await explained(context, verdict));
       }
     }
-    if (!progress.done && limit > 0 && now - progressedAt > limit) {
-      statusLines.finish([progress.headline]);
-      return [
-        `service ${name} did not converge: no progress for ${humanDuration(limit).toLowerCase()}`,
-        progress.headline,
-        ...progress.reasons,
-      ].join("\n  ");
-    }
-    statusLines.show(progress.headline, detailLines(progress, stableSince > 0));
-    await delay(POLL_MS, undefined, { signal });
+    lines.showRows(
+      Services.filter(({ ID }) => open.has(ID)).map((each) => progressRow(each, ids.length > 1)),
+    );
+    if (open.size === 0) break;
   }
+  return causes;
 }
 
-function detailLines(progress: Progress, isStable: boolean): string[] {
-  if (isStable) return ["verify: waiting to see that they stay"];
-  const more = progress.reasons.length - MAX_REASONS;
-  return [...progress.reasons.slice(0, MAX_REASONS), ...(more > 0 ? [`and ${more} more reasons`] : [])];
-}
-
-/** How far a service has come; undefined if it is gone. */
-export async function fetchProgress({ client }: Context, id: string, nodes: NodeNames, isRollback: boolean) {
-  const taskQuery = (more = {}) => ({ filters: JSON.stringify({ service: [id], ...more }) });
-  const [services, tasks, current] = await Promise.all([
-    client.call("GET /services", { query: { status: true, filters: JSON.stringify({ id: [id] }) } }),
-    client.call("GET /tasks", { query: taskQuery() }),
-    client.call("GET /tasks", { query: taskQuery({ "_up-to-date": ["true"] }) }),
-  ]);
-  const service = services[0];
-  if (service === undefined) return undefined;
-  await nodes.load(tasks);
-  const progress = progressOf(service, tasks, current, (node) => nodes.get(node), isRollback);
-  const scheduled =
-    service.JobStatus && isScheduled(service.Spec.Labels, service.Spec.TaskTemplate?.ContainerSpec?.Labels);
-  return { progress, scheduled, name: service.Spec.Name, state: service.UpdateStatus?.State ?? "" };
-}
-
-/** Host names of nodes, loaded when a new node appears. */
-export class NodeNames {
-  readonly #context: Context;
-  #known = new Map<string, string>();
-  constructor(context: Context) {
-    this.#context = context;
-  }
-  async load(tasks: TaskView[]): Promise<void> {
-    if (tasks.every(({ NodeID }) => NodeID === undefined || this.#known.has(NodeID))) return;
-    const nodes = await this.#context.client.call("GET /nodes");
-    this.#known = new Map(nodes.map((node) => [node.ID, node.Description.Hostname]));
-    for (const { NodeID } of tasks) if (NodeID && !this.#known.has(NodeID)) this.#known.set(NodeID, NodeID);
-  }
-  get(id: string): string {
-    return this.#known.get(id) ?? id;
-  }
+/** A failure, and what `why` says if the verdict has not named the task. */
+async function explained({ client }: Context, verdict: ServiceVerdict): Promise<string> {
+  if (verdict.UpdateFailure && verdict.Cause?.TaskID) return failureText(verdict);
+  // the failure is worth telling also if the service is gone by now
+  const why = await client
+    .call("GET /creel/why", { query: { service: verdict.ID } })
+    .then(whyLines, () => []);
+  return [failureText(verdict), ...why.slice(0, MAX_CAUSES)].join("\n");
 }

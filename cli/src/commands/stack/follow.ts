@@ -1,18 +1,14 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
+import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
-import { StatusLines } from "../../output/status-lines.ts";
+import { followVerdicts, isRefusal } from "../../live/verdicts.ts";
+import { StatusLines, type StatusRow } from "../../output/status-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
-import { fetchProgress, NodeNames, type WaitOptions, waitFor } from "../service/wait.ts";
+import { convergedText, progressRow } from "../service/progress.ts";
+import { type WaitOptions, waitFor } from "../service/wait.ts";
 import { stackFilter } from "./objects.ts";
 
-const POLL_MS = 100;
-const DETAILS_MS = 500;
-/** For how many services at a time the tasks are looked at. */
-const MAX_DETAILED = 8;
-/** How long the managers may be away, as during an election. */
-const OUTAGE_MS = 60_000;
 const INTERRUPTED = 130;
 
 const hasEnded = ({ State }: Deployment) => State === "completed" || State === "failed";
@@ -29,14 +25,18 @@ export async function follow(context: Context, first: Deployment, o: WaitOptions
   let deployment = first;
   process.once("SIGINT", stop);
   try {
-    await display.show(deployment);
-    while (!hasEnded(deployment) && !(isDetached && hasBegun(deployment))) {
-      await delay(POLL_MS, undefined, { signal: interrupt.signal });
-      deployment = await reload(context, deployment, interrupt.signal);
-      await display.show(deployment);
+    display.show(deployment, []);
+    const query = { stack: first.Stack, deployment: first.Number };
+    const isOver = () => hasEnded(deployment) || (isDetached && hasBegun(deployment));
+    for await (const line of isOver() ? [] : followVerdicts(context.client, query, interrupt.signal)) {
+      if (!line.Deployment)
+        throw new DaemonError(404, `stack ${first.Stack} was removed during its deployment`);
+      deployment = line.Deployment;
+      display.show(deployment, line.Services);
+      if (isOver()) break;
     }
   } catch (error) {
-    if (!interrupt.signal.aborted) throw error;
+    if (!interrupt.signal.aborted) throw withAdvice(error, first.Stack);
     context.warn(`Waiting was interrupted; the deployment continues: see creel why stack ${first.Stack}`);
     throw new Exit(INTERRUPTED);
   } finally {
@@ -61,27 +61,13 @@ function hasBegun({ State, Behind, Steps }: Deployment): boolean {
   return Behind !== undefined || (State === "running" && !Steps.some(isAboutToStart));
 }
 
-async function reload(
-  { client }: Context,
-  { Stack, Number: number }: Deployment,
-  signal: AbortSignal,
-): Promise<Deployment> {
-  for (const end = Date.now() + OUTAGE_MS; ; await delay(DETAILS_MS, undefined, { signal })) {
-    try {
-      return await client.call("GET /creel/stacks/:name/deployments/:number", {
-        params: { name: Stack, number: `${number}` },
-      });
-    } catch (error) {
-      const status = error instanceof DaemonError ? error.status : 0;
-      if (status === 404) throw new DaemonError(0, `stack ${Stack} was removed during its deployment`);
-      if (status > 0 && status < 500) throw error;
-      if (Date.now() > end)
-        throw new DaemonError(
-          0,
-          `${(error as Error).message}; the managers carry the deployment on: see creel why stack ${Stack}`,
-        );
-    }
-  }
+/** The error that ends the waiting. */
+function withAdvice(error: unknown, stack: string): unknown {
+  if (!(error instanceof DaemonError) || isRefusal(error)) return error;
+  return new DaemonError(
+    0,
+    `${error.message}; the managers carry the deployment on: see creel why stack ${stack}`,
+  );
 }
 
 const notesOf = ({ Steps }: Deployment) =>
@@ -121,24 +107,21 @@ async function waitForUndone(context: Context, { Stack, Steps }: Deployment, o: 
   await waitFor(context, ids, { ...o, rollback: true });
 }
 
-/** A line for each service that has been deployed, and below them what the others wait for. */
+/** A line for each service that has been deployed, and below them a live line for each of the others. */
 class Display {
   readonly #context: Context;
   readonly #quiet: boolean;
   readonly #lines: StatusLines;
-  readonly #nodes: NodeNames;
   /** Warnings, and the names of services, that were printed. */
   readonly #told = new Set<string>();
-  #shownAt = 0;
 
   constructor(context: Context, quiet: boolean) {
     this.#context = context;
     this.#quiet = quiet;
     this.#lines = new StatusLines(quiet);
-    this.#nodes = new NodeNames(context);
   }
 
-  async show(deployment: Deployment): Promise<void> {
+  show(deployment: Deployment, verdicts: ServiceVerdict[]): void {
     const { Steps, Warnings, Behind, Stack, Number: number, State } = deployment;
     for (const warning of Warnings.filter((each) => this.#isNew(each))) {
       this.#lines.clear();
@@ -149,43 +132,43 @@ class Display {
       ({ State, Changes, Service }) => State === "done" && Changes && this.#isNew(Service),
     );
     if (done.length > 0)
-      this.#lines.finish(done.map(({ Service }) => `verify: Service ${Service} converged`));
-    if (State === "completed")
-      return this.#lines.finish([`Deployment ${number} of stack ${Stack} is complete`]);
-    if (State === "failed") return this.#lines.clear();
-    if (Date.now() - this.#shownAt < DETAILS_MS) return;
-    this.#shownAt = Date.now();
-    const [first, ...others] = Behind
-      ? [`waiting for deployment ${Behind} to end`]
-      : await this.#details(deployment).catch(() => []);
-    if (first) this.#lines.show(first, others);
+      this.#lines.finish(done.map(({ Service }) => convergedText({ Kind: "service", Name: Service })));
+    if (State === "completed") this.#lines.finish([`Deployment ${number} of stack ${Stack} is complete`]);
+    else if (State === "failed") this.#lines.clear();
+    else
+      this.#lines.showRows(
+        Behind
+          ? [{ text: `waiting for deployment ${Behind} to end` }]
+          : Steps.flatMap((step) => stepRow(deployment, step, verdicts) ?? []),
+      );
   }
 
   #isNew(text: string): boolean {
     return !this.#told.has(text) && Boolean(this.#told.add(text));
   }
+}
 
-  async #details({ Stack, Steps }: Deployment): Promise<string[]> {
-    const services = await this.#context.client.call("GET /services", { query: stackFilter(Stack) });
-    const running = Steps.filter(({ State }) => State === "running").slice(0, MAX_DETAILED);
-    const lines = await Promise.all(
-      running.map(async ({ Service }) => {
-        const id = services.find(({ Spec }) => Spec.Name === Service)?.ID;
-        const found = id && (await fetchProgress(this.#context, id, this.#nodes, false));
-        return found
-          ? [`${Service}: ${[found.progress.headline, ...found.progress.reasons.slice(0, 2)].join(", ")}`]
-          : [];
-      }),
-    );
-    const isOpen = (name: string) => Steps.some(({ Service, State }) => Service === name && State !== "done");
-    const waiting = Steps.filter(
-      ({ State, Changes, DependsOn }) => State === "waiting" && Changes && DependsOn.some(isOpen),
-    );
-    return [
-      ...lines.flat(),
-      ...waiting
-        .slice(0, MAX_DETAILED)
-        .map(({ Service, DependsOn }) => `${Service}: waits for ${DependsOn.filter(isOpen).join(", ")}`),
-    ];
+/** What a step waits for; nothing if it is over, or has nothing to do yet. */
+function stepRow(
+  { Steps, ProbationUntil }: Deployment,
+  step: DeploymentStep,
+  verdicts: ServiceVerdict[],
+): StatusRow | undefined {
+  const { Service, State, Changes, DependsOn, Note } = step;
+  if (State === "running") {
+    if (Note) return { text: `${Service}: ${Note}`, liveDetail: timeLeft(ProbationUntil) };
+    const verdict = verdicts.find(({ Name }) => Name === Service);
+    return verdict && progressRow(verdict, true);
   }
+  const awaited = DependsOn.filter((name) =>
+    Steps.some((each) => each.Service === name && each.State !== "done"),
+  );
+  return State === "waiting" && Changes && awaited.length > 0
+    ? { text: `${Service}: waits for ${awaited.join(", ")}` }
+    : undefined;
+}
+
+function timeLeft(until: string | undefined): string | undefined {
+  const seconds = until === undefined ? 0 : Math.ceil((Date.parse(until) - Date.now()) / 1000);
+  return seconds > 0 ? `${seconds} s left` : undefined;
 }

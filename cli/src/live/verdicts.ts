@@ -1,0 +1,53 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
+import { DaemonError } from "../error.ts";
+import type { Client } from "../rest/client.ts";
+import { olderVerdicts } from "./older-verdicts.ts";
+import { liveLines } from "./watch.ts";
+
+/** How long the managers may be away, as during an election. */
+const OUTAGE_MS = 60_000;
+const RETRY_MS = 500;
+
+/** The managers' verdicts while a change goes on, also through the loss of a manager. Throws when `signal` aborts. */
+export async function* followVerdicts(
+  client: Client,
+  query: VerdictQuery,
+  signal: AbortSignal,
+): AsyncGenerator<Verdicts> {
+  let since: number | undefined;
+  let failingSince: number | undefined;
+  for (;;) {
+    try {
+      const open = (over: AbortSignal) => linesOf(client, { ...query, follow: true, since }, over);
+      for await (const line of liveLines(open, signal)) {
+        [since, failingSince] = [line.Since, undefined];
+        yield line;
+      }
+    } catch (error) {
+      failingSince ??= Date.now();
+      if (isRefusal(error) || Date.now() - failingSince > OUTAGE_MS) throw error;
+    }
+    await delay(RETRY_MS, undefined, { signal });
+  }
+}
+
+/** The managers' verdicts at this moment. */
+export async function currentVerdicts(client: Client, query: VerdictQuery = {}): Promise<ServiceVerdict[]> {
+  for await (const { Services } of linesOf(client, query, new AbortController().signal)) return Services;
+  throw new DaemonError(0, "the manager has ended the connection");
+}
+
+/** Whether asking again would get the same answer. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof DaemonError && error.status > 0 && error.status < 500;
+}
+
+async function* linesOf(client: Client, query: VerdictQuery, signal: AbortSignal): AsyncGenerator<Verdicts> {
+  try {
+    yield* client.lines("GET /creel/verdicts", { query, signal });
+  } catch (error) {
+    if (!(error instanceof DaemonError && error.status === 404)) throw error;
+    yield* olderVerdicts(client, query, signal);
+  }
+}

@@ -1,0 +1,177 @@
+import assert from "node:assert/strict";
+import { ServiceSpec, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { TaskErrorCode } from "@creel/shared/verdict";
+import { type Expectation, verdictOf } from "../../src/causes/verdict.ts";
+import { serviceVerdicts } from "../../src/status/verdicts.ts";
+import { errorCodeOf, isLive, type TaskRecord } from "../../src/store/mod.ts";
+import { Cluster } from "../status/support.ts";
+
+type Spec = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
+const { TASK_STATE_FAILED: FAILED, TASK_STATE_STARTING: STARTING, TASK_STATE_READY: READY } = TaskState;
+
+class Web extends Cluster {
+  since = this.now;
+
+  constructor() {
+    super();
+    this.broken.set("broken", STARTING);
+  }
+
+  deploy(image: string, replicas: number, more: Spec = {}): void {
+    const task = { container: { image }, ...more.task };
+    const mode = { $case: "replicated", value: { replicas } } as const;
+    this.service("web", ServiceSpec.fromPartial({ name: "web", mode, ...more, task }));
+    this.since = this.now;
+  }
+
+  /** "STATE CODE" */
+  judged(more: Partial<Expectation> = {}): string {
+    const expected = { since: this.since, timeoutMs: 0, ...more };
+    const { state, cause } = verdictOf(this.view, this.view.service("web")!, this.now, expected);
+    return `${state} ${cause?.code ?? ""}`.trim();
+  }
+
+  /** What a client that waits gets. */
+  line() {
+    const change = { since: this.since, timeoutMs: 0, isRollback: false };
+    return serviceVerdicts(this.view, { serviceIds: ["web"], stack: "", change }, this.now)[0]!;
+  }
+
+  /** A new task, whose node says nothing more but this. */
+  reported(status: Partial<TaskStatus>): TaskRecord {
+    this.deploy("web:1", 1);
+    this.settle();
+    const task = this.view.recordsOfService("web").find(isLive)!;
+    this.dead.add(task.nodeId);
+    const updates = [{ taskId: task.id, status: { ...task.toTask().status!, ...status } }];
+    this.apply({ kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates } } });
+    return this.view.record(task.id)!;
+  }
+}
+
+describe("the error of a task", () => {
+  it("is the code that its worker reports, whatever the text says", () => {
+    const err = "task: non-zero exit (1): unhealthy container";
+    const task = new Web().reported({ state: FAILED, err, errCode: TaskError.TASK_ERROR_EXITED });
+    assert.equal(errorCodeOf(task), "exited");
+  });
+
+  const OLDER: [TaskErrorCode, Partial<TaskStatus>][] = [
+    ["exited", { err: "task: non-zero exit (3)" }],
+    ["out-of-memory", { err: "task: non-zero exit (137): out of memory" }],
+    ["unhealthy", { err: "task: non-zero exit (143): unhealthy container: out of memory" }],
+    ["unhealthy", { state: TaskState.TASK_STATE_RUNNING, err: "unhealthy container" }],
+    ["hook-failed", { err: "task: non-zero exit (143): post_start failed: unhealthy" }],
+    ["not-started", { message: "starting", err: "no such file: /unhealthy" }],
+    ["container-gone", { err: "the task's container no longer exists" }],
+    ["volume-in-use", { state: READY, err: "volume data is in use" }],
+    ["rejected", { state: TaskState.TASK_STATE_REJECTED, err: "No such image: unhealthy:1" }],
+  ];
+  for (const [code, status] of OLDER)
+    it(`is ${code} if an older worker says "${status.err}"`, () => {
+      assert.equal(errorCodeOf(new Web().reported({ state: FAILED, ...status })), code);
+    });
+});
+
+describe("the verdict on a service", () => {
+  it("is converged once all tasks have stayed, and surplus ones have stopped", () => {
+    const web = new Web();
+    web.deploy("web:1", 3);
+    const seen = new Set([web.judged()]);
+    for (let i = 0; i < 12; i++) {
+      web.run(500);
+      seen.add(web.judged());
+    }
+    assert.deepEqual(
+      [...seen],
+      ["converging preparing", "converging starting", "converging settling", "converged"],
+    );
+    web.deploy("web:1", 1);
+    assert.match(web.judged(), /^converging/);
+    assert.deepEqual([web.line().Ready, web.line().Desired], [1, 1]);
+    web.settle();
+    assert.equal(web.judged(), "converging stopping");
+    web.run(2_000);
+    assert.equal(web.line().State, "converged");
+  });
+
+  it("never counts more tasks than replicas while old and new ones overlap", () => {
+    const web = new Web();
+    const update = { order: "start-first", parallelism: 1 };
+    web.deploy("web:1", 1, { update });
+    web.run(5_000);
+    web.deploy("web:2", 1, { update });
+    let mostRunning = 0;
+    web.onApply = (view) => {
+      const running = view
+        .recordsOfService("web")
+        .filter(({ state }) => state === TaskState.TASK_STATE_RUNNING);
+      mostRunning = Math.max(mostRunning, running.length);
+      assert.equal(web.line().Ready, 1);
+    };
+    web.run(15_000);
+    assert.equal(mostRunning, 2);
+    assert.equal(web.line().State, "converged");
+  });
+
+  it("waits for a task that cannot be reached until its time is up, and says what it listens on", () => {
+    const web = new Web();
+    web.reported({
+      state: STARTING,
+      err: "it listens on port 81",
+      errCode: TaskError.TASK_ERROR_UNREACHABLE,
+    });
+    web.run(60_000);
+    assert.equal(web.judged(), "converging unreachable");
+    assert.match(web.line().Cause!.Text, /^web\.1 is not ready on \S+: it listens on port 81$/);
+    assert.equal(web.status().Healthy, true);
+    assert.equal(web.judged({ timeoutMs: 50_000 }), "timed-out unreachable");
+    web.run(61_000);
+    assert.match(web.status().Problems[0]!.Causes[0]!, /it listens on port 81/);
+  });
+
+  it("is stuck when no node suits a task, or tasks keep failing; failures are no progress", () => {
+    const [big, broken] = [new Web(), new Web()];
+    big.deploy("web:1", 1, { task: { reservations: { memoryBytes: 2 ** 50 } } });
+    big.run(4_000);
+    assert.equal(big.judged(), "converging no-place");
+    big.run(2_000);
+    assert.equal(big.judged(), "stuck no-place");
+    broken.deploy("broken", 1);
+    broken.run(30_000);
+    assert.match(broken.judged(), /^converging/);
+    assert.match(broken.judged({ timeoutMs: 25_000 }), /^timed-out/);
+    assert.equal(broken.judged({ maxFailures: 3 }), "stuck exited");
+    broken.run(90_000);
+    assert.equal(broken.judged(), "stuck exited");
+  });
+
+  it("names the task for which an update was paused or rolled back", () => {
+    for (const [failureAction, state] of [
+      ["pause", "paused"],
+      ["rollback", "rolled-back"],
+    ] as const) {
+      const web = new Web();
+      web.deploy("web:1", 2, { update: { failureAction } });
+      web.run(5_000);
+      web.deploy("broken", 2, { update: { failureAction } });
+      const states = new Set<string>();
+      web.onApply = () => states.add(web.judged({ failsWithRollback: "begun" }));
+      web.run(30_000);
+      assert.ok(states.has(`${state} exited`), [...states].join());
+      assert.equal(web.line().State, state);
+      if (state === "rolled-back") assert.equal(web.judged(), "converged");
+    }
+  });
+
+  it("looks only at the tasks that a change concerns", () => {
+    const web = new Web();
+    web.deploy("web:1", 2);
+    web.run(5_000);
+    const [first, second] = web.live("web") as [TaskRecord, TaskRecord];
+    web.fail(second.id);
+    web.settle();
+    assert.equal(web.judged(), "converging preparing");
+    assert.equal(web.judged({ only: [first] }), "converged");
+  });
+});
