@@ -19,6 +19,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Meta, NetworkSpec, SecretSpec, ServiceSpec } from "./objects.ts";
+import { StackRecord } from "./stack_records.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -173,6 +174,12 @@ export interface Deploy {
   /** 0: the deployment before the current one */
   rollbackTo: number;
   skipJobs: boolean;
+  /** what to add to the stack's record */
+  record:
+    | StackRecord
+    | undefined;
+  /** what that forgets first */
+  resetPaths: string[];
   probation?: number | undefined;
   commit?: Commit | undefined;
 }
@@ -1743,6 +1750,8 @@ function createBaseDeploy(): Deploy {
     timeout: 0,
     rollbackTo: 0,
     skipJobs: false,
+    record: undefined,
+    resetPaths: [],
     probation: undefined,
     commit: undefined,
   };
@@ -1776,6 +1785,12 @@ export const Deploy: MessageFns<Deploy> = {
     }
     if (message.skipJobs !== false) {
       writer.uint32(72).bool(message.skipJobs);
+    }
+    if (message.record !== undefined) {
+      StackRecord.encode(message.record, writer.uint32(1122).fork()).join();
+    }
+    for (const v of message.resetPaths) {
+      writer.uint32(1130).string(v!);
     }
     if (message.probation !== undefined) {
       writer.uint32(240).int64(message.probation);
@@ -1871,6 +1886,22 @@ export const Deploy: MessageFns<Deploy> = {
             message.skipJobs = reader.bool();
             continue;
           }
+          case 140: {
+            if (tag !== 1122) {
+              break;
+            }
+
+            message.record = StackRecord.decode(reader, reader.uint32());
+            continue;
+          }
+          case 141: {
+            if (tag !== 1130) {
+              break;
+            }
+
+            message.resetPaths.push(reader.string());
+            continue;
+          }
           case 30: {
             if (tag !== 240) {
               break;
@@ -1918,6 +1949,12 @@ export const Deploy: MessageFns<Deploy> = {
         : isSet(object.skip_jobs)
         ? globalThis.Boolean(object.skip_jobs)
         : false,
+      record: isSet(object.record) ? StackRecord.fromJSON(object.record) : undefined,
+      resetPaths: globalThis.Array.isArray(object?.resetPaths)
+        ? object.resetPaths.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.reset_paths)
+        ? object.reset_paths.map((e: any) => globalThis.String(e))
+        : [],
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
       commit: isSet(object.commit) ? Commit.fromJSON(object.commit) : undefined,
     };
@@ -1952,6 +1989,12 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.skipJobs !== false) {
       obj.skipJobs = message.skipJobs;
     }
+    if (message.record !== undefined) {
+      obj.record = StackRecord.toJSON(message.record);
+    }
+    if (message.resetPaths?.length) {
+      obj.resetPaths = message.resetPaths;
+    }
     if (message.probation !== undefined) {
       obj.probation = Math.round(message.probation);
     }
@@ -1977,6 +2020,10 @@ export const Deploy: MessageFns<Deploy> = {
     message.timeout = object.timeout ?? 0;
     message.rollbackTo = object.rollbackTo ?? 0;
     message.skipJobs = object.skipJobs ?? false;
+    message.record = (object.record !== undefined && object.record !== null)
+      ? StackRecord.fromPartial(object.record)
+      : undefined;
+    message.resetPaths = object.resetPaths?.map((e) => e) || [];
     message.probation = object.probation ?? undefined;
     message.commit = (object.commit !== undefined && object.commit !== null)
       ? Commit.fromPartial(object.commit)

@@ -102,6 +102,16 @@ export interface SentFiles {
 export interface FileTree {
   /** parents first; the first is the root, with an empty path */
   entries: TreeEntry[];
+  /** The rest is for trees that go into a volume. Release 0.3.0 neither sets nor reads it. */
+  id: string;
+  /** data: it is written only into a volume that has had no tree, and no later tree without an id changes it */
+  once: boolean;
+  /** paths with data: written only with the volume's first tree */
+  kept: string[];
+  /** files of earlier trees that may go; others stay */
+  remove: string[];
+  /** also files that tasks have changed are replaced */
+  overwrite: boolean;
 }
 
 export interface TreeEntry {
@@ -112,6 +122,8 @@ export interface TreeEntry {
   mode: number;
   /** of a link: its target */
   data: Buffer;
+  /** git has the file, so it is source */
+  tracked: boolean;
 }
 
 function createBaseRunOptions(): RunOptions {
@@ -1265,13 +1277,28 @@ export const SentFiles: MessageFns<SentFiles> = {
 };
 
 function createBaseFileTree(): FileTree {
-  return { entries: [] };
+  return { entries: [], id: "", once: false, kept: [], remove: [], overwrite: false };
 }
 
 export const FileTree: MessageFns<FileTree> = {
   encode(message: FileTree, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
       TreeEntry.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.id !== "") {
+      writer.uint32(18).string(message.id);
+    }
+    if (message.once !== false) {
+      writer.uint32(24).bool(message.once);
+    }
+    for (const v of message.kept) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.remove) {
+      writer.uint32(42).string(v!);
+    }
+    if (message.overwrite !== false) {
+      writer.uint32(48).bool(message.overwrite);
     }
     return writer;
   },
@@ -1297,6 +1324,46 @@ export const FileTree: MessageFns<FileTree> = {
             message.entries.push(TreeEntry.decode(reader, reader.uint32()));
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.once = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kept.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.remove.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.overwrite = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1312,6 +1379,11 @@ export const FileTree: MessageFns<FileTree> = {
   fromJSON(object: any): FileTree {
     return {
       entries: globalThis.Array.isArray(object?.entries) ? object.entries.map((e: any) => TreeEntry.fromJSON(e)) : [],
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      once: isSet(object.once) ? globalThis.Boolean(object.once) : false,
+      kept: globalThis.Array.isArray(object?.kept) ? object.kept.map((e: any) => globalThis.String(e)) : [],
+      remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
+      overwrite: isSet(object.overwrite) ? globalThis.Boolean(object.overwrite) : false,
     };
   },
 
@@ -1319,6 +1391,21 @@ export const FileTree: MessageFns<FileTree> = {
     const obj: any = {};
     if (message.entries?.length) {
       obj.entries = message.entries.map((e) => TreeEntry.toJSON(e));
+    }
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.once !== false) {
+      obj.once = message.once;
+    }
+    if (message.kept?.length) {
+      obj.kept = message.kept;
+    }
+    if (message.remove?.length) {
+      obj.remove = message.remove;
+    }
+    if (message.overwrite !== false) {
+      obj.overwrite = message.overwrite;
     }
     return obj;
   },
@@ -1329,12 +1416,17 @@ export const FileTree: MessageFns<FileTree> = {
   fromPartial(object: DeepPartial<FileTree>): FileTree {
     const message = createBaseFileTree();
     message.entries = object.entries?.map((e) => TreeEntry.fromPartial(e)) || [];
+    message.id = object.id ?? "";
+    message.once = object.once ?? false;
+    message.kept = object.kept?.map((e) => e) || [];
+    message.remove = object.remove?.map((e) => e) || [];
+    message.overwrite = object.overwrite ?? false;
     return message;
   },
 };
 
 function createBaseTreeEntry(): TreeEntry {
-  return { path: "", type: "", mode: 0, data: Buffer.alloc(0) };
+  return { path: "", type: "", mode: 0, data: Buffer.alloc(0), tracked: false };
 }
 
 export const TreeEntry: MessageFns<TreeEntry> = {
@@ -1350,6 +1442,9 @@ export const TreeEntry: MessageFns<TreeEntry> = {
     }
     if (message.data.length !== 0) {
       writer.uint32(34).bytes(message.data);
+    }
+    if (message.tracked !== false) {
+      writer.uint32(40).bool(message.tracked);
     }
     return writer;
   },
@@ -1399,6 +1494,14 @@ export const TreeEntry: MessageFns<TreeEntry> = {
             message.data = Buffer.from(reader.bytes());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.tracked = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1417,6 +1520,7 @@ export const TreeEntry: MessageFns<TreeEntry> = {
       type: isSet(object.type) ? globalThis.String(object.type) : "",
       mode: isSet(object.mode) ? globalThis.Number(object.mode) : 0,
       data: isSet(object.data) ? Buffer.from(bytesFromBase64(object.data)) : Buffer.alloc(0),
+      tracked: isSet(object.tracked) ? globalThis.Boolean(object.tracked) : false,
     };
   },
 
@@ -1434,6 +1538,9 @@ export const TreeEntry: MessageFns<TreeEntry> = {
     if (message.data.length !== 0) {
       obj.data = base64FromBytes(message.data);
     }
+    if (message.tracked !== false) {
+      obj.tracked = message.tracked;
+    }
     return obj;
   },
 
@@ -1446,6 +1553,7 @@ export const TreeEntry: MessageFns<TreeEntry> = {
     message.type = object.type ?? "";
     message.mode = object.mode ?? 0;
     message.data = object.data ?? Buffer.alloc(0);
+    message.tracked = object.tracked ?? false;
     return message;
   },
 };
