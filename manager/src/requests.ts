@@ -26,6 +26,7 @@ import { unaryMethod } from "./grpc/unary-method.ts";
 import { runJob } from "./jobs/requests.ts";
 import type { Replica } from "./replica/replica.ts";
 import { isSameServiceSpec } from "./secrets-and-configs.ts";
+import { withRecord } from "./stacks/records.ts";
 import { deploy, forgetStack, storeStackValue } from "./stacks/requests.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
@@ -172,7 +173,7 @@ export function proposalFor(request: ControlRequest, context: RequestContext): P
   const { kind } = request;
   switch (kind?.$case) {
     case "deploy":
-      return deploy(kind.value, context);
+      return withRecord(deploy(kind.value, context), kind.value, context.view);
     case "storeStackValue":
       return storeStackValue(kind.value);
     case "forgetStack":

@@ -21,3 +21,8 @@ export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = [])
   const others = writtenVolumes(b);
   return writtenVolumes(a).find((name) => others.includes(name));
 }
+
+/** The label of a volume with the path of the compose file that it keeps. */
+export const PATH_LABEL = "creel.path";
+/** The label of a volume that `creel up` has named, so that it outlasts its task. Its value is where that mounts it. */
+export const ANONYMOUS_LABEL = "creel.anonymous";

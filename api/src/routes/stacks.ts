@@ -24,6 +24,7 @@ import type { RouteTable } from "../http/route-table.ts";
 import { toChanges, toDeployment } from "../map/deployment.ts";
 import { toPlan } from "../map/plan.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
+import { fromRecord, toMemory } from "../map/stack-record.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
 import { bodyOf } from "../schema/body.ts";
 import { readStack } from "../stack-request.ts";
@@ -46,6 +47,7 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
     const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body);
     const deploy = {
       ...baseOf(request, body),
+      ...fromRecord(body.Record),
       content,
       values,
       prune: body.Prune ?? false,
@@ -143,6 +145,7 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
         Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
           name.startsWith(prefix),
         ),
+        Memory: toMemory(await currentView(), stackOf(request)),
         OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(hostnameOf),
       };
     },

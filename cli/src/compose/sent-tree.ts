@@ -50,7 +50,7 @@ export function packTree(
   skipped: ReadonlySet<string>,
   budget: Budget,
 ): { data: Buffer; files: number } {
-  const entries: TreeEntry[] = [];
+  const entries: Partial<TreeEntry>[] = [];
   const add = (path: string, stats: Stats) => {
     const name = pathWithin(root, path)!;
     budget.bytes -= stats.isFile() ? stats.size : 0;
@@ -77,7 +77,7 @@ export function packTree(
   };
   add(root, statSync(root));
   const files = entries.filter(({ type }) => type !== "folder").length;
-  return { data: Buffer.from(FileTree.encode({ entries }).finish()), files };
+  return { data: Buffer.from(FileTree.encode(FileTree.fromPartial({ entries })).finish()), files };
 }
 
 const HAS_MODES = process.platform !== "win32";

@@ -3,6 +3,7 @@ import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/action
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { joinedServices } from "@creel/shared/stack";
 import {
   type ChangeSet,
@@ -72,6 +73,7 @@ export function scheduler(): Scheduler {
 /** Whether a change may have freed resources, so that pending tasks fit. */
 function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
+  if (changesOf(STACK_RECORDS, changed).length > 0) return true;
   const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // the label of volumes that are only caches may have been added
@@ -110,7 +112,9 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
         task,
       ),
     );
-  return dataVolumes(round.view, first!).length > 0 || round.volumes.isJoined(first!)
+  return dataVolumes(round.view, first!).length > 0 ||
+    round.volumes.isJoined(first!) ||
+    round.volumes.hasNodePaths(first!)
     ? assignToVolumes(round, requirements, tasks, limit)
     : assignToBestNodes(round, requirements, tasks, limit);
 }

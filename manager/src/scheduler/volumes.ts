@@ -20,6 +20,7 @@ import {
   isOnEachNode,
   Locations,
   newCopy,
+  nodePathsOf,
   replacementOf,
   replacementText,
   restoreOffer,
@@ -27,6 +28,7 @@ import {
   userName,
 } from "../volumes/mod.ts";
 import { fitsSpec } from "./filters.ts";
+import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";
 
 /** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
@@ -40,14 +42,33 @@ export class VolumePlacement {
   readonly #claims = new Map<string, VolumeCopy[]>();
   readonly #companions = new Map<string, Service[]>();
 
+  readonly #paths: NodePathPlacement;
+
   #joining: Service[] | undefined;
 
   constructor(view: StoreView) {
     this.#view = view;
+    this.#paths = new NodePathPlacement(view);
   }
 
   /** The nodes with the task's data, or on which its new volumes are to be; undefined if any node will do. */
   nodesFor(task: TaskRecord): DataNodes | undefined {
+    const service = this.#view.service(task.serviceId);
+    const isNew = dataVolumes(this.#view, task).some((name) => this.#copiesOf(name).length === 0);
+    return commonNodes([
+      this.#nodesOfVolumes(task),
+      service && this.#paths.nodesFor(service, task),
+      isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
+    ]);
+  }
+
+  /** Whether the task mounts its stack's data in a folder of a node. */
+  hasNodePaths({ serviceId, spec }: TaskRecord): boolean {
+    const service = this.#view.service(serviceId);
+    return service !== undefined && nodePathsOf(this.#view, service, spec).length > 0;
+  }
+
+  #nodesOfVolumes(task: TaskRecord): DataNodes | undefined {
     const service = this.#view.service(task.serviceId);
     const names = dataVolumes(this.#view, task);
     if (!service) return undefined;
@@ -58,12 +79,7 @@ export class VolumePlacement {
     const hold = names.flatMap((name) => replacementOf(this.#view, name) ?? []).find(isHolding);
     if (hold) return { ids: new Set(), text: replacementText(this.#view, hold) };
     const located = names.flatMap((name) => this.#locate(name, service, task) ?? []);
-    const [first, ...others] = located;
-    if (!first) return isPerNode(service) ? undefined : this.#nodesForNew(service);
-    return {
-      ids: new Set([...first.ids].filter((id) => others.every(({ ids }) => ids.has(id)))),
-      text: located.map(({ text }) => text).join("; "),
-    };
+    return commonNodes(located) ?? (isPerNode(service) ? undefined : this.#nodesForNew(service));
   }
 
   /** Whether the task shares namespaces with other services. One that they join goes where they can follow. */
@@ -87,6 +103,8 @@ export class VolumePlacement {
 
   /** The task will create its volumes on this node, unless they are there. */
   claim(task: TaskRecord, nodeId: string): void {
+    const service = this.#view.service(task.serviceId);
+    if (service) this.#paths.claim(service, task, nodeId);
     for (const name of dataVolumes(this.#view, task)) {
       if (this.#copiesOf(name).some((copy) => copy.nodeId === nodeId)) continue;
       this.#claims.set(name, [...(this.#claims.get(name) ?? []), newCopy(this.#view.node(nodeId)!)]);
@@ -167,6 +185,8 @@ export class VolumePlacement {
         .filter((task) => isLive(task) && occupiesNode(task));
       nodes = narrow(nodes, (node) => tasks.some(({ nodeId }) => nodeId === node.id));
     }
+    for (const tied of companions.flatMap((each) => this.#paths.nodesFor(each) ?? []))
+      nodes = narrow(nodes, ({ id }) => tied.ids.has(id));
     for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec!.task!, node));
     if (nodes.length === 0) return undefined;
     const others = companions.filter((each) => each !== service).map(({ spec }) => spec!.name);

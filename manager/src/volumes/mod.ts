@@ -2,6 +2,7 @@ export { createdOn, hasUnreportedVolumes, isNeeded, newCopy, stateOf } from "./c
 export { restoreOffer, seriesOf } from "./last-backup.ts";
 export { Locations } from "./locations.ts";
 export { dataMounts, dataVolumes, isOnEachNode, isTemplate, userName } from "./names.ts";
+export { nodePathsOf, pathUser, retieNodePath, runsAnywhere, usersOfPath } from "./node-paths.ts";
 export {
   concerns,
   ended,

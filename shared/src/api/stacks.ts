@@ -3,6 +3,7 @@ import type { PlanResponse } from "./plan.ts";
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
 import { DataSpecSchema } from "./secrets.ts";
 import { ServiceSpecSchema } from "./service-spec.ts";
+import { RecordSchema, type StackMemory } from "./stack-records.ts";
 
 const Text = maybe(Type.String({ maxLength: 4_096 }));
 const Flag = maybe(Type.Boolean());
@@ -64,6 +65,7 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** These are only some of the stack's services. */
   Partial: Flag,
+  Record: maybe(RecordSchema),
   Commit: maybe(CommitSchema),
   ...common,
 });
@@ -93,6 +95,8 @@ export interface StackPaths {
   Volumes: string[];
   /** The managers whose release cannot carry a deployment through. */
   OutdatedManagers: string[];
+  /** Absent in release 0.3.0. */
+  Memory?: StackMemory;
 }
 
 /** One thing that a deployment changes. */

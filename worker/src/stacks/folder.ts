@@ -31,6 +31,7 @@ export class Folder {
   /** Runs `work` in the folder with the last part of `path`; undefined if there is no such folder. */
   async at<T>(path: string, work: (parent: Folder, name: string) => Promise<T>): Promise<T | undefined> {
     const [first, ...rest] = path.split("/");
+    if (first === "..") return undefined;
     if (rest.length === 0) return await work(this, first!);
     const handle = await fs
       .open(this.#path(first!), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
@@ -55,6 +56,22 @@ export class Folder {
     } finally {
       await handle.close();
     }
+  }
+
+  /** The names of the files in it. */
+  async files(): Promise<string[]> {
+    const entries = await fs.readdir(pathOf(this.#handle), { withFileTypes: true });
+    return entries.filter((entry) => entry.isFile()).map(({ name }) => name);
+  }
+
+  /** Does nothing if there is no such entry. */
+  async setOwner(name: string, { uid, gid }: Owner): Promise<void> {
+    await fs.lchown(this.#path(name), uid, gid).catch(unless("ENOENT"));
+  }
+
+  async owner(): Promise<Owner> {
+    const { uid, gid } = await this.#handle.stat();
+    return { uid, gid };
   }
 
   /** Replaces an entry by a file, in one step. */

@@ -4,10 +4,13 @@ import { CreelError, Semaphore } from "@creel/shared";
 import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { SENT_SUBPATH } from "@creel/shared/stack";
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 import type { FileWriter, TaskWithFiles } from "../dependencies.ts";
 import type { EngineClient } from "../engine/client.ts";
+import { takeOverAnonymous } from "./anonymous-volumes.ts";
 import { containerUser } from "./container-user.ts";
 import { Folder } from "./folder.ts";
+import { ROOT } from "./sent-record.ts";
 import { decodeTree, makeMountPoint, writeTree } from "./tree.ts";
 
 const MAX_NAMED = 3;
@@ -26,14 +29,21 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
     const { spec } = task;
     const root = await Folder.open(path);
     try {
+      const volume = volumeOf(task, files);
+      // the files of a volume belong to those who write there
+      const user = async () =>
+        volume && files.readOnly ? undefined : await containerUser(client, spec.image, spec.user);
       if (files.parts.length > 0) {
-        const owner = await containerUser(client, spec.image, spec.user);
-        const conflicts = await writeTree(root, decodeTree(task.dataOf(files)), owner, { dryRun });
-        if (conflicts.length > 0) throw conflictError(files, conflicts, path);
+        const tree = decodeTree(task.dataOf(files));
+        const conflicts = await writeTree(root, tree, (await user()) ?? ROOT, { dryRun });
+        if (conflicts.length > 0) throw conflictError(files, conflicts);
       }
+      if (dryRun) return;
+      const subpath = volume?.subpath ?? SENT_SUBPATH;
+      if (subpath !== "" && !(await root.at(subpath, (parent, name) => parent.read(name, 0))))
+        await makeMountPoint(root, subpath, false, await user());
       // the runtime cannot create them in a mount that is read-only
-      const subpath = volumeOf(task, files)?.subpath ?? SENT_SUBPATH;
-      for (const { target, isFile } of files.readOnly && !dryRun ? await mountsBelow(task, files) : [])
+      for (const { target, isFile } of files.readOnly ? await mountsBelow(task, files) : [])
         await makeMountPoint(root, posix.join(subpath, posix.relative(files.target, target)), isFile);
     } finally {
       await root.close();
@@ -58,6 +68,10 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
       for (const files of task.files) {
         const volume = volumeOf(task, files);
         if (!volume) continue;
+        if (ANONYMOUS_LABEL in volume.volumeLabels) {
+          if (!dryRun) await turns.run(() => takeOverAnonymous(client, task.id, volume));
+          continue;
+        }
         const { mountpoint, driver } = await client.volumes.inspect({ name: volume.source });
         // a plugin's volume is only there while a container has it mounted
         if (driver !== "local") throw notLocalError(files, volume.source, driver);
@@ -85,7 +99,10 @@ async function mountsBelow(
   return [
     ...task.files
       .filter((files) => isBelow(files) && files.parts.length > 0)
-      .map((files) => ({ target: files.target, isFile: decodeTree(task.dataOf(files))[0]!.type === "file" })),
+      .map((files) => ({
+        target: files.target,
+        isFile: decodeTree(task.dataOf(files)).entries[0]!.type === "file",
+      })),
     ...task.spec.files.filter(isBelow).map(({ target }) => ({ target, isFile: true })),
     ...(await Promise.all(
       task.spec.mounts
@@ -95,10 +112,10 @@ async function mountsBelow(
   ];
 }
 
-function conflictError({ source }: SentFiles, paths: string[], folder: string): CreelError {
+function conflictError({ source }: SentFiles, paths: string[]): CreelError {
   const names = paths.slice(0, MAX_NAMED).map((path) => source + path.slice(SENT_SUBPATH.length));
   const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : "";
-  const message = `${names.join(", ")}${more}: changed both by a task and beside the compose file; to take the file from there, remove it from ${join(folder, SENT_SUBPATH)} on the task's node`;
+  const message = `${names.join(", ")}${more}: changed both by a task and beside the compose file, or part of what a task has written; to keep the cluster's version, undo your change or give the mount x-creel-kind: data; to replace it by yours, use --overwrite ${source}`;
   return new CreelError("conflict", { message });
 }
 

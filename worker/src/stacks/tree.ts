@@ -1,23 +1,24 @@
-import { createHash } from "node:crypto";
-import { CreelError } from "@creel/shared";
+import { posix } from "node:path";
+import { CreelError, maxOf } from "@creel/shared";
+import { dataPathsIn, entryDigest, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES, SENT_SUBPATH } from "@creel/shared/stack";
 import type { Folder, Owner } from "./folder.ts";
+import {
+  idByContent,
+  ROOT,
+  readRecord,
+  type SentEntry,
+  type SentRecord,
+  writeRecord,
+} from "./sent-record.ts";
 
-/** The file beside the sent ones that says what was written last. */
-const RECORD = "sent.json";
-/** The owner of what belongs to no task. */
-export const ROOT: Owner = { uid: 0, gid: 0 };
-
-/** What was sent, by path. */
-interface SentRecord {
-  owner: Owner;
-  entries: Map<string, { digest: string; mode: number }>;
-}
+/** What follows the name of a database in that of the file with its latest changes. */
+const JOURNAL = /^[-.](wal|shm|journal|lock|log|idx)\b/;
 
 /** Reads a tree that a client has sent. Its paths begin with {@link SENT_SUBPATH}. */
-export function decodeTree(data: Buffer): TreeEntry[] {
-  const { entries } = FileTree.decode(data);
+export function decodeTree(data: Buffer): FileTree {
+  const { entries, kept, remove, ...rest } = FileTree.decode(data);
   const isValid = ({ path, type }: TreeEntry, i: number) =>
     ["file", "folder", "link"].includes(type) &&
     (i === 0 ? path === "" && type !== "link" : path.split("/").every((name) => !/^\.{0,2}$|\0/.test(name)));
@@ -25,46 +26,66 @@ export function decodeTree(data: Buffer): TreeEntry[] {
     throw new CreelError("invalid_parameter", {
       message: "the files that were sent with the stack are damaged",
     });
-  return entries.map((entry) => ({
-    ...entry,
-    mode: entry.mode & 0o777,
-    path: entry.path ? `${SENT_SUBPATH}/${entry.path}` : SENT_SUBPATH,
-  }));
+  const inVolume = (path: string) => (path ? `${SENT_SUBPATH}/${path}` : SENT_SUBPATH);
+  return {
+    ...rest,
+    entries: entries.map((entry) => ({ ...entry, mode: entry.mode & 0o777, path: inVolume(entry.path) })),
+    kept: kept.map(inVolume),
+    remove: remove.map(inVolume),
+  };
 }
 
 /**
- * Brings a folder that tasks may have written to up to date: writes what has changed since the last time, and removes what is no
- * longer sent. What tasks have written stays. Returns the paths that both have changed; then, and with `dryRun`, nothing is written.
+ * Brings a folder that tasks may have written to up to date: writes what has changed since the last tree, and removes what this one
+ * says, or what later ones have added to it. Data and what tasks have written stay. Returns the paths whose change could destroy
+ * that; then, and with `dryRun`, nothing is written.
  */
 export async function writeTree(
   root: Folder,
-  entries: TreeEntry[],
+  tree: FileTree,
   user: Owner,
   { dryRun = false } = {},
 ): Promise<string[]> {
   const last = await readRecord(root);
-  // root can use the files of any user
-  const owner = user.uid === 0 ? last.owner : user;
-  const isSameOwner = owner.uid === last.owner.uid && owner.gid === last.owner.gid;
-  const wanted = new Map(
-    entries.map(({ path, type, data, mode }) => [path, { digest: digestOf(type, data), mode }]),
+  if (last && !dryRun && last.owner.uid === 0 && user.uid !== 0) await handOver(root, last, user);
+  if (last && (tree.once || (last.once && tree.id === ""))) return [];
+  const record: SentRecord = last ?? { owner: ROOT, entries: new Map(), trees: new Map(), once: tree.once };
+  const wanted = new Map<string, SentEntry>(
+    tree.entries.map(({ path, type, data, mode }) => [path, { digest: entryDigest(type, data), mode }]),
   );
+  const id = tree.id || idByContent(wanted);
+  const isNew = !record.trees.has(id);
+  const number = record.trees.get(id) ?? maxOf([...record.trees.values()], 0) + 1;
+  // root can use the files of any user
+  const owner = user.uid === 0 ? record.owner : user;
+  const isSameOwner = owner.uid === record.owner.uid && owner.gid === record.owner.gid;
+  const kept = [...tree.kept, ...dataPathsIn(tree.entries)];
+  const isData = (path: string) => tree.once || kept.some((each) => isWithin(each, path));
+
   const due: TreeEntry[] = [];
   const conflicts: string[] = [];
-  for (const entry of entries) {
-    const [is, was] = [wanted.get(entry.path)!, last.entries.get(entry.path)];
-    if (is.digest === was?.digest && is.mode === was.mode && isSameOwner) continue;
+  for (const entry of tree.entries) {
+    const [is, was] = [wanted.get(entry.path)!, record.entries.get(entry.path)];
+    const isUnchanged = is.digest === was?.digest;
+    if ((last && isData(entry.path)) || (isUnchanged && is.mode === was.mode && isSameOwner)) continue;
     const found = await digestAt(root, entry.path);
-    if (found === undefined || found === is.digest || found === was?.digest) due.push(entry);
-    else if (is.digest !== was?.digest) conflicts.push(entry.path);
+    if (found === is.digest || (found === undefined && !isUnchanged)) due.push(entry);
+    else if (isUnchanged || isData(entry.path)) continue;
+    else if (isNew && tree.overwrite) due.push(entry);
+    else if (found === was?.digest && !(isNew && (await isInUse(root, entry, record)))) due.push(entry);
+    else conflicts.push(entry.path);
   }
   if (dryRun || conflicts.length > 0) return conflicts;
 
-  const isFolder = (digest: string | undefined) => digest === "folder";
-  for (const [path, { digest }] of [...last.entries].reverse()) {
-    const stays = wanted.has(path) && isFolder(wanted.get(path)!.digest) === isFolder(digest);
-    if (!stays && (await digestAt(root, path)) === digest)
-      await root.at(path, (parent, name) => parent.remove(name));
+  const removed = new Set(isNew ? tree.remove : []);
+  for (const [path, { digest, since = 0 }] of [...record.entries].reverse()) {
+    const is = wanted.get(path);
+    const goes = is
+      ? (is.digest === "folder") !== (digest === "folder")
+      : removed.has(path) || since > number;
+    if (!goes || isData(path)) continue;
+    if ((await digestAt(root, path)) === digest) await root.at(path, (parent, name) => parent.remove(name));
+    if (!is) record.entries.delete(path);
   }
   for (const { path, type, data, mode } of due) {
     await makeParents(root, path, owner);
@@ -73,18 +94,53 @@ export async function writeTree(
       return type === "link" ? parent.writeLink(name, data) : parent.writeFile(name, data, mode, owner);
     });
   }
-  await root.writeFile(RECORD, Buffer.from(JSON.stringify({ owner, entries: [...wanted] })), 0o600, ROOT);
+  for (const [path, is] of wanted) {
+    const was = record.entries.get(path);
+    record.entries.set(path, { ...is, since: was ? (was.since ?? 0) : number });
+  }
+  record.trees.set(id, number);
+  await writeRecord(root, { ...record, owner, once: tree.once });
   return [];
 }
 
-/** Creates an empty file or folder for a mount, unless there is something. */
-export async function makeMountPoint(root: Folder, path: string, isFile: boolean): Promise<void> {
-  await makeParents(root, path, ROOT);
+/** Gives a user the files that were written for root, or for a task that only reads. */
+async function handOver(root: Folder, record: SentRecord, user: Owner): Promise<void> {
+  for (const path of record.entries.keys())
+    await root.at(path, async (parent, name) => {
+      if ((await parent.read(name, 0))?.stats.uid === 0) await parent.setOwner(name, user);
+    });
+  record.owner = user;
+  await writeRecord(root, record);
+}
+
+/** Whether a file that tasks have not changed may still be a part of their data: they have written its journal, or beside a binary one. */
+async function isInUse(
+  root: Folder,
+  { path, data, tracked }: TreeEntry,
+  record: SentRecord,
+): Promise<boolean> {
+  if (path === SENT_SUBPATH) return false;
+  const own = posix.basename(path);
+  const beside = (await root.at(path, (parent) => parent.files())) ?? [];
+  const written = beside.filter((name) => !record.entries.has(posix.join(posix.dirname(path), name)));
+  const isJournal = (name: string) => name.startsWith(own) && JOURNAL.test(name.slice(own.length));
+  return written.some(isJournal) || (written.length > 0 && !tracked && data.includes(0));
+}
+
+/** Creates an empty file or folder for a mount, unless there is something. Without `user`, it gets the owner of its folder. */
+export async function makeMountPoint(
+  root: Folder,
+  path: string,
+  isFile: boolean,
+  user?: Owner,
+): Promise<void> {
+  if (await root.at(path, (parent, name) => parent.read(name, 0))) return;
+  if (path.includes("/")) await makeMountPoint(root, posix.dirname(path), false, user);
   await root.at(path, async (parent, name) => {
-    if (await parent.read(name, 0)) return;
+    const owner = user ?? (await parent.owner());
     await (isFile
-      ? parent.writeFile(name, Buffer.alloc(0), 0o644, ROOT)
-      : parent.writeFolder(name, 0o755, ROOT));
+      ? parent.writeFile(name, Buffer.alloc(0), 0o644, owner)
+      : parent.writeFolder(name, 0o755, owner));
   });
 }
 
@@ -95,32 +151,13 @@ async function makeParents(root: Folder, path: string, owner: Owner): Promise<vo
   await root.at(path.slice(0, end), (parent, name) => parent.writeFolder(name, 0o755, owner));
 }
 
-function digestOf(type: string, data: Buffer | undefined): string {
-  return type === "folder" || !data ? type : `${type} ${createHash("sha256").update(data).digest("hex")}`;
-}
-
 async function digestAt(root: Folder, path: string): Promise<string | undefined> {
   const found = await root.at(path, (parent, name) => parent.read(name, MAX_SENT_BYTES));
   return (
     found &&
-    digestOf(
+    entryDigest(
       found.stats.isDirectory() ? "folder" : found.stats.isSymbolicLink() ? "link" : "file",
       found.data,
     )
   );
-}
-
-/** A missing or damaged record is an empty one: then no file that differs is replaced. */
-async function readRecord(root: Folder): Promise<SentRecord> {
-  const { data } = (await root.read(RECORD, MAX_SENT_BYTES)) ?? {};
-  try {
-    const { owner, entries } = JSON.parse(`${data}`) as { owner: Owner; entries: [string, never][] };
-    const isInside = ([path]: [string, never]) => !path.split("/").includes("..");
-    return {
-      owner: { uid: Number(owner.uid), gid: Number(owner.gid) },
-      entries: new Map(entries.filter(isInside)),
-    };
-  } catch {
-    return { owner: ROOT, entries: new Map() };
-  }
 }

@@ -18,14 +18,14 @@ import { decodeTree, writeTree } from "../../src/stacks/tree.ts";
 const owner = { uid: process.getuid!(), gid: process.getgid!() };
 
 /** Names that end in a slash are folders. */
-function tree(files: Record<string, string>) {
+function tree(files: Record<string, string>, more: Partial<FileTree> = {}) {
   const entries = Object.entries({ "/": "", ...files }).map(([name, text]) => ({
     path: name.replace(/\/$/, ""),
     type: name.endsWith("/") ? "folder" : "file",
     mode: name.endsWith("/") ? 0o755 : 0o4640,
     data: Buffer.from(text),
   }));
-  return decodeTree(Buffer.from(FileTree.encode({ entries }).finish()));
+  return decodeTree(Buffer.from(FileTree.encode(FileTree.fromPartial({ entries, ...more })).finish()));
 }
 
 describe("sent files in a volume", () => {
@@ -41,7 +41,8 @@ describe("sent files in a volume", () => {
     rmSync(dir, { recursive: true });
   });
   const at = (path: string) => join(dir, "volume/content", path);
-  const write = (files: Record<string, string>) => writeTree(root, tree(files), owner);
+  const write = (files: Record<string, string>, more?: Partial<FileTree>) =>
+    writeTree(root, tree(files, more), owner);
   const found = () =>
     readdirSync(at(""), { recursive: true, encoding: "utf8" })
       .sort()
@@ -53,7 +54,10 @@ describe("sent files in a volume", () => {
     assert.equal(statSync(at("a")).mode & 0o7777, 0o640);
     writeFileSync(at("edited"), "task");
     writeFileSync(at("d/own"), "task");
-    assert.deepEqual(await write({ a: "2", edited: "1", e: "file" }), []);
+    assert.deepEqual(
+      await write({ a: "2", edited: "1", e: "file" }, { id: "2", remove: ["b", "d", "d/x", "e/y"] }),
+      [],
+    );
     assert.equal(found(), "a=2 d d/own=task e=file edited=task");
   });
 
@@ -62,6 +66,43 @@ describe("sent files in a volume", () => {
     writeFileSync(at("b"), "task");
     assert.deepEqual(await write({ a: "2", b: "2" }), ["content/b"]);
     assert.equal(found(), "a=1 b=task");
+  });
+
+  it("stay unless the client says that they go, or a deployment goes back to before them", async () => {
+    await write({ photo: "1", code: "1" }, { id: "1" });
+    await write({ code: "2" }, { id: "2" });
+    await write({ code: "3", added: "3" }, { id: "3" });
+    await write({ code: "of release 0.3.0" });
+    assert.equal(found(), "added=3 code=of release 0.3.0 photo=1");
+    await write({ code: "2" }, { id: "2" });
+    assert.equal(found(), "code=2 photo=1");
+  });
+
+  it("fill data only once, whoever sends more", async () => {
+    await write({ a: "1", b: "1" }, { id: "1", once: true });
+    rmSync(at("b"));
+    await write({ a: "2", b: "2", c: "2" }, { id: "2", once: true });
+    await write({ a: "of release 0.3.0" });
+    assert.equal(found(), "a=1");
+  });
+
+  it("do not replace a database among them, whatever it is called", async () => {
+    await write({ code: "1", rows: "SQLite format 3\0 1", store: "1" }, { id: "1" });
+    writeFileSync(at("store-wal"), "task");
+    const next = { code: "2", rows: "SQLite format 3\0 2", store: "2" };
+    assert.deepEqual(await write(next, { id: "2" }), ["content/store"]);
+    await write({ ...next, store: "1" }, { id: "3" });
+    assert.equal(found(), "code=2 rows=SQLite format 3\0 1 store=1 store-wal=task");
+  });
+
+  it("replace what a task has changed if the client says so, but not again", async () => {
+    await write({ a: "1" }, { id: "1" });
+    writeFileSync(at("a"), "task");
+    await write({ a: "2" }, { id: "2", overwrite: true });
+    assert.equal(found(), "a=2");
+    await write({ a: "3" }, { id: "3" });
+    writeFileSync(at("a"), "task");
+    assert.deepEqual(await write({ a: "2" }, { id: "2", overwrite: true }), ["content/a"]);
   });
 
   it("stay in the volume where a task has put a link", async () => {

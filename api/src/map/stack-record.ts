@@ -1,0 +1,103 @@
+import type { Static } from "@creel/shared/api/schema";
+import type { RecordedPath, RecordSchema, SentListing, StackMemory } from "@creel/shared/api/stack-records";
+import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
+import { nodesWithout } from "@creel/shared/features";
+import { PathKind, StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { FileTree, type SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { STACK_VALUES } from "@creel/shared/kinds/deployment";
+import { RECORDING_PATHS, recordOf } from "@creel/shared/kinds/stack-record";
+import { hostnameOf } from "@creel/shared/node-name";
+import { RUN_LABEL, STACK_LABEL } from "@creel/shared/stack";
+import type { ClusterView } from "../backend.ts";
+
+const KINDS: Record<RecordedPath["Kind"], PathKind> = {
+  configuration: PathKind.PATH_KIND_CONFIGURATION,
+  data: PathKind.PATH_KIND_DATA,
+  mixed: PathKind.PATH_KIND_MIXED,
+};
+
+/** The fields of a deployment that change its stack's record. */
+export function fromRecord(
+  given: Static<typeof RecordSchema> | null | undefined,
+): Pick<Deploy, "record" | "resetPaths"> {
+  if (!given) return { record: undefined, resetPaths: [] };
+  const { Files: files, Folder: folder, Repository } = given.Source;
+  const paths = given.Paths.map((each) =>
+    StackPath.fromPartial({
+      path: each.Path,
+      absolute: each.Absolute ?? "",
+      kind: KINDS[each.Kind],
+      volume: each.Volume ?? "",
+      subpath: each.Subpath ?? "",
+      nodePath: each.NodePath ?? "",
+      nodeIds: each.NodeIDs ?? [],
+    }),
+  );
+  const record = StackRecord.fromPartial({ paths, source: { files, folder, repository: Repository ?? "" } });
+  return { record, resetPaths: given.Reset ?? [] };
+}
+
+/** A stack's record, and the files that its services have. */
+export function toMemory(view: ClusterView, stack: string): StackMemory {
+  const { source, paths = [] } = recordOf(view, stack) ?? {};
+  const sent = view
+    .services()
+    .filter(({ spec }) => spec?.labels[STACK_LABEL] === stack && spec.labels[RUN_LABEL] === undefined)
+    .flatMap(({ spec }) => spec?.task?.container?.sent?.files ?? [])
+    .filter(({ parts }) => parts.length > 0);
+  const sentAt = ({ parts }: SentFiles) => view.of(STACK_VALUES).get(parts[0] ?? "")?.meta?.version ?? 0;
+  // after a deployment of only some services, the others have older files
+  const newest = new Map(sent.sort((a, b) => sentAt(a) - sentAt(b)).map((each) => [each.source, each]));
+  return {
+    ...(source && { Source: { Files: source.files, Folder: source.folder, Repository: source.repository } }),
+    Paths: paths.map(toPath),
+    Sent: [...newest.values()].flatMap((files) => toListing(view, files) ?? []),
+    OutdatedNodes: nodesWithout({ ...RECORDING_PATHS, everywhere: true }, view.nodes()).map(hostnameOf),
+    Recording: nodesWithout(RECORDING_PATHS, view.nodes()).length === 0,
+  };
+}
+
+function toPath({
+  path,
+  absolute,
+  kind,
+  volume,
+  subpath,
+  nodePath,
+  nodeIds,
+  users,
+}: StackPath): RecordedPath {
+  const used = [...new Set(Object.values(users))];
+  return {
+    Path: path,
+    Absolute: absolute || undefined,
+    Kind: (Object.keys(KINDS) as RecordedPath["Kind"][]).find((name) => KINDS[name] === kind) ?? "data",
+    Volume: volume || undefined,
+    Subpath: subpath || undefined,
+    NodePath: nodePath || undefined,
+    NodeIDs: used.length > 0 ? used : nodeIds,
+  };
+}
+
+/** Undefined if the values are no tree: any client can store any. */
+function toListing(view: ClusterView, { source, parts }: SentFiles): SentListing | undefined {
+  let tree: FileTree;
+  try {
+    tree = FileTree.decode(Buffer.concat(parts.flatMap((id) => view.of(STACK_VALUES).get(id)?.data ?? [])));
+  } catch {
+    // its tasks fail, and say so
+    return undefined;
+  }
+  return {
+    Source: source,
+    Parts: parts,
+    Entries: tree.entries.map(({ path, type, data, mode, tracked }) => ({
+      Path: path,
+      Digest: entryDigest(type, data),
+      Mode: mode,
+      Tracked: tracked,
+    })),
+    Kept: [...new Set([...tree.kept, ...dataPathsIn(tree.entries)])],
+  };
+}

@@ -1,0 +1,79 @@
+import { isDeepStrictEqual } from "node:util";
+import { CreelError } from "@creel/shared";
+import { isWithin } from "@creel/shared/data-files";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
+import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
+import type { Proposal } from "../control/proposal.ts";
+import { invalid } from "../control/validation.ts";
+import type { Loop } from "../loops/mod.ts";
+import { changesOf, type StoreView } from "../store/mod.ts";
+import { usersOfPath } from "../volumes/mod.ts";
+
+const MAX_PATHS = 4_000;
+
+/** Adds what a deployment says of its paths and its source to the stack's record, in one step with it. Throws if it would hide data. */
+export function withRecord(proposal: Proposal, request: Deploy, view: StoreView): Proposal {
+  const writes = recordWrites(request, view);
+  if (writes.length === 0) return proposal;
+  const own = proposal.actions.flatMap(({ kind }) =>
+    kind?.$case === "writeObjects" ? kind.value.writes : [],
+  );
+  const others = proposal.actions.filter(({ kind }) => kind?.$case !== "writeObjects");
+  return { ...proposal, actions: [write([...own, ...writes]), ...others] };
+}
+
+function recordWrites({ stack, record, resetPaths, content }: Deploy, view: StoreView): ObjectWrite[] {
+  if (!record || !content) return [];
+  const mounts = content.services.flatMap(({ spec }) => spec?.task?.container?.mounts ?? []);
+  // so that nobody gets a place recorded that they may not mount
+  const isMounted = ({ volume, nodePath }: StackPath) =>
+    (volume === "" || mounts.some(({ type, source }) => type === "volume" && source === volume)) &&
+    (nodePath === "" || mounts.some(({ type, source }) => type === "bind" && source === nodePath));
+  const known = recordOf(view, stack)?.paths.filter(({ path }) => !resetPaths.includes(path)) ?? [];
+  const paths = new Map(known.map((each) => [each.path, each]));
+  for (const given of record.paths.filter(isMounted)) {
+    const old = paths.get(given.path);
+    if (!old || old.kind === PathKind.PATH_KIND_CONFIGURATION) paths.set(given.path, { ...given, users: {} });
+    else if (isSamePlace(old, given)) paths.set(given.path, { ...old, kind: given.kind });
+    else
+      throw new CreelError("conflict", {
+        message: `another deployment has just put ${given.path} into ${old.volume || old.nodePath}: deploy again`,
+      });
+  }
+  if (paths.size > MAX_PATHS) throw invalid(`a stack can have at most ${MAX_PATHS} paths`);
+  const stored = view.of(STACK_RECORDS).get(stack);
+  const next = StackRecord.fromPartial({ id: stack, paths: [...paths.values()], source: record.source });
+  return isDeepStrictEqual(next, stored && StackRecord.fromPartial({ ...stored, meta: undefined }))
+    ? []
+    : [STACK_RECORDS.put(next, stored?.meta?.version ?? ABSENT)];
+}
+
+function isSamePlace(a: StackPath, b: StackPath): boolean {
+  return a.volume === b.volume && a.subpath === b.subpath && a.nodePath === b.nodePath;
+}
+
+/** Records on which node each task has had a stack's data in folders, and removes the records of stacks of which nothing is left. */
+export const stackRecords: Loop = (view, changed) => {
+  const hasNewRecords = changed.full || changesOf(STACK_RECORDS, changed).length > 0;
+  const sources = [...changed.tasks.values()]
+    .flatMap(({ after }) => after?.spec.container?.mounts ?? [])
+    .flatMap(({ type, source }) => (type === "bind" ? source : []));
+  if (!hasNewRecords && sources.length === 0 && changed.nodes.size === 0) return { actions: [] };
+  const withUsers = (stack: string, path: StackPath): StackPath =>
+    isNodeData(path) && (hasNewRecords || sources.some((source) => isWithin(path.nodePath, source)))
+      ? { ...path, users: usersOfPath(view, stack, path, ({ containerId }) => containerId !== "") }
+      : path;
+  const writes = view
+    .of(STACK_RECORDS)
+    .list()
+    .flatMap((record) => {
+      const version = record.meta?.version;
+      if (!recordOf(view, record.id)) return STACK_RECORDS.remove(record.id, version);
+      const paths = record.paths.map((path) => withUsers(record.id, path));
+      return isDeepStrictEqual(paths, record.paths) ? [] : STACK_RECORDS.put({ ...record, paths }, version);
+    });
+  return { actions: writes.map((each) => write([each])) };
+};

@@ -1,0 +1,61 @@
+import { maybe, type Static, Type } from "./schema.ts";
+
+const Path = Type.String({ maxLength: 4_096 });
+
+const RecordedPathSchema = Type.Object({
+  /** The same for all clients: ./data, ~/data, /srv/data. */
+  Path,
+  /** If the file has it as an absolute path. */
+  Absolute: maybe(Path),
+  /** `mixed`: a folder in a volume; sent files follow the client, and what tasks write is data. */
+  Kind: Type.Union([Type.Literal("configuration"), Type.Literal("data"), Type.Literal("mixed")]),
+  Volume: maybe(Path),
+  Subpath: maybe(Path),
+  NodePath: maybe(Path),
+  /** The nodes that have `NodePath`; none: all, or none yet. In answers, those on which tasks have had it, if any has. */
+  NodeIDs: maybe(Type.Array(Type.String({ maxLength: 64 }))),
+});
+/** What a path of the compose file is, and where. Without `Volume` and `NodePath`, each task gets a copy. */
+export type RecordedPath = Static<typeof RecordedPathSchema>;
+
+const StackSourceSchema = Type.Object({
+  /** The compose files, from the project's folder. */
+  Files: Type.Array(Path),
+  /** HOST:PATH */
+  Folder: Path,
+  /** The git repository, and the folder within it. */
+  Repository: maybe(Path),
+});
+/** Where a deployment comes from. */
+export type StackSource = Static<typeof StackSourceSchema>;
+
+/** What a deployment adds to its stack's record. */
+export const RecordSchema = Type.Object({
+  Source: StackSourceSchema,
+  /** It is refused if the record has one of them as data in another place. */
+  Paths: Type.Array(RecordedPathSchema),
+  /** The paths that the record is to forget first. */
+  Reset: maybe(Type.Array(Path)),
+});
+
+/** The files that were last sent for a path. */
+export interface SentListing {
+  /** As the compose file names the path. */
+  Source: string;
+  Parts: string[];
+  /** `Tracked`: git had the file. */
+  Entries: { Path: string; Digest: string; Mode: number; Tracked: boolean }[];
+  /** The paths among and beside them that are data. */
+  Kept: string[];
+}
+
+/** What the cluster remembers of a stack. */
+export interface StackMemory {
+  Source?: StackSource;
+  Paths: RecordedPath[];
+  Sent: SentListing[];
+  /** The nodes whose release knows nothing of this. */
+  OutdatedNodes: string[];
+  /** Whether all managers keep the record, and place tasks by it. */
+  Recording: boolean;
+}
