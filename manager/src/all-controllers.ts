@@ -1,6 +1,7 @@
 import { Alerts } from "./alerts/alerts.ts";
 import { VolumeController } from "./backups/operations/volumes.ts";
 import type { NamedController } from "./controllers/controller.ts";
+import { type Leadership, PathController } from "./paths/controller.ts";
 import { AcmeController } from "./sites/acme/controller.ts";
 import { clusterCertificates } from "./sites/cluster-certificates.ts";
 import { keptImages } from "./stacks/kept-images.ts";
@@ -8,9 +9,14 @@ import type { ManagerDependencies } from "./startup/dependencies.ts";
 import type { Monitor } from "./status/monitor.ts";
 
 /** All controllers: each term of leadership starts with a new set. They do I/O only through the dependencies. */
-export function createControllers(dependencies: ManagerDependencies, monitor: Monitor): NamedController[] {
+export function createControllers(
+  dependencies: ManagerDependencies,
+  monitor: Monitor,
+  raft: Leadership,
+): NamedController[] {
   return [
     { name: "alerts", controller: new Alerts(() => monitor.health(), dependencies.callWebhook) },
+    { name: "paths", controller: new PathController(dependencies.peers, raft) },
     { name: "kept images", controller: keptImages(dependencies.peers) },
     { name: "volume operations", controller: new VolumeController(dependencies.peers) },
     { name: "cluster certificates", controller: clusterCertificates() },

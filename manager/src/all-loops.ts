@@ -12,7 +12,9 @@ import { reaper } from "./loops/reaper/reaper.ts";
 import { rebalance } from "./loops/rebalance/rebalance.ts";
 import { replicated } from "./loops/replicated/replicated.ts";
 import { restart } from "./loops/restart/restart.ts";
+import { returns } from "./loops/returns/returns.ts";
 import { secretRotation } from "./loops/secret-rotation/secret-rotation.ts";
+import { spread } from "./loops/spread/spread.ts";
 import { updater } from "./loops/updater/updater.ts";
 import { volumes } from "./loops/volumes/volumes.ts";
 import { scheduler } from "./scheduler/mod.ts";
@@ -28,9 +30,11 @@ export function allLoops({ planning = false } = {}): NamedLoop[] {
     { name: "deployments", run: deployments(planning) },
     ...(planning ? [] : [{ name: "deployment history", run: cleanup() }]),
     { name: "nodes", run: nodes() },
+    { name: "returns", run: returns },
     { name: "restart", run: restart },
     { name: "updater", run: updater },
     { name: "rebalance", run: rebalance },
+    ...(planning ? [] : [{ name: "spread", run: spread() }]),
     { name: "replicated", run: replicated() },
     { name: "global", run: global },
     { name: "jobs", run: jobs },

@@ -124,7 +124,7 @@ export class Manager {
     this.#orchestrator = new Orchestrator({
       ...common,
       control: this.#control,
-      createControllers: () => createControllers(dependencies, this.monitor),
+      createControllers: () => createControllers(dependencies, this.monitor, raft),
     });
     this.#membershipReconciler = new MembershipReconciler({ replica, raft, membership, clock, logger });
     this.#startup = new Startup(options, { raft, replica, membership, dispatcher: this.#dispatcher });
@@ -144,7 +144,7 @@ export class Manager {
       dispatcher: this.#dispatcher.service(),
       imageNodes: imageNodes(() => replica.view()),
     });
-    server.setRoles((peer) => actingRole(peer, replica.view()));
+    server.setRoles((peer, method) => actingRole(peer, method, replica));
   }
 
   /** For {@link startManager}: resolves when the manager serves. `restarted`: its log has entries already. */

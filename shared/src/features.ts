@@ -51,6 +51,9 @@ export const PROBATION: Feature = { what: "a probation", level: 3 };
 /** Replacing a service's tasks without a new previous spec. */
 export const RESTARTS: Feature = { what: "a restart", level: 3 };
 
+/** Tasks that go on when their node is back, and nodes that a leader in doubt waits for. */
+export const OUTLASTING: Feature = { what: "resuming tasks", level: 3 };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",
@@ -69,6 +72,7 @@ const FEATURES: readonly Feature[] = [
   SCHEDULES,
   SECRET_DRIVERS,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
+  { what: "a time for spreading replicas", level: 3, cluster: (spec) => spec.spreadAfter !== undefined },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },
   { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },

@@ -26,6 +26,7 @@ export type WhyCode =
   | "volume-lost"
   | "node-state"
   | "availability"
+  | "half-there"
   | "disk-full"
   | "resources"
   | "avoided"

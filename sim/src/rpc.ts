@@ -87,11 +87,11 @@ export class SimulatedServer implements NodeServer {
     this.#roleOf = roleOf;
   }
 
-  identityOf: NodeServer["identityOf"] = (call) => {
+  identityOf: NodeServer["identityOf"] = (call, method) => {
     const peer = (call as unknown as ServerCall).caller;
     if (!peer || peer.clusterId !== this.identity.current().clusterId)
       throw new CreelError("unauthenticated");
-    const role = this.#roleOf(peer);
+    const role = this.#roleOf(peer, method);
     if (role === undefined) throw new CreelError("node_removed", { id: peer.nodeId });
     return { ...peer, role, certifiedRole: peer.role };
   };
@@ -110,7 +110,7 @@ export class SimulatedServer implements NodeServer {
     }
     try {
       if (registered.rule !== "anyone") {
-        const { role } = this.identityOf(call as never);
+        const { role } = this.identityOf(call as never, path);
         if (!registered.rule.includes(role))
           throw new CreelError("permission_denied", { role: "", method: path });
       }

@@ -68,7 +68,10 @@ function toSwarmSpec(spec: ClusterSpec | undefined): Api.Cluster["Spec"] {
   return {
     Name: spec?.name || "default",
     Labels: spec?.labels ?? {},
-    Orchestration: { TaskHistoryRetentionLimit: spec?.taskHistoryLimit ?? DEFAULT_TASK_HISTORY },
+    Orchestration: {
+      TaskHistoryRetentionLimit: spec?.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
+      ...(spec?.spreadAfter !== undefined && { SpreadAfter: toNanos(spec.spreadAfter) }),
+    },
     Raft: {
       SnapshotInterval: spec?.snapshotInterval || DEFAULT_SNAPSHOT_INTERVAL,
       KeepOldSnapshots: spec?.oldSnapshots ?? 0,
@@ -93,12 +96,14 @@ function toSwarmSpec(spec: ClusterSpec | undefined): Api.Cluster["Spec"] {
 export function fromSwarmSpec(body: Api.SwarmSpec, before?: ClusterSpec): ClusterSpec {
   const heartbeat = body.Dispatcher?.HeartbeatPeriod;
   const expiry = body.CAConfig?.NodeCertExpiry;
+  const spreadAfter = body.Orchestration?.SpreadAfter;
   const driver = body.TaskDefaults?.LogDriver;
   return {
     name: body.Name || before?.name || "default",
     labels: body.Labels ?? before?.labels ?? {},
     taskHistoryLimit:
       body.Orchestration?.TaskHistoryRetentionLimit ?? before?.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
+    spreadAfter: typeof spreadAfter === "number" ? toMillis(spreadAfter) : before?.spreadAfter,
     snapshotInterval: body.Raft?.SnapshotInterval || before?.snapshotInterval || DEFAULT_SNAPSHOT_INTERVAL,
     heartbeatPeriod: heartbeat ? toMillis(heartbeat) : before?.heartbeatPeriod || DEFAULT_HEARTBEAT_MS,
     heartbeatPeriodNanos: heartbeat ? restOfMillis(heartbeat) : before?.heartbeatPeriodNanos,

@@ -36,6 +36,7 @@ function heading({ filter, shortages }: Rejection): string {
 export function unavailableText(node: Node | undefined): string {
   const state = node?.status?.state ?? NodeState.NODE_STATE_UNKNOWN;
   if (state === NodeState.NODE_STATE_DOWN) return "is down";
+  if (state === NodeState.NODE_STATE_DISCONNECTED) return "is disconnected";
   if (state !== NodeState.NODE_STATE_READY) return "has not connected yet";
   if (node?.spec?.availability === Availability.AVAILABILITY_DRAIN) return "is drained";
   return node?.spec?.availability === Availability.AVAILABILITY_PAUSE ? "is paused" : "";
@@ -45,7 +46,8 @@ function inPlural(state: string): string {
   return state.replace(/^is /, "are ").replace(/^has /, "have ");
 }
 
-function shortList(names: string[]): string {
+/** The first few names, and how many more there are. */
+export function shortList(names: string[]): string {
   const more = names.length - NAMES_SHOWN;
   return more > 0 ? `${names.slice(0, NAMES_SHOWN).join(", ")} and ${more} more` : names.join(", ");
 }

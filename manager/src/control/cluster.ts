@@ -10,6 +10,7 @@ import { invalid } from "./validation.ts";
 
 const MIN_TOKEN_TTL_MS = 1_000;
 const MAX_TOKEN_TTL_MS = 87_600 * 3_600_000;
+const MIN_SPREAD_AFTER_MS = 1_000;
 const MAX_OLD_SNAPSHOTS = 1_000;
 
 /** Changes the cluster's settings, and rotates join tokens, the unlock key or the root CA. */
@@ -108,6 +109,9 @@ export function checkClusterSpec(spec: ClusterSpec): void {
   if (spec.taskHistoryLimit < 0) throw invalid("task history limit cannot be negative");
   if (spec.heartbeatPeriod !== 0 && spec.heartbeatPeriod < 100) {
     throw invalid("heartbeat period must be at least 100ms");
+  }
+  if (spec.spreadAfter && spec.spreadAfter < MIN_SPREAD_AFTER_MS) {
+    throw invalid("the time after which replicas spread again must be at least 1s, or 0 for never");
   }
   if (spec.nodeCertExpiry !== 0 && spec.nodeCertExpiry < MIN_CERT_LIFE_MS) {
     throw invalid("minimum certificate expiry time is: 1h0m0s");

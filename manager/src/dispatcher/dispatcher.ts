@@ -13,14 +13,7 @@ import type {
   Hello,
   StatusReport,
 } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
-import {
-  type Node,
-  type NodeDescription,
-  NodeRole,
-  NodeState,
-  type NodeStatus,
-  TaskState,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeDescription, NodeRole, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { CLUSTER_PLUGINS } from "@creel/shared/kinds/plugins";
 import type { AuthenticatedCall, Caller } from "@creel/shared/tls";
 import { Metadata } from "@grpc/grpc-js";
@@ -35,17 +28,14 @@ import {
   type ChangeSet,
   changesOf,
   fullChange,
-  isAwaited,
   isFinished,
-  isReady,
-  LEFT,
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
 import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
-import { GRACE_PERIODS, Liveness } from "./liveness.ts";
+import { Presence } from "./presence.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 
 const DEFAULT_HEARTBEAT_MS = 5_000;
@@ -76,14 +66,9 @@ export class Dispatcher implements SessionHandler {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #batcher: Batcher;
-  readonly #liveness: Liveness;
+  readonly #presence: Presence;
   readonly #sessions = new Map<string, Session>();
   readonly #pending = new Set<Session>();
-  /**
-   * Nodes whose recorded task statuses may be outdated, because the node or all managers were down. Such a node becomes
-   * ready once it has reported which of its tasks have ended.
-   */
-  readonly #unconfirmed = new Set<string>();
   readonly #draining: DrainingTasks;
   #endpoints = new Endpoints();
   readonly #routing = new RoutingTable();
@@ -98,11 +83,14 @@ export class Dispatcher implements SessionHandler {
     this.#log = options.logger.child({ part: "dispatcher" });
     this.#batcher = new Batcher((actions) => this.#replica.propose(actions), options.clock);
     this.#draining = new DrainingTasks(options.clock, () => this.#schedule());
-    this.#liveness = new Liveness(
-      options.clock,
-      () => this.#heartbeatPeriod(),
-      (nodeId) => void this.#onTimeout(nodeId),
-    );
+    this.#presence = new Presence({
+      replica: this.#replica,
+      batcher: this.#batcher,
+      heartbeatPeriod: () => this.#heartbeatPeriod(),
+      onSilent: (id) => this.#sessions.get(id)?.close(new CreelError("heartbeat_failure", { id })),
+      clock: options.clock,
+      logger: this.#log,
+    });
   }
 
   /** The gRPC service. */
@@ -117,34 +105,26 @@ export class Dispatcher implements SessionHandler {
 
   /** Whether all nodes that were ready before an outage of the managers have connected again, or are down. */
   get nodesConfirmed(): boolean {
-    return this.#unconfirmed.size === 0;
+    return this.#presence.allConfirmed;
   }
 
-  /**
-   * Starts serving as the leader. Nodes that were ready get the grace period to connect. `afterOutage`: the cluster had no
-   * leader before, so the state of these nodes is unknown until they connect.
-   */
+  /** Starts serving as the leader. `afterOutage`: the cluster had no leader before. */
   start(view: StoreView, afterOutage: boolean): void {
     this.#serving = true;
     this.#endpoints = new Endpoints();
     this.#endpoints.apply(fullChange(view.index, view.time), view);
     this.#routing.apply(fullChange(view.index, view.time), view);
-    for (const node of view.nodes()) {
-      if (!isReady(node) && !isAwaited(node)) continue;
-      this.#liveness.touch(node.id);
-      if (afterOutage) this.#markUnknown(node);
-    }
+    this.#presence.start(view, afterOutage);
   }
 
   /** Closes all sessions; agents are redirected to the new leader. */
   stop(): void {
     this.#serving = false;
-    this.#liveness.stop();
+    this.#presence.stop();
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
     this.#pending.clear();
     this.#draining.clear();
-    this.#unconfirmed.clear();
     const leader = this.#replica.leaderAddr();
     const error = leader === "" ? new CreelError("no_leader") : new CreelError("not_leader", { leader });
     for (const session of [...this.#sessions.values()]) session.close(error);
@@ -198,28 +178,15 @@ export class Dispatcher implements SessionHandler {
   // ---- called by sessions
 
   async register(session: Session, hello: Hello): Promise<void> {
-    const { description, dataPathAddr } = hello;
-    const { nodeId } = session;
-    const view = this.#replica.view();
-    const isOutdated = this.#unconfirmed.has(nodeId) || !isReady(view.node(nodeId));
-    const isRunning = ({ state }: TaskRecord) => state === TaskState.TASK_STATE_RUNNING;
-    const waitForReport = isOutdated && view.recordsOnNode(nodeId).some(isRunning);
-    if (waitForReport) this.#unconfirmed.add(nodeId);
-    const status = waitForReport ? undefined : this.#readyStatus(session);
-    const refusals = await this.#batcher.add({
-      kind: { $case: "setNodeStatus", value: { nodeId, status, description, dataPathAddr } },
-    });
-    if (refusals.length > 0) throw new CreelError("node_removed", { id: nodeId });
-    if (!waitForReport) this.#unconfirmed.delete(nodeId);
+    await this.#presence.arrived(session.nodeId, session.addr, hello);
     if (!this.#serving) return;
-    this.#liveness.touch(nodeId);
     session.begin(this.#heartbeatPeriod(), this.#replica.view().cluster().id);
     this.#pending.add(session);
     this.#schedule();
   }
 
   onMessage(session: Session): void {
-    if (this.#sessions.get(session.nodeId) === session) this.#liveness.touch(session.nodeId);
+    if (this.#sessions.get(session.nodeId) === session) this.#presence.heard(session.nodeId);
   }
 
   async report(session: Session, report: StatusReport): Promise<void> {
@@ -243,18 +210,12 @@ export class Dispatcher implements SessionHandler {
   }
 
   async unregister(session: Session): Promise<void> {
-    this.#liveness.forget(session.nodeId);
-    await this.#markDown(session.nodeId, LEFT);
+    await this.#presence.left(session.nodeId);
     session.close();
   }
 
   onAcknowledged(session: Session): void {
-    if (this.#unconfirmed.has(session.nodeId)) {
-      this.#setStatus(session.nodeId, this.#readyStatus(session)).then(
-        () => this.#unconfirmed.delete(session.nodeId),
-        (error) => session.close(error),
-      );
-    }
+    this.#presence.reported(session.nodeId, session.addr).catch((error) => session.close(error));
     this.#pending.add(session);
     this.#schedule();
   }
@@ -285,7 +246,7 @@ export class Dispatcher implements SessionHandler {
       const session = new Session(stream, peer, addr, this, this.#log);
       this.#sessions.set(peer.nodeId, session);
       // The heartbeat timeout also applies to streams that never send Hello.
-      this.#liveness.touch(peer.nodeId);
+      this.#presence.heard(peer.nodeId);
       older?.close(new CreelError("session_replaced", { id: peer.nodeId }));
     } catch (error) {
       this.refuse(stream, error);
@@ -296,59 +257,9 @@ export class Dispatcher implements SessionHandler {
     return this.#replica.view().cluster().spec?.heartbeatPeriod || DEFAULT_HEARTBEAT_MS;
   }
 
-  #readyStatus({ addr }: Session): NodeStatus {
-    return { state: NodeState.NODE_STATE_READY, message: "", addr, since: this.#clock.now() };
-  }
-
-  #markUnknown({ id, status }: Node): void {
-    this.#unconfirmed.add(id);
-    this.#setStatus(id, {
-      state: NodeState.NODE_STATE_UNKNOWN,
-      message: "the managers have restarted",
-      addr: status?.addr ?? "",
-      since: this.#clock.now(),
-    }).catch((error) =>
-      this.#log.warn({ node: id, error: messageOf(error) }, "could not mark the node as unknown"),
-    );
-  }
-
-  async #setStatus(nodeId: string, status: NodeStatus): Promise<void> {
-    await this.#batcher.add({
-      kind: { $case: "setNodeStatus", value: { nodeId, status, description: undefined, dataPathAddr: "" } },
-    });
-  }
-
   #onNodeRemoved(nodeId: string): void {
-    this.#liveness.forget(nodeId);
-    this.#unconfirmed.delete(nodeId);
+    this.#presence.removed(nodeId);
     this.#sessions.get(nodeId)?.close(new CreelError("node_removed", { id: nodeId }));
-  }
-
-  async #onTimeout(nodeId: string): Promise<void> {
-    this.#sessions.get(nodeId)?.close(new CreelError("heartbeat_failure", { id: nodeId }));
-    try {
-      await this.#markDown(nodeId, `heartbeat failure: missed ${GRACE_PERIODS} heartbeats`);
-    } catch (error) {
-      if (!this.#serving) return;
-      this.#log.warn(
-        { node: nodeId, error: messageOf(error) },
-        "could not mark the node as down; retrying after the next timeout",
-      );
-      this.#liveness.touch(nodeId);
-    }
-  }
-
-  async #markDown(nodeId: string, message: string): Promise<void> {
-    this.#unconfirmed.delete(nodeId);
-    const known = this.#replica.view().node(nodeId);
-    if (!known || known.status?.state === NodeState.NODE_STATE_DOWN) return;
-    this.#log.info({ node: nodeId, message }, "node is down");
-    await this.#setStatus(nodeId, {
-      state: NodeState.NODE_STATE_DOWN,
-      message,
-      addr: known.status?.addr ?? "",
-      since: this.#clock.now(),
-    });
   }
 
   // ---- sending
@@ -388,7 +299,8 @@ export class Dispatcher implements SessionHandler {
         session.sendManagers(managers);
         if (roots) session.sendTrustedRoots(roots);
         session.sendPlugins(plugins, node?.description?.clusterPlugins !== undefined);
-        session.flush(view, this.#endpoints, this.#routing);
+        // the loop `returns` has yet to decide which of its tasks go on
+        if (!node?.status?.survivors) session.flush(view, this.#endpoints, this.#routing);
       } catch (error) {
         this.#log.error(
           { node: session.nodeId, error: messageOf(error) },

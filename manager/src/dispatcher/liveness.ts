@@ -35,8 +35,20 @@ export class Liveness {
       known.grace = grace;
       return;
     }
-    known?.timer.cancel();
+    this.wait(nodeId, GRACE_PERIODS);
+  }
+
+  /** Lets the node time out after so many periods from now, unless it is touched. */
+  wait(nodeId: string, periods: number): void {
+    const [lastSeen, grace] = [this.#clock.now(), periods * this.#period()];
+    this.#nodes.get(nodeId)?.timer.cancel();
     this.#nodes.set(nodeId, { lastSeen, grace, due: lastSeen + grace, timer: this.#arm(nodeId, grace) });
+  }
+
+  /** How long ago the node was touched; 0 if it is not monitored. */
+  silenceOf(nodeId: string): Millis {
+    const now = this.#clock.now();
+    return now - (this.#nodes.get(nodeId)?.lastSeen ?? now);
   }
 
   /** Stops monitoring the node. */

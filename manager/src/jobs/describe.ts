@@ -4,9 +4,9 @@ import { nextTime, timeText } from "@creel/shared/cron";
 import type { Service, JobRun as StoredRun } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { newCause } from "../causes/format.ts";
+import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { resultOfTasks } from "./runs.ts";
-import { validScheduleOf } from "./schedules.ts";
 
 /** All jobs with their last runs, by name. */
 export function describeJobs(view: StoreView, now: Millis): Job[] {

@@ -2,8 +2,9 @@ import { CreelError } from "@creel/shared";
 import { hasSchedule } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { invalid } from "../control/validation.ts";
+import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
-import { validScheduleOf, withSchedule } from "./schedules.ts";
+import { withSchedule } from "./schedules.ts";
 
 /** Begins a run of a job. The id of the reply is the run's iteration. */
 export function runJob(id: string, { view, clock }: RequestContext): Proposal {

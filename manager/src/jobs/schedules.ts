@@ -3,8 +3,9 @@ import { nextTime } from "@creel/shared/cron";
 import { nodesWithout, SCHEDULES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule, type Schedule, scheduleOf } from "@creel/shared/schedule";
+import { hasSchedule, type Schedule } from "@creel/shared/schedule";
 import { changedServices } from "../loops/changed-services.ts";
+import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import type { Loop } from "../loops/loop.ts";
 import type { StoreView } from "../store/mod.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
@@ -37,17 +38,6 @@ export function schedules(): Loop {
     const wakeAt = [...due.values()].reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
     return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
   };
-}
-
-/** The job's schedule; undefined also for wrong labels, which an earlier release has stored without a check. */
-export function validScheduleOf(job: Service): Schedule | undefined {
-  try {
-    const schedule = scheduleOf(job.spec!);
-    if (schedule) nextTime(schedule, job.meta?.updatedAt ?? 0);
-    return schedule;
-  } catch {
-    return undefined;
-  }
 }
 
 /** The status with the record of this schedule. The times of a new or changed one count from now on. */

@@ -2,18 +2,25 @@ import { type Clock, CreelError, isCreelError, sleep } from "@creel/shared";
 import { type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
-import type { RaftServer } from "node-raft-server";
+import type { RaftServer, RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
 
 const LEAVE_TIMEOUT_MS = 20_000;
 const RETRY_MS = 200;
 
+/** The voters that could lead instead of this one: those that it reaches, the one with most of the log first. */
+export function successors({ id, voters, progress }: RaftStatus): number[] {
+  return progress
+    .filter((peer) => peer.id !== id && peer.active && voters.includes(peer.id))
+    .sort((a, b) => b.matched - a.matched)
+    .map((peer) => peer.id);
+}
+
 /** Transfers leadership to a voter that is reachable; rejects with `no_leader` if there is none. */
 export async function transferLeadership(raft: RaftServer): Promise<void> {
-  const { id, voters, progress } = raft.status();
-  const successor = progress.find((peer) => peer.id !== id && peer.active && voters.includes(peer.id));
-  if (!successor) throw new CreelError("no_leader");
-  await raft.transferLeader(successor.id);
+  const [successor] = successors(raft.status());
+  if (successor === undefined) throw new CreelError("no_leader");
+  await raft.transferLeader(successor);
 }
 
 /** Asks the leader to remove this manager from the Raft group. The only voter of a group has nobody to ask. */

@@ -3,6 +3,7 @@ import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftServer } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
 import type { StoreView } from "../store/mod.ts";
+import { successors } from "./leave.ts";
 import type { Membership } from "./service.ts";
 
 const RETRY_MS = 500;
@@ -89,8 +90,8 @@ export class MembershipReconciler {
     for (const [raftId, node] of byRaftId) {
       if (node.spec?.role === NodeRole.NODE_ROLE_MANAGER) continue;
       if (raftId !== id) return { kind: "demote", node };
-      const to = voters.find(
-        (other) => other !== id && byRaftId.get(other)?.spec?.role === NodeRole.NODE_ROLE_MANAGER,
+      const to = successors(this.#raft.status()).find(
+        (other) => byRaftId.get(other)?.spec?.role === NodeRole.NODE_ROLE_MANAGER,
       );
       if (to !== undefined) return { kind: "transfer-leadership", to };
     }

@@ -1,6 +1,8 @@
+import { DispatcherService } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { RaftService } from "@creel/shared/gen/cluster/v1/raft.ts";
 import type { PeerIdentity } from "@creel/shared/tls";
-import type { StoreView } from "../store/mod.ts";
+import type { Replica } from "../replica/replica.ts";
 
 /**
  * A node's current role, which may differ from the one in its spec: a promoted node is a manager at once, a demoted one
@@ -12,12 +14,27 @@ export function effectiveRole(node: Node): NodeRole {
 }
 
 /**
- * The role in which a caller is authorized: a demoted node is a worker although its certificate still names a manager.
- * While this manager has no state yet, the certificate decides. Undefined: the node was removed.
+ * The role in which a caller of `method` is authorized: a demoted node is a worker although its certificate still names a manager.
+ * Undefined: the node was removed.
+ *
+ * Only the leader can tell that. The store of another manager may lack a node because it is behind, so it refers the caller to the
+ * leader. For the same reason, a manager that is catching up takes the log from any node with a manager's certificate.
  */
-export function actingRole({ nodeId, role }: PeerIdentity, view: StoreView): NodeRole | undefined {
+export function actingRole(
+  { nodeId, role }: PeerIdentity,
+  method: string | undefined,
+  replica: Pick<Replica, "view" | "status" | "requireLeader">,
+): NodeRole | undefined {
+  const view = replica.view();
   if (view.cluster().id === "") return role;
+  if (method === RaftService.exchange.path) {
+    const { id, leader, voters } = replica.status();
+    if (leader === 0 || !voters.includes(id)) return role;
+  }
   const node = view.node(nodeId);
-  if (!node) return undefined;
-  return effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER ? role : NodeRole.NODE_ROLE_WORKER;
+  if (node) return effectiveRole(node) === NodeRole.NODE_ROLE_MANAGER ? role : NodeRole.NODE_ROLE_WORKER;
+  // the dispatcher asks again once it knows that it leads, and names the leader otherwise
+  if (method === DispatcherService.session.path) return role;
+  replica.requireLeader();
+  return undefined;
 }

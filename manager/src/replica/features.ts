@@ -3,6 +3,7 @@ import {
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
+  OUTLASTING,
   SCHEDULES,
   STORED_KINDS,
 } from "@creel/shared/features";
@@ -11,7 +12,11 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 /** The features without which a manager does not know these actions. */
 export function featuresOfActions(actions: Action[]): Feature[] {
   const has = (name: string) => actions.some(({ kind }) => kind?.$case === name);
-  return [...(has("writeObjects") ? [STORED_KINDS] : []), ...(has("setJobStatus") ? [SCHEDULES] : [])];
+  return [
+    ...(has("writeObjects") ? [STORED_KINDS] : []),
+    ...(has("setJobStatus") ? [SCHEDULES] : []),
+    ...(has("resumeTasks") ? [OUTLASTING] : []),
+  ];
 }
 
 /** The level from which a manager knows these actions and all fields in them. */

@@ -7,7 +7,7 @@ export {
   type Shortage,
 } from "./explanation.ts";
 export { fitsSpec } from "./filters.ts";
-export { planMoves } from "./moves.ts";
+export { planMoves, planSpreading } from "./moves.ts";
 export { FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "./node-info.ts";
-export { explainTask } from "./placement.ts";
+export { explainTask, suitsData } from "./placement.ts";
 export { scheduler } from "./scheduler.ts";

@@ -17,9 +17,18 @@ const MAX_ATTEMPTS = 20_000;
  * the destination.
  */
 export function planMoves(view: StoreView, max: number, now: Millis): Move[] {
-  const planner = new MovePlanner(view, now);
+  return plan(new MovePlanner(view, now, () => true), [spreadsBetter, isEmptier], max);
+}
+
+/** Likewise, but only to spread each of these services better. */
+export function planSpreading(view: StoreView, serviceIds: Set<string>, max: number, now: Millis): Move[] {
+  if (serviceIds.size === 0) return [];
+  return plan(new MovePlanner(view, now, (id) => serviceIds.has(id)), [spreadsBetter], max);
+}
+
+function plan(planner: MovePlanner, goals: Better[], max: number): Move[] {
   const moves: Move[] = [];
-  for (const better of [spreadsBetter, isEmptier]) {
+  for (const better of goals) {
     for (let before = -1; before < moves.length && moves.length < max; ) {
       before = moves.length;
       for (const info of planner.fullestFirst()) {
@@ -33,11 +42,13 @@ export function planMoves(view: StoreView, max: number, now: Millis): Move[] {
 class MovePlanner {
   private readonly view: StoreView;
   private readonly now: Millis;
+  private readonly concerns: (serviceId: string) => boolean;
   private readonly usage = new Usage();
   private readonly moved = new Set<string>();
   private attempts = 0;
 
-  constructor(view: StoreView, now: Millis) {
+  constructor(view: StoreView, now: Millis, concerns: (serviceId: string) => boolean) {
+    this.concerns = concerns;
     this.view = view;
     this.now = now;
     this.usage.rebuild(view);
@@ -56,6 +67,7 @@ class MovePlanner {
     const tried = new Set<string>();
     for (const task of this.view.recordsOnNode(info.node.id)) {
       if (moves.length >= max || this.attempts >= MAX_ATTEMPTS) break;
+      if (!this.concerns(task.serviceId)) continue;
       if (tried.has(task.serviceId) || this.moved.has(task.id) || !isMovable(this.view, task)) continue;
       tried.add(task.serviceId);
       const to = this.move(task, info, better);

@@ -1,6 +1,6 @@
 import type { Millis } from "@creel/shared";
 import type { GenericResource, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { StoreView } from "../store/mod.ts";
+import type { StoreView, TaskRecord } from "../store/mod.ts";
 import { type Explanation, explain, noSuitableNode } from "./explanation.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
@@ -50,4 +50,9 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
   const requirements = requirementsOf(view, { ...task, spec: task.spec! });
   const record = view.record(task.id);
   return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
+}
+
+/** Whether the task's node is still one that has its data, and no move or restore holds its volumes. */
+export function suitsData(view: StoreView, task: TaskRecord): boolean {
+  return new VolumePlacement(view).nodesFor(task)?.ids.has(task.nodeId) ?? true;
 }

@@ -6,8 +6,10 @@ import { nodeName } from "../causes/format.ts";
 import { routeFindings } from "../sites/status.ts";
 import { deploymentFindings } from "../stacks/status.ts";
 import { hasLeft, isJob, isReady, type StoreView } from "../store/mod.ts";
+import { addressFindings } from "./addresses.ts";
 import { clusterName } from "./cluster-name.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
+import { halfThereFindings, withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
 
@@ -31,14 +33,16 @@ export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health 
     .services()
     .map((service) => serviceHealth(view, service, now, onHold.has(service.id)));
   const ofServices = services.flatMap((each) => each.findings);
-  const findings = [
+  const findings = withCommonCauses(view, raft.leaderId, [
     ...managerFindings(view, raft, now),
     ...nodeFindings(view, now),
+    ...addressFindings(view),
+    ...halfThereFindings(view),
     ...deploymentFindings(view, ofServices),
     ...ofServices,
     ...routeFindings(view, now),
     ...backupFindings(view),
-  ];
+  ]);
   // a node that was drained before it went down is no problem itself
   const ids = new Set(findings.map(({ ID }) => ID));
   for (const finding of findings) if (finding.CausedBy && !ids.has(finding.CausedBy)) delete finding.CausedBy;

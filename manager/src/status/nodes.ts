@@ -55,7 +55,7 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         causes: () =>
           causeLines(
             whyNode(view, node, now),
-            ({ code }) => code === "node-state" || code === "moved",
+            ({ code }) => code === "node-state" || code === "half-there" || code === "moved",
           ).reverse(),
       });
     }
@@ -103,6 +103,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
   const { Well, Total, lost } = managerTally(view, raft);
   if (lost.length === 0 || Well > quorumOf(Total)) return findings;
   const down = lost.filter(isDown);
+  const [only] = lost;
   const names = lost.map(hostnameOf).join(", ");
   findings.push({
     ID: "quorum",
@@ -111,6 +112,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
     Subject,
     Summary: "one more lost manager would stop the cluster",
     silencedWith: lost.map(hostnameOf),
+    ...(only && lost.length === 1 && { CausedBy: nodeDownId(only.id) }),
     since: down.length > 0 ? maxOf(down.map(({ status }) => status?.since ?? 0)) : now,
     patience: down.length === lost.length ? PATIENCE_MS : MANAGER_PATIENCE_MS,
     causes: () => [

@@ -5,6 +5,7 @@ import type {
   AssignTasks,
   CreateTasks,
   RemoveTasks,
+  ResumeTasks,
   SetDesiredState,
   StatusBatch,
   TaskAllocation,
@@ -12,6 +13,7 @@ import type {
   TaskStatusUpdate,
 } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { setNodeStatus } from "./apply-objects.ts";
 import { freeze } from "./freeze.ts";
 import { TaskRow } from "./task-row.ts";
 import { isWanted } from "./task-state.ts";
@@ -113,7 +115,7 @@ export function adoptTasks(tx: Transaction, action: AdoptTasks): Outcome {
   }
 }
 
-/** The desired state only advances: READY, RUNNING, SHUTDOWN, REMOVE. The cause of the first stop is kept. */
+/** But for `resumeTasks`, the desired state only advances: READY, RUNNING, SHUTDOWN, REMOVE. The cause of the first stop is kept. */
 export function setDesiredState(tx: Transaction, action: SetDesiredState): void {
   const cause = tx.cause(action.cause);
   for (const [item, id] of action.taskIds.entries()) {
@@ -129,6 +131,25 @@ export function setDesiredState(tx: Transaction, action: SetDesiredState): void 
       tx.putTask(row);
     }
   }
+}
+
+/** Takes back the stop of tasks whose node has not heard of it yet. */
+export function resumeTasks(
+  tx: Transaction,
+  { nodeId, taskIds, replacementIds, cause }: ResumeTasks,
+): Outcome {
+  const { status } = tx.tables.nodes.get(nodeId) ?? {};
+  if (!status?.survivors) return deny("conflict", { message: `node ${nodeId} does not wait for its tasks` });
+  for (const id of taskIds) {
+    const row = tx.tables.tasks.get(id)?.clone();
+    if (row?.desiredState !== TaskState.TASK_STATE_SHUTDOWN) continue;
+    row.desiredState = TaskState.TASK_STATE_RUNNING;
+    row.stoppedBy = undefined;
+    tx.putTask(row);
+  }
+  setDesiredState(tx, { taskIds: replacementIds, state: TaskState.TASK_STATE_SHUTDOWN, cause });
+  const decided = { ...status, survivors: undefined };
+  return setNodeStatus(tx, { nodeId, status: decided, description: undefined, dataPathAddr: "" });
 }
 
 /** Applies statuses reported by the agent of the tasks' node. A task's state never goes back. */

@@ -15,8 +15,9 @@ export function isReady(node: Node | undefined): boolean {
   return node?.status?.state === NodeState.NODE_STATE_READY;
 }
 
-/** Whether the node was ready before an outage of the managers and has not connected since. */
+/** Whether the leader waits to hear from the node: after an outage of the managers or its own, or when most nodes were lost at once. */
 export function isAwaited({ status }: Node): boolean {
+  if (status?.state === NodeState.NODE_STATE_DISCONNECTED) return true;
   return status?.state === NodeState.NODE_STATE_UNKNOWN && status.since !== 0;
 }
 

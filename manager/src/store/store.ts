@@ -128,6 +128,8 @@ function applyAction(tx: Transaction, kind: NonNullable<Action["kind"]>): Outcom
     case "setDesiredState":
       tasks.setDesiredState(tx, kind.value);
       return undefined;
+    case "resumeTasks":
+      return tasks.resumeTasks(tx, kind.value);
     case "statusBatch":
       tasks.statusBatch(tx, kind.value);
       return undefined;

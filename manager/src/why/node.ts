@@ -5,6 +5,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
+import { troubleCauses } from "../paths/describe.ts";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 
@@ -16,6 +17,7 @@ export function whyNode(view: StoreView, node: Node, now: Millis): Why {
   const live = tasks.filter(isLive);
   const causes = [
     ...stateCauses(node),
+    ...troubleCauses(view, node),
     ...diskCauses(node),
     ...availabilityCauses(view, node, live),
     ...movedTasks(view, node),
@@ -37,6 +39,8 @@ function stateCauses({ status, meta }: Node): WhyCause[] {
   switch (status?.state) {
     case NodeState.NODE_STATE_DOWN:
       return [newCause("node-state", since, `is down${message}`)];
+    case NodeState.NODE_STATE_DISCONNECTED:
+      return [newCause("node-state", since, `is disconnected${message}`)];
     case NodeState.NODE_STATE_READY:
       return [newCause("node-state", since, `is ready${message}`)];
     default:

@@ -125,8 +125,18 @@ describe("jobs with a schedule", () => {
     const sim = cluster(spec("5 * * * *", {}, endless()));
     sim.run(6 * MINUTE);
     sim.kill(tasks(sim)[0]!.nodeId);
-    sim.run(MINUTE);
+    sim.run(9 * MINUTE);
+    assert.deepEqual([results(sim), tasks(sim).map(isLive)], [["running"], [true]]);
+    sim.run(2 * MINUTE);
     assert.deepEqual([results(sim), tasks(sim).length], [["failed"], 1]);
+  });
+
+  it("give up a run on a lost node in time for the next one", () => {
+    const sim = cluster(spec("* * * * *", {}, endless()));
+    sim.run(MINUTE + 10_000);
+    sim.kill(tasks(sim)[0]!.nodeId);
+    sim.run(MINUTE);
+    assert.deepEqual(results(sim), ["failed", "running"]);
   });
 
   it("run on command, but not twice at once", () => {

@@ -94,7 +94,7 @@ describe("alerts", () => {
     await pass(100);
     newLeader();
     await pass(200);
-    assert.deepEqual(titles(), ["host-m3 is down (and 1 more)"]);
+    assert.deepEqual(titles(), ["host-m3 is down"]);
     assert.match(
       sent[0]!.Text,
       /50 tasks moved away[\s\S]*affected: s\d+: 0 of 1 task runs[\s\S]*affected: 40 more\none more/,
@@ -103,7 +103,7 @@ describe("alerts", () => {
     await pass(5);
     newLeader();
     await pass(200);
-    assert.deepEqual(titles().slice(1), ["Resolved: host-m3 is down (and 1 more)"]);
+    assert.deepEqual(titles().slice(1), ["Resolved: host-m3 is down"]);
     assert.equal(cluster.view.of(ALERT_MESSAGES).size, 0);
   });
 
@@ -170,7 +170,7 @@ describe("alerts", () => {
     await pass(95);
     assert.deepEqual(sent, []);
     await pass(20);
-    assert.deepEqual(titles(), ["host-m2 is down (and 1 more)"]);
+    assert.deepEqual(titles(), ["host-m2 is down"]);
     assert.equal(cluster.view.of(ALERT_SILENCES).size, 0);
   });
 

@@ -14,7 +14,13 @@ const CaSchema = Type.Object({
 export const SwarmSpecSchema = Type.Object({
   Name: maybe(Type.String()),
   Labels: maybe(StringMap),
-  Orchestration: maybe(Type.Object({ TaskHistoryRetentionLimit: maybe(Type.Integer()) })),
+  Orchestration: maybe(
+    Type.Object({
+      TaskHistoryRetentionLimit: maybe(Type.Integer()),
+      // Creel's own
+      SpreadAfter: Nanos,
+    }),
+  ),
   Raft: maybe(
     Type.Object({
       SnapshotInterval: Count,

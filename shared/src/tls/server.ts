@@ -35,8 +35,8 @@ export interface Caller extends PeerIdentity {
   certifiedRole: NodeRole;
 }
 
-/** Returns a node's current role; undefined if the node was removed from the cluster. */
-export type RoleOf = (peer: PeerIdentity) => NodeRole | undefined;
+/** Returns a node's current role, for a call of the method with this path; undefined if the node was removed from the cluster. */
+export type RoleOf = (peer: PeerIdentity, method?: string) => NodeRole | undefined;
 
 const byCertificate: RoleOf = (peer) => peer.role;
 
@@ -163,13 +163,13 @@ export class ClusterServer {
   }
 
   /** The node that made a call. Throws `unauthenticated` for callers without a valid certificate. */
-  identityOf(call: AuthenticatedCall): Caller {
+  identityOf(call: AuthenticatedCall, method?: string): Caller {
     const certificate = call.getAuthContext().sslPeerCertificate;
     const peer = certificate && identityOfCertificate(certificate, this.#options.clock.now());
     if (!peer || peer.clusterId !== this.#options.identity.current().clusterId) {
       throw new CreelError("unauthenticated");
     }
-    const role = this.#roleOf(peer);
+    const role = this.#roleOf(peer, method);
     if (role === undefined) throw new CreelError("node_removed", { id: peer.nodeId });
     return { ...peer, role, certifiedRole: peer.role };
   }
@@ -214,7 +214,7 @@ export class ClusterServer {
     const rule = this.#rules.get(path);
     if (rule === "anyone") return undefined;
     try {
-      const peer = this.identityOf(call);
+      const peer = this.identityOf(call, path);
       if (rule?.includes(peer.role)) return undefined;
       return new CreelError("permission_denied", { role: roleName(peer.role), method: path });
     } catch (error) {

@@ -12,6 +12,7 @@ import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.
 import type { DispatcherConnector } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
 import { Backoff } from "./backoff.ts";
+import { RemovalEvidence } from "./removal.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";
 
 const PROTOCOL = 1;
@@ -130,6 +131,7 @@ export class Session {
     const backoff = new Backoff(100, 1000, random);
     // shorter, to find a manager soon after its machine is back
     const unreachableBackoff = new Backoff(100, 250, random);
+    const removal = new RemovalEvidence();
     let next = Math.floor(random.next() * this.#managers.length);
     while (!this.#stop.signal.aborted) {
       const addr = this.#leader ?? this.#managers[next++ % this.#managers.length]!;
@@ -140,7 +142,7 @@ export class Session {
         leader: undefined,
       }));
       if (this.#stop.signal.aborted) return;
-      if (isCreelError(error, "node_removed")) this.#options.handlers.onRemoved();
+      if (removal.isCertain({ established, error }, clock.now())) this.#options.handlers.onRemoved();
       const unreachable = isCreelError(error, "remote_unreachable") && !established;
       if (established) backoff.reset();
       if (!unreachable) unreachableBackoff.reset();
@@ -164,6 +166,7 @@ export class Session {
     const { connect, dataPathAddr, handlers } = this.#options;
     const descriptionVersion = this.#descriptionVersion;
     const { description, instance } = await handlers.describe();
+    const tasks = await handlers.taskStates?.();
     if (this.#stop.signal.aborted) return { established: false, error: undefined, leader: undefined };
     const connection = await connect(addr);
     if (this.#stop.signal.aborted) connection.close();
@@ -184,6 +187,7 @@ export class Session {
       description,
       dataPathAddr,
       engineInstance: instance,
+      tasks,
     });
     this.#stream = undefined;
     await stream.assigned;

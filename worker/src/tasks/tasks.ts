@@ -1,4 +1,5 @@
-import { type Logger, messageOf, sleep } from "@creel/shared";
+import { type Logger, type Millis, messageOf, sleep } from "@creel/shared";
+import type { OwnTasks } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -11,6 +12,8 @@ import { ServiceThrottle } from "./throttle.ts";
 
 /** For the final statuses of containers that ended before the worker's start. */
 const ENDED_TIMEOUT_MS = 2_000;
+/** How long a list of the containers serves `states`. */
+const LIST_MS = 1_000;
 
 /** Runs this node's tasks. */
 export class Tasks {
@@ -20,6 +23,7 @@ export class Tasks {
   readonly #runners = new Map<string, TaskRunner>();
   /** Containers from before the worker's start, by task id, until an assignment contains the task. */
   readonly #adopted = new Map<string, Container>();
+  #listed: { at: Millis; containers: Container[] } | undefined;
 
   constructor(env: TaskEnvironment) {
     this.#env = {
@@ -40,6 +44,21 @@ export class Tasks {
     }
     for (const id of (await this.#env.files?.tasks()) ?? [])
       if (!this.#adopted.has(id)) await this.#env.files!.remove(id);
+  }
+
+  /** What has become of the tasks that are not being stopped. Attempts to connect follow each other quickly, so they share an answer. */
+  async states(): Promise<OwnTasks> {
+    const at = this.#env.clock.now();
+    if (!this.#listed || Math.abs(at - this.#listed.at) >= LIST_MS)
+      this.#listed = { at, containers: await this.#engine.containersWithLabel(TASK_LABEL) };
+    const tasks: OwnTasks = { running: [], completed: [] };
+    for (const { spec, state } of this.#listed.containers) {
+      const id = spec?.labels[TASK_LABEL] ?? "";
+      if (this.#runners.get(id)?.intent === "stopping") continue;
+      if (state?.status === "running" || state?.status === "paused") tasks.running.push(id);
+      else if (state?.status === "exited" && state.exitCode === 0) tasks.completed.push(id);
+    }
+    return tasks;
   }
 
   /** Starts or updates a task. */

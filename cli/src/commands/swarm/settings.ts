@@ -16,6 +16,7 @@ import { autolockText } from "./lock.ts";
 /** The cluster's settings on the command line. */
 export interface ClusterSettings {
   taskHistoryLimit?: number;
+  spreadAfter?: number;
   dispatcherHeartbeat?: number;
   certExpiry?: number;
   snapshotInterval?: number;
@@ -44,13 +45,18 @@ export function settingOptions(command: Command): Command {
     )
     .option("--max-snapshots <n>", "number of old snapshots to keep", parseWholeNumber)
     .option("--snapshot-interval <n>", "number of log entries between two snapshots", parseWholeNumber)
+    .option(
+      "--spread-after <duration|never>",
+      "how long the nodes must be steady before replicas that an outage has gathered spread again (default: 5m)",
+      (text: string) => (text === "never" ? 0 : parseDuration(text)),
+    )
     .option("--task-history-limit <n>", "number of ended tasks to keep for each slot", parseWholeNumber);
 }
 
 /** The cluster's spec with the options applied. */
 export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSettings): Spec {
   const spec: SwarmSpec = { ...before };
-  merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit });
+  merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit, SpreadAfter: o.spreadAfter });
   merge(spec, "Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat });
   // the daemon refuses external authorities, and says why
   const external: object = { ExternalCAs: o.externalCa?.map((URL) => ({ URL })) };

@@ -7,6 +7,7 @@ import {
   isDown,
   isDrained,
   isFinished,
+  isLive,
   isWanted,
   type StoreView,
   type TaskRecord,
@@ -15,6 +16,7 @@ import { createTasks, newCause, setDesiredState } from "../actions.ts";
 import { handoverOf, replacementState } from "../handover.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { SlotFinder } from "../slots.ts";
+import { awaitedUntil } from "./awaited-runs.ts";
 import { MisplacedTasks } from "./misplaced-tasks.ts";
 
 /** After this time the tasks of a node that is down are orphaned. */
@@ -44,7 +46,12 @@ function stopTasks(
   const changedNodes = findChangedNodes(view, changed);
   for (const node of view.nodes()) {
     if (isDown(node)) {
-      if (changedNodes.has(node.id)) append(actions, stopAll(view, node.id, downCause(node)));
+      const lost = view.recordsOnNode(node.id).filter((task) => {
+        const until = isLive(task) ? awaitedUntil(view, node, task) : 0;
+        if (until > context.now) wake(until);
+        return until <= context.now;
+      });
+      append(actions, stopAll(lost, downCause(node)));
       const since = node.status?.since || (node.meta?.updatedAt ?? 0);
       if (context.now >= since + ORPHAN_AFTER) append(actions, orphan(view, node, context.now));
       else wake(since + ORPHAN_AFTER);
@@ -59,7 +66,10 @@ function stopTasks(
   }
   for (const id of changedNodes) {
     if (!view.node(id))
-      append(actions, stopAll(view, id, newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id })));
+      append(
+        actions,
+        stopAll(view.recordsOnNode(id), newCause(CauseKind.CAUSE_NODE_REMOVED, { subject: id })),
+      );
   }
   return wakeAt === undefined ? { actions } : { actions, wakeAt };
 }
@@ -79,10 +89,9 @@ function downCause(node: Node): Cause {
   return newCause(CauseKind.CAUSE_NODE_DOWN, { subject: node.id, detail: node.status?.message ?? "" });
 }
 
-function stopAll(view: StoreView, nodeId: string, cause: Cause): Action[] {
-  const wanted = view.recordsOnNode(nodeId).filter((t) => isWanted(t) && !isFinished(t));
+function stopAll(tasks: TaskRecord[], cause: Cause): Action[] {
   return setDesiredState(
-    wanted.map((t) => t.id),
+    tasks.filter(isLive).map((t) => t.id),
     TaskState.TASK_STATE_SHUTDOWN,
     cause,
   );

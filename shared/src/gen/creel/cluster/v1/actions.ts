@@ -85,6 +85,7 @@ export interface Action {
     | { $case: "allocateAttachments"; value: AllocateAttachments }
     | { $case: "putVolume"; value: PutVolume }
     | { $case: "writeObjects"; value: WriteObjects }
+    | { $case: "resumeTasks"; value: ResumeTasks }
     | undefined;
 }
 
@@ -239,6 +240,17 @@ export interface SetDesiredState {
   taskIds: string[];
   state: TaskState;
   /** why the tasks are stopped; a cause that is set already is kept */
+  cause: Cause | undefined;
+}
+
+/** Ends the wait of a node with survivors; refused for any other. */
+export interface ResumeTasks {
+  nodeId: string;
+  /** these are to run again */
+  taskIds: string[];
+  /** these are stopped instead */
+  replacementIds: string[];
+  /** of that */
   cause: Cause | undefined;
 }
 
@@ -529,6 +541,9 @@ export const Action: MessageFns<Action> = {
       case "writeObjects":
         WriteObjects.encode(message.kind.value, writer.uint32(234).fork()).join();
         break;
+      case "resumeTasks":
+        ResumeTasks.encode(message.kind.value, writer.uint32(1282).fork()).join();
+        break;
     }
     return writer;
   },
@@ -786,6 +801,14 @@ export const Action: MessageFns<Action> = {
             message.kind = { $case: "writeObjects", value: WriteObjects.decode(reader, reader.uint32()) };
             continue;
           }
+          case 160: {
+            if (tag !== 1282) {
+              break;
+            }
+
+            message.kind = { $case: "resumeTasks", value: ResumeTasks.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -920,6 +943,10 @@ export const Action: MessageFns<Action> = {
         ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.writeObjects) }
         : isSet(object.write_objects)
         ? { $case: "writeObjects", value: WriteObjects.fromJSON(object.write_objects) }
+        : isSet(object.resumeTasks)
+        ? { $case: "resumeTasks", value: ResumeTasks.fromJSON(object.resumeTasks) }
+        : isSet(object.resume_tasks)
+        ? { $case: "resumeTasks", value: ResumeTasks.fromJSON(object.resume_tasks) }
         : undefined,
     };
   },
@@ -986,6 +1013,8 @@ export const Action: MessageFns<Action> = {
       obj.putVolume = PutVolume.toJSON(message.kind.value);
     } else if (message.kind?.$case === "writeObjects") {
       obj.writeObjects = WriteObjects.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "resumeTasks") {
+      obj.resumeTasks = ResumeTasks.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -1173,6 +1202,12 @@ export const Action: MessageFns<Action> = {
       case "writeObjects": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "writeObjects", value: WriteObjects.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "resumeTasks": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "resumeTasks", value: ResumeTasks.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -3499,6 +3534,135 @@ export const SetDesiredState: MessageFns<SetDesiredState> = {
     const message = createBaseSetDesiredState();
     message.taskIds = object.taskIds?.map((e) => e) || [];
     message.state = object.state ?? 0;
+    message.cause = (object.cause !== undefined && object.cause !== null) ? Cause.fromPartial(object.cause) : undefined;
+    return message;
+  },
+};
+
+function createBaseResumeTasks(): ResumeTasks {
+  return { nodeId: "", taskIds: [], replacementIds: [], cause: undefined };
+}
+
+export const ResumeTasks: MessageFns<ResumeTasks> = {
+  encode(message: ResumeTasks, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    for (const v of message.taskIds) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.replacementIds) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.cause !== undefined) {
+      Cause.encode(message.cause, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ResumeTasks {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResumeTasks();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.replacementIds.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cause = Cause.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ResumeTasks {
+    return {
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
+      taskIds: globalThis.Array.isArray(object?.taskIds)
+        ? object.taskIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.task_ids)
+        ? object.task_ids.map((e: any) => globalThis.String(e))
+        : [],
+      replacementIds: globalThis.Array.isArray(object?.replacementIds)
+        ? object.replacementIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.replacement_ids)
+        ? object.replacement_ids.map((e: any) => globalThis.String(e))
+        : [],
+      cause: isSet(object.cause) ? Cause.fromJSON(object.cause) : undefined,
+    };
+  },
+
+  toJSON(message: ResumeTasks): unknown {
+    const obj: any = {};
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
+    }
+    if (message.taskIds?.length) {
+      obj.taskIds = message.taskIds;
+    }
+    if (message.replacementIds?.length) {
+      obj.replacementIds = message.replacementIds;
+    }
+    if (message.cause !== undefined) {
+      obj.cause = Cause.toJSON(message.cause);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ResumeTasks>): ResumeTasks {
+    return ResumeTasks.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ResumeTasks>): ResumeTasks {
+    const message = createBaseResumeTasks();
+    message.nodeId = object.nodeId ?? "";
+    message.taskIds = object.taskIds?.map((e) => e) || [];
+    message.replacementIds = object.replacementIds?.map((e) => e) || [];
     message.cause = (object.cause !== undefined && object.cause !== null) ? Cause.fromPartial(object.cause) : undefined;
     return message;
   },

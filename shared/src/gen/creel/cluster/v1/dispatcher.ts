@@ -68,6 +68,14 @@ export interface Hello {
   dataPathAddr: string;
   /** id of the creel-engine process; a restarted one needs all assignments again */
   engineInstance: string;
+  tasks?: OwnTasks | undefined;
+}
+
+/** Ids of tasks, by the state of their containers. */
+export interface OwnTasks {
+  running: string[];
+  /** exited with 0 */
+  completed: string[];
 }
 
 export interface Heartbeat {
@@ -418,7 +426,7 @@ export const AgentMessage: MessageFns<AgentMessage> = {
 };
 
 function createBaseHello(): Hello {
-  return { protocol: 0, description: undefined, dataPathAddr: "", engineInstance: "" };
+  return { protocol: 0, description: undefined, dataPathAddr: "", engineInstance: "", tasks: undefined };
 }
 
 export const Hello: MessageFns<Hello> = {
@@ -434,6 +442,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.engineInstance !== "") {
       writer.uint32(34).string(message.engineInstance);
+    }
+    if (message.tasks !== undefined) {
+      OwnTasks.encode(message.tasks, writer.uint32(1282).fork()).join();
     }
     return writer;
   },
@@ -483,6 +494,14 @@ export const Hello: MessageFns<Hello> = {
             message.engineInstance = reader.string();
             continue;
           }
+          case 160: {
+            if (tag !== 1282) {
+              break;
+            }
+
+            message.tasks = OwnTasks.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -509,6 +528,7 @@ export const Hello: MessageFns<Hello> = {
         : isSet(object.engine_instance)
         ? globalThis.String(object.engine_instance)
         : "",
+      tasks: isSet(object.tasks) ? OwnTasks.fromJSON(object.tasks) : undefined,
     };
   },
 
@@ -526,6 +546,9 @@ export const Hello: MessageFns<Hello> = {
     if (message.engineInstance !== "") {
       obj.engineInstance = message.engineInstance;
     }
+    if (message.tasks !== undefined) {
+      obj.tasks = OwnTasks.toJSON(message.tasks);
+    }
     return obj;
   },
 
@@ -540,6 +563,96 @@ export const Hello: MessageFns<Hello> = {
       : undefined;
     message.dataPathAddr = object.dataPathAddr ?? "";
     message.engineInstance = object.engineInstance ?? "";
+    message.tasks = (object.tasks !== undefined && object.tasks !== null)
+      ? OwnTasks.fromPartial(object.tasks)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseOwnTasks(): OwnTasks {
+  return { running: [], completed: [] };
+}
+
+export const OwnTasks: MessageFns<OwnTasks> = {
+  encode(message: OwnTasks, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.running) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.completed) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnTasks {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnTasks();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.running.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.completed.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): OwnTasks {
+    return {
+      running: globalThis.Array.isArray(object?.running) ? object.running.map((e: any) => globalThis.String(e)) : [],
+      completed: globalThis.Array.isArray(object?.completed)
+        ? object.completed.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: OwnTasks): unknown {
+    const obj: any = {};
+    if (message.running?.length) {
+      obj.running = message.running;
+    }
+    if (message.completed?.length) {
+      obj.completed = message.completed;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<OwnTasks>): OwnTasks {
+    return OwnTasks.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnTasks>): OwnTasks {
+    const message = createBaseOwnTasks();
+    message.running = object.running?.map((e) => e) || [];
+    message.completed = object.completed?.map((e) => e) || [];
     return message;
   },
 };

@@ -655,7 +655,11 @@ export interface ClusterSpec {
   /** Raft's settings in Docker's API: given back, without an effect. */
   logEntriesForSlowFollowers?: number | undefined;
   electionTick?: number | undefined;
-  heartbeatTick?: number | undefined;
+  heartbeatTick?:
+    | number
+    | undefined;
+  /** ms for which the nodes must be steady before loops/spread moves replicas; 0: never */
+  spreadAfter?: number | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -921,6 +925,16 @@ export interface NodeStatus {
   /** IP address from which the node connects */
   addr: string;
   since: number;
+  /** it fell silent together with most nodes */
+  lostWithMost?:
+    | boolean
+    | undefined;
+  /** it was down and is back; loops/returns has yet to decide which of these tasks go on */
+  survivors?: Survivors | undefined;
+}
+
+export interface Survivors {
+  taskIds: string[];
 }
 
 export interface ManagerInfo {
@@ -2355,6 +2369,7 @@ function createBaseClusterSpec(): ClusterSpec {
     logEntriesForSlowFollowers: undefined,
     electionTick: undefined,
     heartbeatTick: undefined,
+    spreadAfter: undefined,
   };
 }
 
@@ -2407,6 +2422,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.heartbeatTick !== undefined) {
       writer.uint32(128).uint64(message.heartbeatTick);
+    }
+    if (message.spreadAfter !== undefined) {
+      writer.uint32(1280).int64(message.spreadAfter);
     }
     return writer;
   },
@@ -2555,6 +2573,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.heartbeatTick = longToNumber(reader.uint64());
             continue;
           }
+          case 160: {
+            if (tag !== 1280) {
+              break;
+            }
+
+            message.spreadAfter = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2650,6 +2676,11 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
         : isSet(object.heartbeat_tick)
         ? globalThis.Number(object.heartbeat_tick)
         : undefined,
+      spreadAfter: isSet(object.spreadAfter)
+        ? globalThis.Number(object.spreadAfter)
+        : isSet(object.spread_after)
+        ? globalThis.Number(object.spread_after)
+        : undefined,
     };
   },
 
@@ -2709,6 +2740,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     if (message.heartbeatTick !== undefined) {
       obj.heartbeatTick = Math.round(message.heartbeatTick);
     }
+    if (message.spreadAfter !== undefined) {
+      obj.spreadAfter = Math.round(message.spreadAfter);
+    }
     return obj;
   },
 
@@ -2743,6 +2777,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.logEntriesForSlowFollowers = object.logEntriesForSlowFollowers ?? undefined;
     message.electionTick = object.electionTick ?? undefined;
     message.heartbeatTick = object.heartbeatTick ?? undefined;
+    message.spreadAfter = object.spreadAfter ?? undefined;
     return message;
   },
 };
@@ -6217,7 +6252,7 @@ export const ResourceNames: MessageFns<ResourceNames> = {
 };
 
 function createBaseNodeStatus(): NodeStatus {
-  return { state: 0, message: "", addr: "", since: 0 };
+  return { state: 0, message: "", addr: "", since: 0, lostWithMost: undefined, survivors: undefined };
 }
 
 export const NodeStatus: MessageFns<NodeStatus> = {
@@ -6233,6 +6268,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.since !== 0) {
       writer.uint32(32).int64(message.since);
+    }
+    if (message.lostWithMost !== undefined) {
+      writer.uint32(1280).bool(message.lostWithMost);
+    }
+    if (message.survivors !== undefined) {
+      Survivors.encode(message.survivors, writer.uint32(1290).fork()).join();
     }
     return writer;
   },
@@ -6282,6 +6323,22 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.since = longToNumber(reader.int64());
             continue;
           }
+          case 160: {
+            if (tag !== 1280) {
+              break;
+            }
+
+            message.lostWithMost = reader.bool();
+            continue;
+          }
+          case 161: {
+            if (tag !== 1290) {
+              break;
+            }
+
+            message.survivors = Survivors.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6300,6 +6357,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
       message: isSet(object.message) ? globalThis.String(object.message) : "",
       addr: isSet(object.addr) ? globalThis.String(object.addr) : "",
       since: isSet(object.since) ? globalThis.Number(object.since) : 0,
+      lostWithMost: isSet(object.lostWithMost)
+        ? globalThis.Boolean(object.lostWithMost)
+        : isSet(object.lost_with_most)
+        ? globalThis.Boolean(object.lost_with_most)
+        : undefined,
+      survivors: isSet(object.survivors) ? Survivors.fromJSON(object.survivors) : undefined,
     };
   },
 
@@ -6317,6 +6380,12 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     if (message.since !== 0) {
       obj.since = Math.round(message.since);
     }
+    if (message.lostWithMost !== undefined) {
+      obj.lostWithMost = message.lostWithMost;
+    }
+    if (message.survivors !== undefined) {
+      obj.survivors = Survivors.toJSON(message.survivors);
+    }
     return obj;
   },
 
@@ -6329,6 +6398,83 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.message = object.message ?? "";
     message.addr = object.addr ?? "";
     message.since = object.since ?? 0;
+    message.lostWithMost = object.lostWithMost ?? undefined;
+    message.survivors = (object.survivors !== undefined && object.survivors !== null)
+      ? Survivors.fromPartial(object.survivors)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSurvivors(): Survivors {
+  return { taskIds: [] };
+}
+
+export const Survivors: MessageFns<Survivors> = {
+  encode(message: Survivors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.taskIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Survivors {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSurvivors();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Survivors {
+    return {
+      taskIds: globalThis.Array.isArray(object?.taskIds)
+        ? object.taskIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.task_ids)
+        ? object.task_ids.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: Survivors): unknown {
+    const obj: any = {};
+    if (message.taskIds?.length) {
+      obj.taskIds = message.taskIds;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Survivors>): Survivors {
+    return Survivors.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Survivors>): Survivors {
+    const message = createBaseSurvivors();
+    message.taskIds = object.taskIds?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,0 +1,216 @@
+import { type Clock, CreelError, type Logger, type Millis, messageOf } from "@creel/shared";
+import { nodesWithout, OUTLASTING } from "@creel/shared/features";
+import type { Hello } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import {
+  type NodeDescription,
+  NodeState,
+  type NodeStatus,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Batcher } from "../replica/batcher.ts";
+import type { Replica } from "../replica/replica.ts";
+import {
+  isAwaited,
+  isDown,
+  isFinished,
+  isJob,
+  isReady,
+  LEFT,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
+import { GRACE_PERIODS, Liveness } from "./liveness.ts";
+
+/** A leader that has lost most nodes at once waits for so many more heartbeat periods before it takes them for down. */
+const DOUBT_PERIODS = 12;
+/** A node that is silent for so many periods when another one times out was lost together with it. */
+const SILENT_PERIODS = 1.5;
+
+export interface PresenceOptions {
+  replica: Replica;
+  batcher: Batcher;
+  heartbeatPeriod(): Millis;
+  /** The node has missed its heartbeats. */
+  onSilent(nodeId: string): void;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** Keeps the states of the nodes in the store while this manager leads: by their sessions, and by their missed heartbeats. */
+export class Presence {
+  readonly #options: PresenceOptions;
+  readonly #liveness: Liveness;
+  /**
+   * Nodes whose recorded task statuses may be outdated, because the node or all managers were down. Such a node becomes
+   * ready once it has reported which of its tasks have ended.
+   */
+  readonly #unconfirmed = new Set<string>();
+  /** Nodes that have missed their heartbeats since their last session; the store may not show it yet. */
+  readonly #timedOut = new Set<string>();
+  #isLeading = false;
+
+  constructor(options: PresenceOptions) {
+    this.#options = options;
+    this.#liveness = new Liveness(options.clock, options.heartbeatPeriod, (id) => void this.#onTimeout(id));
+  }
+
+  /** Whether all nodes that were ready before an outage of the managers have connected again, or are down. */
+  get allConfirmed(): boolean {
+    return this.#unconfirmed.size === 0;
+  }
+
+  /**
+   * Nodes that were ready get the grace period to connect. `afterOutage`: the cluster had no leader before, so the state of these
+   * nodes is unknown until they connect.
+   */
+  start(view: StoreView, afterOutage: boolean): void {
+    this.#isLeading = true;
+    for (const node of view.nodes()) {
+      if (!isReady(node) && !isAwaited(node)) continue;
+      this.#liveness.touch(node.id);
+      if (!afterOutage) continue;
+      this.#unconfirmed.add(node.id);
+      const status = this.#status(node.id, NodeState.NODE_STATE_UNKNOWN, "the managers have restarted");
+      this.#write(node.id, status).catch((error) =>
+        this.#options.logger.warn(
+          { node: node.id, error: messageOf(error) },
+          "could not mark the node as unknown",
+        ),
+      );
+    }
+  }
+
+  stop(): void {
+    this.#isLeading = false;
+    this.#liveness.stop();
+    this.#unconfirmed.clear();
+    this.#timedOut.clear();
+  }
+
+  /** The node has sent a message. */
+  heard(nodeId: string): void {
+    if (this.#isLeading) this.#liveness.touch(nodeId);
+  }
+
+  /** The node has begun a session from `addr`; resolves once that is committed. */
+  async arrived(nodeId: string, addr: string, hello: Hello): Promise<void> {
+    const view = this.#options.replica.view();
+    const node = view.node(nodeId);
+    const hasTimedOut = this.#timedOut.has(nodeId);
+    const isOutdated = hasTimedOut || this.#unconfirmed.has(nodeId) || !isReady(node);
+    const wasLost = hasTimedOut || isDown(node) || node?.status?.survivors !== undefined;
+    const taskIds = wasLost && knowsOutlasting(view) ? survivorsOf(view, nodeId, hello) : [];
+    const isRunning = ({ state }: TaskRecord) => state === TaskState.TASK_STATE_RUNNING;
+    const waitForReport = taskIds.length > 0 || (isOutdated && view.recordsOnNode(nodeId).some(isRunning));
+    if (waitForReport) this.#unconfirmed.add(nodeId);
+    let status = waitForReport ? undefined : this.#ready(addr);
+    if (taskIds.length > 0)
+      status = {
+        ...this.#status(nodeId, NodeState.NODE_STATE_UNKNOWN, "it is back"),
+        survivors: { taskIds },
+      };
+    const refusals = await this.#write(nodeId, status, hello.description, hello.dataPathAddr);
+    if (refusals.length > 0) throw new CreelError("node_removed", { id: nodeId });
+    this.#timedOut.delete(nodeId);
+    if (!waitForReport) this.#unconfirmed.delete(nodeId);
+    this.heard(nodeId);
+  }
+
+  /** The node has applied its assignments, and reported which of its tasks have ended. */
+  async reported(nodeId: string, addr: string): Promise<void> {
+    if (!this.#unconfirmed.has(nodeId)) return;
+    await this.#write(nodeId, this.#ready(addr));
+    this.#unconfirmed.delete(nodeId);
+  }
+
+  /** The node has said that it leaves the cluster. */
+  async left(nodeId: string): Promise<void> {
+    this.#liveness.forget(nodeId);
+    await this.#markDown(nodeId, LEFT);
+  }
+
+  removed(nodeId: string): void {
+    this.#liveness.forget(nodeId);
+    this.#unconfirmed.delete(nodeId);
+    this.#timedOut.delete(nodeId);
+  }
+
+  async #onTimeout(nodeId: string): Promise<void> {
+    const { replica, onSilent, logger } = this.#options;
+    const view = replica.view();
+    const hasWaited = view.node(nodeId)?.status?.state === NodeState.NODE_STATE_DISCONNECTED;
+    this.#timedOut.add(nodeId);
+    onSilent(nodeId);
+    try {
+      if (!hasWaited && knowsOutlasting(view) && this.#hasLostMost(view, nodeId)) await this.#doubt(nodeId);
+      else await this.#markDown(nodeId, `heartbeat failure: missed ${GRACE_PERIODS} heartbeats`, hasWaited);
+    } catch (error) {
+      if (!this.#isLeading) return;
+      logger.warn(
+        { node: nodeId, error: messageOf(error) },
+        "could not mark the node as down; retrying after the next timeout",
+      );
+      this.#liveness.touch(nodeId);
+    }
+  }
+
+  /** Whether most nodes of the cluster have fallen silent together with this one. Those that were down before do not count. */
+  #hasLostMost(view: StoreView, nodeId: string): boolean {
+    const present = view.nodes().filter((node) => isReady(node) || isAwaited(node));
+    const silence = SILENT_PERIODS * this.#options.heartbeatPeriod();
+    const lost = present.filter(
+      ({ id }) => id === nodeId || this.#timedOut.has(id) || this.#liveness.silenceOf(id) >= silence,
+    );
+    return lost.length > 1 && lost.length > present.length / 2;
+  }
+
+  /** The fault is more likely the leader's than that of all these nodes: their tasks stay where they are for a while. */
+  async #doubt(nodeId: string): Promise<void> {
+    this.#options.logger.warn({ node: nodeId }, "most nodes are lost at once; waiting for this one");
+    this.#liveness.wait(nodeId, DOUBT_PERIODS);
+    this.#unconfirmed.delete(nodeId);
+    const message = "the leader has lost most nodes at once";
+    const status = this.#status(nodeId, NodeState.NODE_STATE_DISCONNECTED, message);
+    await this.#write(nodeId, { ...status, lostWithMost: true });
+  }
+
+  async #markDown(nodeId: string, message: string, lostWithMost = false): Promise<void> {
+    this.#unconfirmed.delete(nodeId);
+    if (isDown(this.#options.replica.view().node(nodeId))) return;
+    this.#options.logger.info({ node: nodeId, message }, "node is down");
+    const status = this.#status(nodeId, NodeState.NODE_STATE_DOWN, message);
+    await this.#write(nodeId, lostWithMost ? { ...status, lostWithMost } : status);
+  }
+
+  #ready(addr: string): NodeStatus {
+    return { state: NodeState.NODE_STATE_READY, message: "", addr, since: this.#options.clock.now() };
+  }
+
+  #status(nodeId: string, state: NodeState, message: string): NodeStatus {
+    const { replica, clock } = this.#options;
+    return { state, message, addr: replica.view().node(nodeId)?.status?.addr ?? "", since: clock.now() };
+  }
+
+  #write(nodeId: string, status: NodeStatus | undefined, description?: NodeDescription, dataPathAddr = "") {
+    return this.#options.batcher.add({
+      kind: { $case: "setNodeStatus", value: { nodeId, status, description, dataPathAddr } },
+    });
+  }
+}
+
+function knowsOutlasting(view: StoreView): boolean {
+  return nodesWithout(OUTLASTING, view.nodes()).length === 0;
+}
+
+/** The node's tasks that still run, and those of jobs that have done their work meanwhile. */
+function survivorsOf(view: StoreView, nodeId: string, { tasks }: Hello): string[] {
+  const [running, completed] = [new Set(tasks?.running), new Set(tasks?.completed)];
+  const hasCompleted = ({ id, serviceId }: TaskRecord) => {
+    const service = view.service(serviceId);
+    return completed.has(id) && service !== undefined && isJob(service);
+  };
+  return view
+    .recordsOnNode(nodeId)
+    .filter((task) => !isFinished(task) && (running.has(task.id) || hasCompleted(task)))
+    .map(({ id }) => id);
+}

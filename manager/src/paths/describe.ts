@@ -1,0 +1,53 @@
+import type { WhyCause } from "@creel/shared";
+import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { proxyAddress } from "@creel/shared/kinds/routes";
+import { hostnameOf } from "@creel/shared/node-name";
+import { newCause, nodeName } from "../causes/format.ts";
+import { shortList } from "../causes/placement.ts";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { isReady, type StoreView } from "../store/mod.ts";
+
+const DEFAULT_DATA_PATH_PORT = 4789;
+
+/** What is wrong with a node that is only half there, and what others see of one that the leader has lost. */
+export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
+  const trouble = view.of(NODE_TROUBLES).get(node.id);
+  if (!trouble) return [];
+  return trouble.symptoms
+    .filter(({ kind }) => (kind === SymptomKind.SYMPTOM_CUT_OFF ? !isReady(node) : trouble.confirmed))
+    .map((symptom) => newCause("half-there", trouble.since, symptomText(view, node, symptom)));
+}
+
+function symptomText(view: StoreView, node: Node, { kind, peerIds }: Symptom): string {
+  const name = hostnameOf(node);
+  const peers = shortList(peerIds.map((id) => nodeName(view, id)).sort());
+  const [firstPeer = node] = peerIds.flatMap((id) => view.node(id) ?? []);
+  const clusterPort = (of: Node) => `${nodeAddress(of).split(":").at(-1)}/tcp`;
+  const proxyPort = (of: Node) => `${proxyAddress(nodeAddress(of)).split(":").at(-1)}/tcp`;
+  switch (kind) {
+    case SymptomKind.SYMPTOM_OVERLAY:
+      return `containers on ${name} and on ${peers} cannot reach each other: open ${view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT}/udp between these nodes`;
+    case SymptomKind.SYMPTOM_LARGE_PACKETS:
+      return `large packets are lost between containers on ${name} and on ${peers}: creel doctor --cluster tells the MTU that passes`;
+    case SymptomKind.SYMPTOM_CLUSTER_PORT_IN:
+      return `${peers} cannot connect to ${name}: open ${clusterPort(node)} there`;
+    case SymptomKind.SYMPTOM_CLUSTER_PORT_OUT:
+      return `${name} cannot connect to ${peers}: let it reach their ${clusterPort(firstPeer)}`;
+    case SymptomKind.SYMPTOM_PROXY_PORT_IN:
+      return `${peers} cannot pass requests for routes to ${name}: open ${proxyPort(node)} there`;
+    case SymptomKind.SYMPTOM_PROXY_PORT_OUT:
+      return `${name} cannot pass requests for routes to ${peers}: let it reach their ${proxyPort(firstPeer)}`;
+    case SymptomKind.SYMPTOM_RAFT:
+      return node.spec?.role === NodeRole.NODE_ROLE_MANAGER
+        ? `${name} is to be a manager, but does not keep up with the others: see docker info there`
+        : `${name} is to be a worker, but has not left the managers: they need a majority without it`;
+    case SymptomKind.SYMPTOM_FLAPPING:
+      return `${name} goes down and comes back again and again: check its network, its power and its load`;
+    case SymptomKind.SYMPTOM_CUT_OFF:
+      return `${name} runs, as ${peers} can connect to it: check its network path to the leader, and docker info there`;
+    default:
+      return "has a fault that only a newer release of Creel can name";
+  }
+}
