@@ -122,6 +122,7 @@ export function startWorker(options: WorkerOptions): Worker {
         await adopted;
         return node;
       },
+      taskStates: () => tasks.states(),
       assign: (assignments) => applyAssignments(targets, assignments),
       onManagers: (addrs) => options.onManagers?.(addrs),
       onRole: (role) => options.onRole?.(role),

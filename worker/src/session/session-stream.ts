@@ -23,7 +23,7 @@ const MAX_SILENT_PERIODS = 1.5;
 /** What a session needs from the rest of the worker. */
 export interface SessionHandlers {
   describe(): Promise<{ description: NodeDescription; instance: string }>;
-  taskStates?(): Promise<OwnTasks>;
+  taskStates(): Promise<OwnTasks>;
   /** Called for one set of assignments at a time: the next one follows when the promise has resolved. */
   assign(assignments: Assignments): Promise<void>;
   /** The managers' addresses have changed. */

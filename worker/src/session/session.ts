@@ -166,7 +166,7 @@ export class Session {
     const { connect, dataPathAddr, handlers } = this.#options;
     const descriptionVersion = this.#descriptionVersion;
     const { description, instance } = await handlers.describe();
-    const tasks = await handlers.taskStates?.();
+    const tasks = await handlers.taskStates();
     if (this.#stop.signal.aborted) return { established: false, error: undefined, leader: undefined };
     const connection = await connect(addr);
     if (this.#stop.signal.aborted) connection.close();
