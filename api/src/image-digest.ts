@@ -18,13 +18,16 @@ export interface ResolvedImage {
   source: string;
   /** Which other images the name might have meant, and who could not be asked. */
   warnings: string[];
+  /** When it got the tag on a node, in seconds since the epoch; absent if it has none there. */
+  taggedAt?: number | undefined;
 }
 
-/** Decides which image a name means, by the rule in docs/services.md. */
+/** Decides which image a name means, by the rule in docs/services.md. `pull`: `missing` takes a node's image first, `never` only that. */
 export async function resolveImage(
   context: ImageContext,
   ref: string,
   auth?: RegistryAuth,
+  pull = "always",
 ): Promise<ResolvedImage> {
   const { found, silent } = await context.cluster.findImages(ref);
   const deployed = await deployedDigests(context, ref);
@@ -42,6 +45,7 @@ export async function resolveImage(
     );
   const fromNode = (chosen: NodeImage, ...warnings: string[]): ResolvedImage => ({
     image: chosen.image,
+    taggedAt: chosen.tagged ? chosen.since : undefined,
     source: sourceText(
       ref,
       chosen.image,
@@ -56,6 +60,9 @@ export async function resolveImage(
     ],
   });
 
+  if (best && (pull === "never" || (pull === "missing" && isTrusted(best)))) return fromNode(best);
+  if (pull === "never")
+    throw CreelError.withText("no_such_image", `no node has ${ref}, and it is never to be pulled`);
   if (best && digestOf(ref) !== undefined && best.image.platforms.length > 0) return fromNode(best);
   // A build whose name has no registry is not looked for on Docker Hub, where anybody may have taken that name.
   const mayBePushed =

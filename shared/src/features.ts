@@ -54,6 +54,9 @@ export const RESTARTS: Feature = { what: "a restart", level: 3 };
 /** Tasks that go on when their node is back, and nodes that a leader in doubt waits for. */
 export const OUTLASTING: Feature = { what: "resuming tasks", level: 3 };
 
+/** Nodes compare volumes, remove old images, and tell a task that has done its work from one that a shutdown has ended. */
+export const STACK_RESOURCES: Feature = { what: "comparing volumes", level: 3, everywhere: true };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",

@@ -48,16 +48,22 @@ export function registryRoutes(routes: RouteTable, context: ApiContext, lookups:
 
   routes.add("GET /distribution/*name/json", "deploy:image", async (request) => {
     const { name } = request.params;
-    const result = await resolveImage(context, name, readRegistryAuth(request.headers[AUTH_HEADER])).catch(
+    const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
+    const result = await resolveImage(context, name, auth, text(request.query, "pull")).catch(
       (error: unknown) => {
         lookups.note(name, undefined);
         throw error;
       },
     );
     lookups.note(name, result);
-    const { image: found, source, warnings } = result;
+    const { image: found, source, warnings, taggedAt } = result;
     return {
-      ...(flag(request.query, "details") && { Source: source, Warnings: warnings, Volumes: found.volumes }),
+      ...(flag(request.query, "details") && {
+        Source: source,
+        Warnings: warnings,
+        Volumes: found.volumes,
+        TaggedAt: taggedAt,
+      }),
       Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.size },
       Platforms: found.platforms.map(({ architecture, os, osVersion, variant }) => ({
         architecture,

@@ -9,6 +9,7 @@ import { withPortsInOrder } from "./ports-in-order.ts";
 export interface CurrentService {
   ID: string;
   Version: { Index: number };
+  UpdatedAt?: string;
   Spec: StackServiceSpec;
 }
 /** An existing secret or config; the API never returns a secret's data. */

@@ -173,9 +173,10 @@ export interface Mount {
   source?: string;
   target: string;
   read_only?: boolean;
-  bind?: { propagation?: string; create_host_path?: boolean };
+  bind?: { propagation?: string; create_host_path?: boolean; recursive?: unknown };
   volume?: { nocopy?: boolean; subpath?: string };
   tmpfs?: { size?: number; mode?: number };
+  image?: { subpath?: string };
 }
 
 export interface NetworkUse {

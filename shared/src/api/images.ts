@@ -71,6 +71,8 @@ export interface ResolvedImage {
   Warnings?: string[];
   /** With `details`: the paths of its VOLUME instructions. */
   Volumes?: string[];
+  /** With `details`: when it got the tag on a node, in seconds since the epoch. */
+  TaggedAt?: number;
 }
 
 /** A line of the progress of a pull, push, load, import or build. */
@@ -149,7 +151,10 @@ export interface ImageRoutes {
     response: { Status: string; IdentityToken: string };
   };
   "GET /images/search": { query: FilterQuery & { term: string; limit?: number }; response: SearchResult[] };
-  "GET /distribution/*name/json": { query: { details?: boolean }; response: ResolvedImage };
+  "GET /distribution/*name/json": {
+    query: { details?: boolean; pull?: "missing" | "never" };
+    response: ResolvedImage;
+  };
   "POST /build": {
     query: Record<string, string | string[] | number | boolean | undefined>;
     upload: Tar;

@@ -5,6 +5,7 @@ import { joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
 import type { RunnerEnvironment } from "./environment.ts";
+import { unhealthyText } from "./health.ts";
 import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
 import { joinedContainers } from "./neighbours.ts";
 import { Preparation } from "./preparation.ts";
@@ -17,8 +18,6 @@ import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 const DRAIN_MS = 500;
 /** The exit code of a process that was killed with SIGKILL. */
 const SIGKILLED = 137;
-/** The managers receive at most this many characters of a health check's output. */
-const MAX_HEALTH_OUTPUT = 200;
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
 
@@ -361,10 +360,8 @@ export class TaskRunner {
   #stoppedFor: Trouble | undefined;
 
   /** Reports the task as unhealthy first, which removes it from all load balancers. */
-  #stopUnhealthy({ health, healthLog }: ContainerState): Promise<void> {
-    const output = healthLog.at(-1)?.output.trim().split("\n")[0]?.slice(0, MAX_HEALTH_OUTPUT) ?? "";
-    const text = `${health} container${output === "" ? "" : `: ${output}`}`;
-    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text };
+  #stopUnhealthy({ healthLog }: ContainerState): Promise<void> {
+    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
     if (this.#state === TaskState.TASK_STATE_RUNNING) this.#report(this.#state, "unhealthy", trouble);
     return this.#stop(trouble);
   }
@@ -397,9 +394,13 @@ export class TaskRunner {
     // also if restored managers want it to run again
     if (this.#isUnwanted || this.#stopping)
       return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
-    if (exitCode === 0 && trouble.text === "")
-      return { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
-    return failedExit(exitCode, trouble);
+    if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
+    // A machine that shuts down stops creeld first, and a server then ends with 0. It has not done its work, and has to come back.
+    const mayBeServer =
+      this.#task.jobIteration === 0 && (this.#task.spec?.restart?.condition || "any") === "any";
+    return this.hadEnded && mayBeServer
+      ? { state: TaskState.TASK_STATE_SHUTDOWN, message: "ended while creeld did not run", exitCode }
+      : { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
   }
 
   #report(state: TaskState, message: string, trouble?: Trouble, exitCode = 0): void {

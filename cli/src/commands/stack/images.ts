@@ -1,18 +1,33 @@
-import { withDefaultTag } from "@creel/shared/image-reference";
+import { digestOf, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { Option } from "commander";
 import type { StackObjects } from "../../compose/changes.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
+import { invalid } from "../../invalid.ts";
 import { clientWithAuth } from "../image/pull.ts";
+
+type PullPolicy = "always" | "missing" | "never";
+
+/** `--pull` */
+export function pullOption(): Option {
+  const help = "when to ask registries for images, in place of each service's pull_policy";
+  return new Option("--pull <when>", help).choices(["always", "missing", "never", "policy"]);
+}
 
 /** When the tags of a stack's images are resolved, and with which credentials. */
 export interface ImageOptions {
   resolveImage?: "always" | "changed" | "never";
+  pull?: PullPolicy | "policy" | undefined;
   withRegistryAuth?: boolean;
+  /** No image gets a tag, so that none changes its meaning. */
+  isPlan?: boolean;
 }
 
-/** What a tag means now. */
-export type Resolved = { pinned: string; source: string | undefined; volumes: string[] } | { error: string };
+/** What a tag means now. `taggedAt`: when it got the tag on a node, in seconds; 0 if it has none there. */
+export type Resolved =
+  | { pinned: string; source: string | undefined; volumes: string[]; taggedAt: number }
+  | { error: string };
 
 /** Looks up what tags mean, each once. */
 export class ImageLookups {
@@ -42,12 +57,19 @@ export class ImageLookups {
   }
 
   /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */
-  async pin(service: string, image: string): Promise<string> {
+  async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
     const { resolveImage = "always" } = this.#o;
+    const byId = await this.#pinId(service, image);
+    if (byId) return byId;
     const tag = withDefaultTag(image);
     if (resolveImage === "never" || (resolveImage === "changed" && this.isDeployed(service, image)))
       return tag;
-    const found = await this.resolve(tag);
+    const policy = this.#policyOf(pullPolicy);
+    const kept = policy === "always" ? undefined : await this.#keptImage(service, tag);
+    if (kept) return kept;
+    const found = await this.resolve(tag, pullPolicy);
+    if ("error" in found && policy === "never")
+      throw invalid(`${service}: ${found.error}: load or pull it on a node, or use --pull missing`);
     if ("pinned" in found) return found.pinned;
     if (!tag.includes("@") && !this.#sources.has(tag))
       this.#context.warn(
@@ -57,9 +79,59 @@ export class ImageLookups {
     return tag;
   }
 
-  resolve(image: string): Promise<Resolved> {
-    if (!this.#known.has(image)) this.#known.set(image, this.#ask(image));
-    return this.#known.get(image)!;
+  /** An image that has just got this tag from a build, with its digest. */
+  async pinBuilt(image: string): Promise<string> {
+    const found = await this.#ask(withDefaultTag(image), "never");
+    return "pinned" in found ? found.pinned : withDefaultTag(image);
+  }
+
+  resolve(image: string, pullPolicy?: string): Promise<Resolved> {
+    const policy = this.#policyOf(pullPolicy);
+    const resolved = this.#known.get(`${policy} ${image}`) ?? this.#ask(image, policy);
+    this.#known.set(`${policy} ${image}`, resolved);
+    return resolved;
+  }
+
+  #policyOf(pullPolicy = ""): PullPolicy {
+    const { pull = "policy" } = this.#o;
+    if (pull !== "policy") return pull;
+    return pullPolicy === "never"
+      ? "never"
+      : /^(missing|if_not_present)$/.test(pullPolicy)
+        ? "missing"
+        : "always";
+  }
+
+  /** The image that the service runs under this tag, unless somebody has given the tag to another one since its last update. */
+  async #keptImage(service: string, tag: string): Promise<string | undefined> {
+    const current = this.#current.find(({ Spec }) => Spec.Name === service);
+    const image = current?.Spec.TaskTemplate.ContainerSpec.Image ?? "";
+    if (!digestOf(image) || withDefaultTag(withoutDigest(image)) !== tag) return undefined;
+    const found = await this.#ask(tag, "never");
+    const updatedAt = Math.floor(Date.parse(current?.UpdatedAt ?? "") / 1000);
+    return "pinned" in found && found.taggedAt >= updatedAt ? found.pinned : image;
+  }
+
+  /** Nodes fetch images from each other by name and digest, so an image that is named by its id gets a tag of the service. */
+  async #pinId(service: string, image: string): Promise<string | undefined> {
+    const id = /^(?:sha256:)?([0-9a-f]{12,64})$/.exec(image)?.[1];
+    if (id === undefined) return undefined;
+    const { client } = this.#context;
+    const query = { repo: service.toLowerCase().replace(/[_-]{2,}/g, "_"), tag: id.slice(0, 12) };
+    const local = await client
+      .call("GET /images/*name/json", { params: { name: image } })
+      .catch((error: unknown) => {
+        if (!(error instanceof DaemonError) || error.status !== 404) throw error;
+      });
+    if (local?.Id.startsWith(`sha256:${id}`) && !this.#o.isPlan)
+      await client.call("POST /images/*name/tag", { params: { name: local.Id }, query });
+    const found = await this.#ask(`${query.repo}:${query.tag}`, "never");
+    if ("pinned" in found) return found.pinned;
+    if (!local && isImageId(image))
+      this.#context.warn(
+        `image ${image} is not on this manager, so only nodes that have it can run ${service}`,
+      );
+    return local || isImageId(image) ? image : undefined;
   }
 
   /** Says where an image is from, once. */
@@ -69,18 +141,18 @@ export class ImageLookups {
     this.#sources.set(pinned, "");
   }
 
-  async #ask(name: string): Promise<Resolved> {
+  async #ask(name: string, pull: PullPolicy): Promise<Resolved> {
     const context = this.#context;
     const client = this.#o.withRegistryAuth ? clientWithAuth(context, name) : context.client;
     try {
       const found = await client.call("GET /distribution/*name/json", {
         params: { name },
-        query: { details: true },
+        query: { details: true, ...(pull !== "always" && { pull }) },
       });
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
       for (const warning of found.Warnings ?? []) context.warn(warning);
       this.#sources.set(pinned, found.Source ?? "");
-      return { pinned, source: found.Source, volumes: found.Volumes ?? [] };
+      return { pinned, source: found.Source, volumes: found.Volumes ?? [], taggedAt: found.TaggedAt ?? 0 };
     } catch (error) {
       if (!(error instanceof DaemonError)) throw error;
       return { error: error.message };

@@ -90,7 +90,9 @@ export async function prepare(
   const imageOf = (key: string) => imageName(name, key, model.services[key]!.image);
   const images = await Promise.all(
     keys.map((key) =>
-      built.has(key) ? withDefaultTag(imageOf(key)) : lookups.pin(clusterName(name, key), imageOf(key)),
+      built.has(key)
+        ? withDefaultTag(imageOf(key))
+        : lookups.pin(clusterName(name, key), imageOf(key), model.services[key]?.pull_policy),
     ),
   );
   if (
@@ -118,10 +120,23 @@ export async function prepare(
   for (const { ownImage, ...job } of services.flatMap((each) => takePreStartJobs(each, model, name))) {
     if (ownImage) {
       const build = builtAs(ownImage, built, name, model);
-      setImage(job, build ? withDefaultTag(ownImage) : await lookups.pin(job.Spec.Name, ownImage), build);
+      setImage(
+        job,
+        build
+          ? withDefaultTag(ownImage)
+          : await lookups.pin(job.Spec.Name, ownImage, model.services[job.key]?.pull_policy),
+        build,
+      );
     }
     services.push(job);
   }
+  for (const { key, Spec } of services)
+    for (const mount of Spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
+      if (mount.Type !== "image" || !mount.Source) continue;
+      mount.Source = builtAs(mount.Source, built, name, model)
+        ? await lookups.pinBuilt(mount.Source)
+        : await lookups.pin(Spec.Name, mount.Source, model.services[key]?.pull_policy);
+    }
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
   const body = deployBody(specs, services, values, keys.length < specs.services.length);
   const used = [...places.values()].filter(({ users }) => users.some((key) => keys.includes(key)));

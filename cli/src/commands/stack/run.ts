@@ -2,13 +2,10 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
-import { withoutDigest } from "@creel/shared/image-reference";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { RUN_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { withIds } from "../../compose/changes.ts";
-import { clusterName } from "../../compose/convert/names.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
@@ -18,9 +15,8 @@ import { shellWords } from "../../options/shell-words.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
 import { followSize, forwardInput, resize } from "../container/terminal.ts";
 import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
-import { loadFiles, projectOf } from "./files.ts";
-import { stackFilter } from "./objects.ts";
-import { askForPaths, prepare, sendValues } from "./prepare.ts";
+import { pullOption } from "./images.ts";
+import { filesInUse, type RunSpecOptions, specToRun } from "./run-spec.ts";
 
 const POLL_MS = 50;
 /** How long a task may be without a node, and how long its end may take to reach the managers. */
@@ -29,7 +25,7 @@ const END_MS = 60_000;
 const ENDED = ["complete", "failed", "rejected", "shutdown", "orphaned"];
 const MAX_NAME = 63;
 
-type RunOptions = CommandOptions & { entrypoint?: string; build?: boolean };
+type RunOptions = CommandOptions & RunSpecOptions & { entrypoint?: string };
 
 /** `creel stack run` */
 export function run(command: Command, bind: Bind): void {
@@ -41,7 +37,8 @@ export function run(command: Command, bind: Bind): void {
     .option("--entrypoint <command>", "in place of the service's")
     .option("--build", "run the service as the files describe it now, not as it was deployed")
     .addOption(new Option("--rm").hideHelp())
-    .addOption(new Option("--no-deps").hideHelp())
+    .option("--no-deps", "do not deploy the services that it depends on, if the stack lacks them")
+    .addOption(pullOption())
     .action(bind(runOnce));
   examples(
     command,
@@ -52,7 +49,15 @@ export function run(command: Command, bind: Bind): void {
 
 async function runOnce(context: Context, key: string, words: string[], o: RunOptions): Promise<void> {
   const { client } = context;
-  const spec = oneOff(await specOf(context, key, o), key, words, o);
+  const files = filesInUse(context, key, o);
+  // a name alone can also have its value in .env
+  const env = o.env?.map((each) =>
+    files?.lookup(each) === undefined ? each : `${each}=${files.lookup(each)}`,
+  );
+  const spec = oneOff(await specToRun(context, key, files?.model.services[key], o), key, words, {
+    ...o,
+    env,
+  });
   const { ID } = await client.call("POST /services/create", { query: { resolveImage: "never" }, body: spec });
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
@@ -73,27 +78,6 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     // else the managers remove it, a minute after its end
     await client.call("DELETE /services/:id", { params: { id: ID } }).catch(() => {});
   }
-}
-
-/** The service as it is deployed. One that is not, such as that of an inactive profile, as the files describe it. */
-async function specOf(context: Context, key: string, o: RunOptions): Promise<ServiceSpec> {
-  const { client } = context;
-  const stack = await projectOf(context, o);
-  const services = await client.call("GET /services", { query: stackFilter(stack) });
-  const deployed = services.find(({ Spec }) => [clusterName(stack, key), key].includes(Spec.Name));
-  if (deployed && !o.build) return deployed.Spec;
-  const files = loadFiles(context, o, { services: [key] });
-  if (services.length === 0) throw invalid(`stack ${stack} is not deployed: run creel up first`);
-  const paths = await askForPaths(context, stack, files);
-  if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
-  const prepared = await prepare(context, stack, files, [key], paths, { quiet: true, build: o.build });
-  const { Spec, ImageID } = prepared.services[0]!;
-  const container = Spec.TaskTemplate.ContainerSpec;
-  if (ImageID) container.Image = await prepared.lookups.pin("", withoutDigest(container.Image));
-  const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
-  for (const id of prepared.values.keys()) if (!parts.includes(id)) prepared.values.delete(id);
-  await sendValues(context, prepared.values, 0);
-  return withIds(Spec, prepared.objects) as unknown as ServiceSpec;
 }
 
 /** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets no requests. */

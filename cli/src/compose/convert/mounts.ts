@@ -1,3 +1,4 @@
+import { BIND_RECURSIVE } from "../../options/mounts.ts";
 import type { Model, Mount, Service } from "../model.ts";
 import { bytes } from "../read/values.ts";
 import type { StackNames } from "./names.ts";
@@ -16,10 +17,19 @@ function mountOf(mount: Mount, model: Model, names: StackNames): object {
     Target: target,
     ...(read_only && { ReadOnly: true }),
   };
+  if (type === "image")
+    return {
+      ...result,
+      ReadOnly: true,
+      ...(mount.image?.subpath && { ImageOptions: { Subpath: mount.image.subpath } }),
+    };
   if (type === "bind") {
     if (bind === undefined) return result;
     const options = {
       ...(bind.propagation && { Propagation: bind.propagation }),
+      // submounts of a read-only mount are read-only anyway
+      ...(bind.recursive === "disabled" && BIND_RECURSIVE.disabled),
+      ...(bind.recursive === "writable" && read_only && BIND_RECURSIVE.writable),
       ...(bind.create_host_path && { CreateMountpoint: true }),
     };
     return { ...result, BindOptions: options };

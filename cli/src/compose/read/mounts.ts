@@ -15,7 +15,7 @@ import {
 import { size } from "./values.ts";
 
 const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rslave"];
-const TYPES = ["bind", "volume", "tmpfs"];
+const TYPES = ["bind", "volume", "tmpfs", "image"];
 
 const readLongForm = object<Mount>(
   {
@@ -31,6 +31,7 @@ const readLongForm = object<Mount>(
       recursive: anyValue,
     }),
     volume: object({ nocopy: bool, subpath: text, labels: anyValue }),
+    image: object({ subpath: text }),
     tmpfs: object({ size, mode: integer(0, 0o7777) }),
   },
   { required: ["type", "target"] },
@@ -49,6 +50,7 @@ const allMounts: Reader<Mount[]> = list((node, scope) => {
     if (mount === undefined) return undefined;
     if (mount.type === "bind" && mount.source === undefined)
       return scope.fail(node, "a bind mount needs a source");
+    if (mount.type === "image" && !mount.source) return scope.fail(node, "an image mount needs a source");
     for (const kind of TYPES)
       if (kind !== mount.type && kind in mount)
         return scope.fail(node, `${kind} options cannot be used with type ${mount.type}`);

@@ -994,6 +994,10 @@ export interface ServiceSpec {
   emptySections: string[];
   /** api: the user has named the image by its tag alone; its digest is what the tag meant then */
   imageByTag: boolean;
+  /** api: its compose file has no restart policy, so a task that ends with status 0 is done. Set only while all nodes have level 3. */
+  mayEnd?:
+    | boolean
+    | undefined;
   /** control, loops/updater: the image that a rollback has replaced with this spec's */
   rolledBackFrom?: string | undefined;
 }
@@ -6815,6 +6819,7 @@ function createBaseServiceSpec(): ServiceSpec {
     absentSections: [],
     emptySections: [],
     imageByTag: false,
+    mayEnd: undefined,
     rolledBackFrom: undefined,
   };
 }
@@ -6861,6 +6866,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.imageByTag !== false) {
       writer.uint32(160).bool(message.imageByTag);
+    }
+    if (message.mayEnd !== undefined) {
+      writer.uint32(1200).bool(message.mayEnd);
     }
     if (message.rolledBackFrom !== undefined) {
       writer.uint32(170).string(message.rolledBackFrom);
@@ -6988,6 +6996,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.imageByTag = reader.bool();
             continue;
           }
+          case 150: {
+            if (tag !== 1200) {
+              break;
+            }
+
+            message.mayEnd = reader.bool();
+            continue;
+          }
           case 21: {
             if (tag !== 170) {
               break;
@@ -7057,6 +7073,11 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
         : isSet(object.image_by_tag)
         ? globalThis.Boolean(object.image_by_tag)
         : false,
+      mayEnd: isSet(object.mayEnd)
+        ? globalThis.Boolean(object.mayEnd)
+        : isSet(object.may_end)
+        ? globalThis.Boolean(object.may_end)
+        : undefined,
       rolledBackFrom: isSet(object.rolledBackFrom)
         ? globalThis.String(object.rolledBackFrom)
         : isSet(object.rolled_back_from)
@@ -7108,6 +7129,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.imageByTag !== false) {
       obj.imageByTag = message.imageByTag;
+    }
+    if (message.mayEnd !== undefined) {
+      obj.mayEnd = message.mayEnd;
     }
     if (message.rolledBackFrom !== undefined) {
       obj.rolledBackFrom = message.rolledBackFrom;
@@ -7169,6 +7193,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     message.absentSections = object.absentSections?.map((e) => e) || [];
     message.emptySections = object.emptySections?.map((e) => e) || [];
     message.imageByTag = object.imageByTag ?? false;
+    message.mayEnd = object.mayEnd ?? undefined;
     message.rolledBackFrom = object.rolledBackFrom ?? undefined;
     return message;
   },

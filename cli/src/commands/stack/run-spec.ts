@@ -1,0 +1,118 @@
+// What `creel stack run` runs: the service as it is deployed, or as the files describe it.
+import type { ServiceSpec } from "@creel/shared/api/services";
+import { withoutDigest } from "@creel/shared/image-reference";
+import { PRE_START_LABEL } from "@creel/shared/stack";
+import { withIds } from "../../compose/changes.ts";
+import { clusterName } from "../../compose/convert/names.ts";
+import { IMAGE } from "../../compose/convert/specs.ts";
+import { keepAsText } from "../../compose/convert/text.ts";
+import { withDependencies } from "../../compose/dependencies.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Service } from "../../compose/model.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { type FileOptions, loadFiles, projectOf } from "./files.ts";
+import { follow } from "./follow.ts";
+import type { ImageOptions } from "./images.ts";
+import { fetchObjects, stackFilter } from "./objects.ts";
+import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+
+/** The options that choose the spec. */
+export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
+
+/** The files of the project, unless `--project` alone names a stack, which may be another than this folder's. */
+export function filesInUse(context: Context, key: string, o: FileOptions): LoadedStack | undefined {
+  if (o.project !== undefined && !o.file) return undefined;
+  const files = loadFiles(context, o, { namesOnly: true, profiles: ["*"] });
+  return Object.hasOwn(files.model.services, key) ? files : undefined;
+}
+
+/** The service as it is deployed. If it is not, or the files name another image for it, as they describe it. */
+export async function specToRun(
+  context: Context,
+  key: string,
+  described: Service | undefined,
+  o: RunSpecOptions,
+): Promise<ServiceSpec> {
+  const stack = await projectOf(context, o);
+  const services = await context.client.call("GET /services", { query: stackFilter(stack) });
+  const deployed = services.find(({ Spec }) => [clusterName(stack, key), key].includes(Spec.Name))?.Spec;
+  const image = deployed?.Labels?.[IMAGE];
+  if (deployed && described?.image && image && described.image !== image)
+    context.warn(`Running image ${described.image}, as the files say; service ${deployed.Name} has ${image}`);
+  else if (deployed && !o.build && !o.pull) {
+    warnOfVariables(context, deployed, described);
+    return deployed;
+  }
+  const existing = services.map(({ Spec }) => Spec.Name);
+  return await specOfFiles(context, stack, key, existing, o);
+}
+
+/** Those of another computer's `.env` are not taken unasked: they may name another database. */
+function warnOfVariables({ warn }: Context, { Name, TaskTemplate }: ServiceSpec, described?: Service): void {
+  const others = Object.entries(described?.environment ?? {}).filter(
+    ([name, value]) =>
+      value !== null && !TaskTemplate.ContainerSpec.Env?.includes(keepAsText(`${name}=${value}`)),
+  );
+  if (others.length > 0)
+    warn(
+      `Running with the variables of service ${Name}; the files have another ${others.map(([name]) => name).join(", ")}: to use those, add --build`,
+    );
+}
+
+async function specOfFiles(
+  context: Context,
+  stack: string,
+  key: string,
+  existing: string[],
+  o: RunSpecOptions,
+): Promise<ServiceSpec> {
+  const files = loadFiles(context, o, { services: [key] });
+  const paths = await askForPaths(context, stack, files);
+  if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
+  const missing = [...(o.deps === false ? [] : withDependencies([key], files.model.services))].filter(
+    (each) => each !== key && !existing.includes(clusterName(stack, each)),
+  );
+  const options = { quiet: true, build: o.build, pull: o.pull };
+  const prepared = await prepare(context, stack, files, [key, ...missing], paths, options);
+  const [own] = prepared.services;
+  if (!own) throw invalid(`the stack has no service ${key}`);
+  await deployMissing(context, stack, own.Spec.Name, prepared);
+  const container = own.Spec.TaskTemplate.ContainerSpec;
+  if (own.ImageID) container.Image = await prepared.lookups.pinBuilt(withoutDigest(container.Image));
+  const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
+  for (const id of prepared.values.keys()) if (!parts.includes(id)) prepared.values.delete(id);
+  await sendValues(context, prepared.values, 0);
+  return withIds(own.Spec, await fetchObjects(context.client, stack)) as unknown as ServiceSpec;
+}
+
+/** Deploys what the task needs and the stack lacks: dependencies, networks, secrets and configs. What exists stays as it is. */
+async function deployMissing(
+  context: Context,
+  stack: string,
+  own: string,
+  prepared: Prepared,
+): Promise<void> {
+  const { body, objects, values } = prepared;
+  const lacking = <T extends { Name?: string | null }>(all: T[] | null | undefined, names: string[]): T[] =>
+    (all ?? []).filter(({ Name }) => !names.includes(Name ?? ""));
+  const namesOf = (all: { Spec: { Name: string } }[]) => all.map(({ Spec }) => Spec.Name);
+  const missing = {
+    Services: body.Services.filter(({ Spec }) => Spec.Name !== own && Spec.Labels?.[PRE_START_LABEL] !== own),
+    Networks: lacking(
+      body.Networks,
+      objects.networks.map(({ Name }) => Name),
+    ),
+    Secrets: lacking(body.Secrets, namesOf(objects.secrets)),
+    Configs: lacking(body.Configs, namesOf(objects.configs)),
+  };
+  if (Object.values(missing).every((each) => each.length === 0)) return;
+  const { Deployment, Warnings } = await context.client.call("POST /creel/stacks/:name/deploy", {
+    params: { name: stack },
+    body: { ...body, ...missing, Partial: true, Values: await sendValues(context, values), Author: author() },
+  });
+  // standard output is the command's
+  for (const warning of Warnings) context.warn(warning);
+  for (const { Kind, Name } of Deployment.Changes) context.warn(`Creating ${Kind} ${Name}`);
+  await follow({ ...context, print: context.warn }, Deployment, { quiet: true });
+}
