@@ -156,6 +156,7 @@ export interface DeploymentStep {
   note: string;
   /** on probation: when its new tasks were all ready */
   servingSince: number;
+  wasOnProbation: boolean;
 }
 
 export interface Deploy {
@@ -1491,6 +1492,7 @@ function createBaseDeploymentStep(): DeploymentStep {
     taskId: "",
     note: "",
     servingSince: 0,
+    wasOnProbation: false,
   };
 }
 
@@ -1528,6 +1530,9 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     }
     if (message.servingSince !== 0) {
       writer.uint32(240).int64(message.servingSince);
+    }
+    if (message.wasOnProbation !== false) {
+      writer.uint32(1040).bool(message.wasOnProbation);
     }
     return writer;
   },
@@ -1633,6 +1638,14 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
             message.servingSince = longToNumber(reader.int64());
             continue;
           }
+          case 130: {
+            if (tag !== 1040) {
+              break;
+            }
+
+            message.wasOnProbation = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1678,6 +1691,11 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
         : isSet(object.serving_since)
         ? globalThis.Number(object.serving_since)
         : 0,
+      wasOnProbation: isSet(object.wasOnProbation)
+        ? globalThis.Boolean(object.wasOnProbation)
+        : isSet(object.was_on_probation)
+        ? globalThis.Boolean(object.was_on_probation)
+        : false,
     };
   },
 
@@ -1716,6 +1734,9 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     if (message.servingSince !== 0) {
       obj.servingSince = Math.round(message.servingSince);
     }
+    if (message.wasOnProbation !== false) {
+      obj.wasOnProbation = message.wasOnProbation;
+    }
     return obj;
   },
 
@@ -1735,6 +1756,7 @@ export const DeploymentStep: MessageFns<DeploymentStep> = {
     message.taskId = object.taskId ?? "";
     message.note = object.note ?? "";
     message.servingSince = object.servingSince ?? 0;
+    message.wasOnProbation = object.wasOnProbation ?? false;
     return message;
   },
 };
