@@ -23,6 +23,7 @@ export { UsedTags } from "./images/used-tags.ts";
 export { Reconciler, type ReconcilerOptions } from "./reconciler.ts";
 export { changeRole, type RolePorts } from "./roles.ts";
 export { dispatcherConnector } from "./session/connector.ts";
+export { stackResourcesService } from "./stacks/resources.ts";
 export { sentFileWriter } from "./stacks/sent-files.ts";
 export { nodeStacksService } from "./stacks/service.ts";
 export { GATEWAY_BRIDGE } from "./tasks/spec.ts";

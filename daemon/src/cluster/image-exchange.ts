@@ -4,6 +4,7 @@ import { type Manager, nodeAddress } from "@creel/manager";
 import { append, CreelError, isCreelError } from "@creel/shared";
 import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { StackResourcesService } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { AuthenticatedCall, IdentitySource, NodeServer } from "@creel/shared/tls";
@@ -17,6 +18,7 @@ import {
   ImageFetcher,
   nodeImagesService,
   nodeStacksService,
+  stackResourcesService,
   TransferTracker,
   UsedTags,
 } from "@creel/worker";
@@ -107,6 +109,8 @@ export function startImageExchange(
         fetch: MANAGERS,
       };
       server.add(FastNodeImagesService, service, rules);
+      const resources = stackResourcesService(engine, join(dataRoot, "deployed-images.json"), imageLogger);
+      server.add(StackResourcesService, resources, { compareVolumes: MANAGERS, removeOldImages: MANAGERS });
       const stacks = nodeStacksService(engine, fetcher, imageLogger);
       server.add(NodeStacksService, stacks, { findPaths: MANAGERS, keepImages: MANAGERS });
     },

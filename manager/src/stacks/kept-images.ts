@@ -1,12 +1,18 @@
 import { type Millis, messageOf } from "@creel/shared";
 import { DEPLOYING, levelOf } from "@creel/shared/features";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import {
+  type Deployment,
+  type NodeStacksServer,
+  NodeStacksService,
+} from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { digestOf } from "@creel/shared/image-reference";
 import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
+import { removeOldImages } from "../grpc/stack-resources.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
 
 /** On how many nodes each image is kept. */
@@ -15,7 +21,10 @@ const TIMEOUT_MS = 60 * 60_000;
 /** The first and the longest pause before images are asked for again. Even those that are kept may have been pruned since. */
 const PAUSE_MS = { first: 5_000, longest: 60 * 60_000 };
 
-/** Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. */
+/**
+ * Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. All nodes
+ * remove those that have left the history.
+ */
 export function keptImages(peers: NodeConnector): Controller {
   let pause = PAUSE_MS.first;
   /** Whether a node may have images that it need not keep. */
@@ -55,7 +64,7 @@ export function keptImages(peers: NodeConnector): Controller {
     },
     async run(context): Promise<Millis | undefined> {
       const view = context.view();
-      const images = imagesOf(view);
+      const images = imagesOf(view, view.of(DEPLOYMENTS).list());
       if (images.length === 0 && !isUsed) return undefined;
       isUsed = images.length > 0;
       const nodes = view
@@ -66,6 +75,7 @@ export function keptImages(peers: NodeConnector): Controller {
         await Promise.all(nodes.slice(0, COPIES).map((node) => ask(context, node, images)))
       ).every(Boolean);
       if (areKept) await Promise.all(nodes.slice(COPIES).map((node) => ask(context, node, [])));
+      await removeOldImages(context.view(), peers, historiesOf(context.view()), context.signal);
       pause = areKept ? PAUSE_MS.longest : Math.min(2 * pause, PAUSE_MS.longest);
       return isUsed ? context.clock.now() + pause : undefined;
     },
@@ -73,13 +83,26 @@ export function keptImages(peers: NodeConnector): Controller {
 }
 
 /** Those of the newest deployments first. */
-function imagesOf(view: StoreView): string[] {
-  const deployments = view
-    .of(DEPLOYMENTS)
-    .list()
-    .sort((a, b) => b.meta!.createdAt - a.meta!.createdAt);
-  const services = deployments.flatMap(({ content }) => contentOf(view, content).services);
-  return [...new Set(services.map(({ spec }) => spec!.task!.container!.image))].filter((image) =>
-    digestOf(image),
-  );
+function imagesOf(view: StoreView, deployments: Deployment[]): string[] {
+  const services = deployments
+    .toSorted((a, b) => b.meta!.createdAt - a.meta!.createdAt)
+    .flatMap(({ content }) => contentOf(view, content).services);
+  return pinnedImages(services.map(({ spec }) => spec));
+}
+
+/** The images with a digest that these services run or mount. */
+function pinnedImages(specs: (ServiceSpec | undefined)[]): string[] {
+  const images = specs.flatMap((spec) => {
+    const { image = "", mounts = [] } = spec?.task?.container ?? {};
+    return [image, ...mounts.filter(({ type }) => type === "image").map(({ source }) => source)];
+  });
+  return [...new Set(images)].filter((image) => digestOf(image));
+}
+
+function historiesOf(view: StoreView): ImageHistories {
+  const byStack = Map.groupBy(view.of(DEPLOYMENTS).list(), ({ stack }) => stack);
+  return {
+    histories: [...byStack].map(([stack, history]) => ({ stack, images: imagesOf(view, history) })),
+    inUse: pinnedImages(view.services().flatMap(({ spec, previousSpec }) => [spec, previousSpec])),
+  };
 }

@@ -8,7 +8,7 @@ import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "../images/fetcher.ts";
 
 /** The repository whose tags keep the images of deployments. No service has this name, so no tag of a user changes its meaning. */
-const KEPT = "creel-history";
+export const KEPT = "creel-history";
 const FETCH_TIMEOUT_MS = 30 * 60_000;
 /** A path on a file server that does not answer counts as existing. */
 const STAT_TIMEOUT_MS = 3_000;
@@ -66,7 +66,8 @@ function exists(path: string): Promise<boolean> {
   });
 }
 
-function unary<Q, A>(work: (request: Q) => Promise<A>): handleUnaryCall<Q, A> {
+/** A handler of gRPC for an async function. */
+export function unary<Q, A>(work: (request: Q) => Promise<A>): handleUnaryCall<Q, A> {
   return ({ request }, callback) => {
     work(request).then(
       (answer) => callback(null, answer),

@@ -1,0 +1,62 @@
+import { levelOf, STACK_RESOURCES } from "@creel/shared/features";
+import {
+  type ImageHistories,
+  type StackResourcesServer,
+  StackResourcesService,
+  type VolumeComparison,
+  type WantedVolume,
+} from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isDown, type StoreView } from "../store/mod.ts";
+import { nodeAddress } from "./addresses.ts";
+
+const COMPARE_TIMEOUT_MS = 10_000;
+const REMOVE_TIMEOUT_MS = 10 * 60_000;
+
+/** How the volumes of these names differ on each node, by its id. Nodes that are down, do not answer or cannot tell are missing. */
+export async function compareVolumes(
+  view: StoreView,
+  peers: NodeConnector,
+  volumes: WantedVolume[],
+): Promise<Map<string, VolumeComparison[]>> {
+  const answers = await Promise.all(
+    connect(view, peers, COMPARE_TIMEOUT_MS).map(async ({ id, peer }) => {
+      // the caller goes by what such a node has reported before
+      const answer = await peer.calls.compareVolumes({ volumes }).catch(() => undefined);
+      peer.close();
+      return answer ? [[id, answer.volumes] as const] : [];
+    }),
+  );
+  return new Map(answers.flat());
+}
+
+/** Tells the nodes which images the stacks still need. */
+export async function removeOldImages(
+  view: StoreView,
+  peers: NodeConnector,
+  histories: ImageHistories,
+  signal: AbortSignal,
+): Promise<void> {
+  await Promise.all(
+    connect(view, peers, REMOVE_TIMEOUT_MS).map(async ({ peer }) => {
+      // a node that misses the call catches up with the next one
+      await peer.calls.removeOldImages(histories, { signal }).catch(() => undefined);
+      peer.close();
+    }),
+  );
+}
+
+function connect(view: StoreView, peers: NodeConnector, timeoutMs: number) {
+  return view
+    .nodes()
+    .filter((node) => !isDown(node) && nodeAddress(node) !== "" && levelOf(node) >= STACK_RESOURCES.level)
+    .map((node) => ({
+      id: node.id,
+      peer: peers.open<StackResourcesServer>(
+        StackResourcesService,
+        nodeAddress(node),
+        { nodeId: node.id },
+        timeoutMs,
+      ),
+    }));
+}

@@ -1,0 +1,88 @@
+import { readFile, rename, writeFile } from "node:fs/promises";
+import { isCreelError, type Logger, messageOf, Semaphore } from "@creel/shared";
+import type {
+  ImageHistories,
+  StackResourcesServer,
+  VolumeComparison,
+  WantedVolume,
+} from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import { digestOf, withoutTag } from "@creel/shared/image-reference";
+import type { EngineClient } from "../engine/client.ts";
+import { KEPT, unary } from "./service.ts";
+
+/** The gRPC service with which managers look at this node's volumes, and make it remove old images. `path`: a file for its notes. */
+export function stackResourcesService(
+  engine: EngineClient,
+  path: string,
+  logger: Logger,
+): StackResourcesServer {
+  const turns = new Semaphore(1);
+  return {
+    compareVolumes: unary(async ({ volumes }) => ({
+      volumes: (await Promise.all(volumes.map((wanted) => compare(engine, wanted)))).flat(),
+    })),
+    removeOldImages: unary(async (request) => {
+      await turns.run(() => removeOldImages(engine, request, path, logger));
+      return {};
+    }),
+  };
+}
+
+async function compare({ volumes }: EngineClient, wanted: WantedVolume): Promise<VolumeComparison[]> {
+  const { name, options, labels } = wanted;
+  const volume = await volumes.inspect({ name }).catch((error: unknown) => {
+    if (!isCreelError(error, "no_such_volume")) throw error;
+  });
+  if (!volume) return [];
+  const driverOf = ({ driver }: { driver: string }) => driver.replace(/:latest$/, "") || "local";
+  // a plugin's volume that another node has created has no options here
+  const compared = driverOf(volume) === "local" ? { ...options, ...volume.options } : volume.options;
+  return [
+    {
+      name,
+      otherDriver: driverOf(volume) !== driverOf(wanted),
+      otherOptions: Object.keys(compared).filter((key) => options[key] !== volume.options[key]),
+      otherLabels: Object.keys(labels).filter((key) => labels[key] !== volume.labels[key]),
+    },
+  ];
+}
+
+/** Removes only images that the node has seen in a stack's history. Those of a stack that is gone stay for its next deployment. */
+async function removeOldImages(
+  engine: EngineClient,
+  { histories, inUse }: ImageHistories,
+  path: string,
+  logger: Logger,
+): Promise<void> {
+  const known = await readFile(path, "utf8")
+    .then((text) => new Map(JSON.parse(text) as [stack: string, images: string[]][]))
+    // without the file, old images stay until a prune
+    .catch(() => new Map<string, string[]>());
+  const before = JSON.stringify([...known]);
+  const needed = new Set([...inUse, ...histories.flatMap(({ images }) => images)].map(digestOf));
+  for (const { stack, images } of histories) {
+    const left: string[] = [];
+    for (const ref of (known.get(stack) ?? []).filter((each) => !images.includes(each)))
+      if (needed.has(digestOf(ref)) || !(await remove(engine, ref, logger))) left.push(ref);
+    known.set(stack, [...images, ...left]);
+  }
+  const after = JSON.stringify([...known]);
+  if (after === before) return;
+  await writeFile(`${path}.tmp`, after);
+  await rename(`${path}.tmp`, path);
+}
+
+/** False if that is to be tried again. An image with a tag is the user's. */
+async function remove({ images }: EngineClient, pinned: string, logger: Logger): Promise<boolean> {
+  const ref = `${withoutTag(pinned)}@${digestOf(pinned)}`;
+  try {
+    const { repoTags, repoDigests, id } = await images.inspect({ ref });
+    if (repoTags.length > 0) return !repoTags.some((tag) => tag.startsWith(`${KEPT}:`));
+    await images.remove({ ref: repoDigests.length > 0 ? ref : id, force: false, noPrune: true });
+    return true;
+  } catch (error) {
+    if (isCreelError(error, "no_such_image")) return true;
+    logger.debug({ image: ref, error: messageOf(error) }, "an image of an old deployment stays for now");
+    return false;
+  }
+}
