@@ -66,6 +66,13 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} is in a crash loop: see creel why service {{ $labels.subject }}"
 
+      - alert: CreelSiteFailing
+        expr: max by (subject) (creel_problem{kind="site-failing"})
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "the visitors of {{ $labels.subject }} get errors: see creel why route {{ $labels.subject }}"
+
       - alert: CreelTaskNearMemoryLimit
         expr: max by (task) (creel_task_memory_bytes / creel_task_memory_limit_bytes) > 0.9
         for: 10m

@@ -4,6 +4,7 @@ import type { NamedController } from "./controllers/controller.ts";
 import { type Leadership, PathController } from "./paths/controller.ts";
 import { AcmeController } from "./sites/acme/controller.ts";
 import { clusterCertificates } from "./sites/cluster-certificates.ts";
+import { FailureWatch } from "./sites/failure-watch.ts";
 import { keptImages } from "./stacks/kept-images.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import type { Monitor } from "./status/monitor.ts";
@@ -20,6 +21,7 @@ export function createControllers(
     { name: "kept images", controller: keptImages(dependencies.peers) },
     { name: "volume operations", controller: new VolumeController(dependencies.peers) },
     { name: "cluster certificates", controller: clusterCertificates() },
+    { name: "site failures", controller: new FailureWatch(dependencies.peers) },
     { name: "acme", controller: new AcmeController(dependencies.web) },
   ];
 }

@@ -13,11 +13,11 @@ import { rebalance } from "./loops/rebalance/rebalance.ts";
 import { replicated } from "./loops/replicated/replicated.ts";
 import { restart } from "./loops/restart/restart.ts";
 import { returns } from "./loops/returns/returns.ts";
-import { secretRotation } from "./loops/secret-rotation/secret-rotation.ts";
 import { spread } from "./loops/spread/spread.ts";
 import { updater } from "./loops/updater/updater.ts";
 import { volumes } from "./loops/volumes/volumes.ts";
 import { scheduler } from "./scheduler/mod.ts";
+import { secretRotation } from "./secret-rotation.ts";
 import { cleanup } from "./stacks/deployments/cleanup.ts";
 import { deployments } from "./stacks/deployments/loop.ts";
 

@@ -33,6 +33,7 @@ export type WhyCode =
   | "port-taken"
   | "route"
   | "no-task"
+  | "site-failing"
   | "dns"
   | "certificate"
   | "loop-failed"

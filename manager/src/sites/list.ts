@@ -1,9 +1,16 @@
 import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
+import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { acceptsTraffic, isWanted, type StoreView, stackOf } from "../store/mod.ts";
+import { acceptsTraffic, isWanted, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { certificateOf, wantsAcme } from "./certificates.ts";
 import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publishedText, publisherOf } from "./claims.ts";
+import { currentFailure } from "./failure-watch.ts";
 import { secretsOf } from "./secrets.ts";
+
+const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
+  [SiteFault.SITE_FAULT_ERRORS]: "errors",
+  [SiteFault.SITE_FAULT_UNREACHABLE]: "unreachable",
+};
 
 const time = (ms: number) => new Date(ms).toISOString();
 
@@ -25,9 +32,12 @@ export function listRoutes(view: StoreView): HttpRoute[] {
   ].sort((a, b) => (a.ID < b.ID ? -1 : Number(a.ID > b.ID)));
 }
 
+const slotOf = ({ slot, nodeId }: TaskRecord) => slot || nodeId;
+
 function toRoute(view: StoreView, { route, service }: Claim, error: string): HttpRoute {
   const tasks = view.recordsOfService(service.id);
   const mode = service.spec?.mode;
+  const fault = currentFailure(view, { route, service })?.fault;
   return {
     ID: route.id,
     Host: route.host,
@@ -37,11 +47,17 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     Stack: stackOf(service),
     Redirect: route.redirect || undefined,
     Tasks: {
-      Serving: tasks.filter(acceptsTraffic).length,
-      Desired: mode?.$case === "replicated" ? mode.value.replicas : tasks.filter(isWanted).length,
+      // during an update, two tasks of a replica may serve
+      Serving:
+        fault === SiteFault.SITE_FAULT_UNREACHABLE
+          ? 0
+          : new Set(tasks.filter(acceptsTraffic).map(slotOf)).size,
+      Desired:
+        mode?.$case === "replicated" ? mode.value.replicas : new Set(tasks.filter(isWanted).map(slotOf)).size,
     },
     Certificate: route.https === "off" ? undefined : toCertificate(view, route.host),
     Error: error || undefined,
+    Failure: fault === undefined ? undefined : FAILURES[fault],
   };
 }
 

@@ -9,6 +9,7 @@ import { newCause } from "../causes/format.ts";
 import type { StoreView } from "../store/mod.ts";
 import { isPublicName, wantsAcme, wildcardText } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
+import { changeBefore, routeFailure } from "./failures.ts";
 import { listRoutes } from "./list.ts";
 
 const EXPIRY_NOTICE_MS = 14 * 24 * 3_600_000;
@@ -40,6 +41,7 @@ export function whyRoute(view: StoreView, host: string, findings: Findings, now:
   const problems = findings.problems.filter(({ serviceId }) => serviceId === "" || services.has(serviceId));
   const causes = [
     ...routes.flatMap((route) => taskCauses(route, findings)),
+    ...failureCauses(view, host, now),
     ...[...routes.map(({ Error: error }) => error), ...problems.map(({ text }) => text)].map((text) =>
       newCause("route", 0, text ?? ""),
     ),
@@ -71,8 +73,29 @@ function certificateText(routes: HttpRoute[]): string {
   return `its certificate is from ${from}, until ${certificate.NotAfter.slice(0, 10)}`;
 }
 
-function taskCauses({ Redirect, ServiceID, ServiceName, Tasks }: HttpRoute, findings: Findings): WhyCause[] {
-  if (Redirect || (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired)) return [];
+/** What the proxies have found, and the change that came before a failure. */
+function failureCauses(view: StoreView, host: string, now: Millis): WhyCause[] {
+  const claims = [...claimsOf(view).served.values()].filter(({ route }) => route.host === host);
+  return claims.flatMap((claim) => {
+    const failure = routeFailure(view, claim, now);
+    if (!failure) return [];
+    const { code, since, summary, detail } = failure;
+    const change = changeBefore(view, claim.service, since);
+    return [
+      ...(code === "no-task"
+        ? []
+        : [newCause("site-failing", since, `${claim.route.id} ${summary}: ${detail}`)]),
+      ...(change ? [newCause("deployment", change.at, change.text)] : []),
+    ];
+  });
+}
+
+function taskCauses(
+  { Redirect, ServiceID, ServiceName, Tasks, Failure }: HttpRoute,
+  findings: Findings,
+): WhyCause[] {
+  if (Redirect || Failure === "unreachable" || (Tasks.Serving > 0 && Tasks.Serving >= Tasks.Desired))
+    return [];
   const { causes } = findings.whyService(ServiceID);
   const lack = Tasks.Desired === 0 ? "is scaled to 0" : "has no healthy task";
   return [

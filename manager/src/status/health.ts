@@ -12,6 +12,7 @@ import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./n
 import { halfThereFindings, withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
 import { type ServiceHealth, serviceHealth } from "./services.ts";
+import { siteFindings } from "./sites.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
@@ -40,6 +41,7 @@ export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health 
     ...halfThereFindings(view),
     ...deploymentFindings(view, ofServices),
     ...ofServices,
+    ...siteFindings(view, services, now),
     ...routeFindings(view, now),
     ...backupFindings(view),
   ]);

@@ -19,6 +19,8 @@ export interface HttpRoute {
   Certificate?: HostCertificate;
   /** Why the route is not served as its labels say. */
   Error?: string;
+  /** Its tasks run, but the proxies reach none of them, or most of their answers have been errors for a minute. */
+  Failure?: "unreachable" | "errors";
 }
 
 /** The certificate with which a host name is served. */

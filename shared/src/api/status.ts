@@ -15,6 +15,7 @@ export type ProblemKind =
   | "job-failed"
   | "backup-failed"
   | "route-failed"
+  | "site-failing"
   | "certificate-failed";
 
 /** `pending`: work in progress, such as a first start; it becomes a problem if it takes too long. */

@@ -37,7 +37,8 @@ function certificateText(certificate: HostCertificate | undefined): string {
 }
 
 function errorOf(route: HttpRoute): string | undefined {
-  return route.Error ?? route.Certificate?.Failure?.Message;
+  const failure = { errors: "most requests get errors", unreachable: "no task can be reached" };
+  return route.Error ?? (route.Failure && failure[route.Failure]) ?? route.Certificate?.Failure?.Message;
 }
 
 export function ls(command: Command, bind: Bind): void {

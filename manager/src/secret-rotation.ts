@@ -2,6 +2,9 @@ import { append, type Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Rotation, Secret, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
+import { type Verdict, verdictOf } from "./causes/verdict.ts";
+import { rollBack } from "./loops/actions.ts";
+import type { Loop } from "./loops/loop.ts";
 import {
   isSameServiceSpec,
   keepCompletedTasks,
@@ -9,18 +12,8 @@ import {
   SECRETS_AND_CONFIGS,
   type SecretOrConfigKind,
   servicesUsing,
-} from "../../secrets-and-configs.ts";
-import {
-  hasFailed,
-  isFinished,
-  isGlobal,
-  isLive,
-  isReplicated,
-  type StoreView,
-  stackOf,
-} from "../../store/mod.ts";
-import { rollBack } from "../actions.ts";
-import type { Loop } from "../loop.ts";
+} from "./secrets-and-configs.ts";
+import { isFinished, isJob, type StoreView, stackOf } from "./store/mod.ts";
 
 /** A staged value reaches the remaining services when no service of its stack has changed for so long: the client is gone. */
 const STAGED_PAUSE_MS = 15_000;
@@ -93,7 +86,7 @@ function advance(
 ): Action[] {
   const services = servicesUsing(view, kind, object.id);
   const undo = undoIfFailed(view, kind, object, services, now);
-  if (undo.length > 0 || !services.every((service) => isUpdated(view, service))) return undo;
+  if (undo.length > 0 || !services.every((service) => isUpdated(view, service, rotation, now))) return undo;
   return [setRevision(object, rotation.to, { ...rotation, state: "completed", completedAt: now })];
 }
 
@@ -107,7 +100,7 @@ function undoIfFailed(
 ): Action[] {
   const rotation = object.rotation!;
   for (const service of services) {
-    const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation);
+    const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation, now);
     if (failure === undefined) continue;
     const message = `service ${service.spec!.name}: ${failure}`;
     const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
@@ -128,37 +121,30 @@ function undoIfFailed(
   return [];
 }
 
+function verdictOn(view: StoreView, service: Service, { startedAt }: Rotation, now: Millis): Verdict {
+  return verdictOf(view, service, now, { since: startedAt, timeoutMs: -1, failsWithRollback: "begun" });
+}
+
 /** Why the service does not change to the new revision; undefined if it did, or may still do so. */
 function failureOf(
   view: StoreView,
   service: Service,
   revisions: number[],
-  { to }: Rotation,
+  rotation: Rotation,
+  now: Millis,
 ): string | undefined {
-  const { state = "", message = "" } = service.updateStatus ?? {};
-  const rolledBack = revisions.some((revision) => revision !== to) || state.startsWith("rollback");
-  if (!rolledBack && state !== "paused") return undefined;
-  const err = view
-    .recordsOfService(service.id)
-    .filter((task) => hasFailed(task) && isNotEmpty(task.err))
-    .reduce((last, task) => (task.statusAt >= last.at ? { at: task.statusAt, err: task.err } : last), {
-      at: 0,
-      err: "",
-    }).err;
-  return [message || "it was rolled back to the previous revision", err].filter(isNotEmpty).join(": ");
+  // one that is stuck for a reason of its own, such as a lack of room, says nothing about the value
+  const { state, cause } = verdictOn(view, service, rotation, now);
+  if (state !== "paused" && state !== "rolled-back")
+    return revisions.some((revision) => revision !== rotation.to)
+      ? "it was rolled back to the previous revision"
+      : undefined;
+  return [service.updateStatus?.message, cause?.task?.err].filter(Boolean).join(": ");
 }
 
-const isNotEmpty = (text: string) => text !== "";
-
-function isUpdated(view: StoreView, service: Service): boolean {
-  // Jobs are not run again for a rotation; their next tasks use the new value.
-  if (!isReplicated(service) && !isGlobal(service)) return true;
-  const state = service.updateStatus?.state ?? "";
-  if (state !== "") return state === "completed";
-  const old = view
-    .recordsOfService(service.id)
-    .some((task) => isLive(task) && task.specVersion !== service.specVersion);
-  return !old;
+/** Jobs are not run again for a rotation; their next tasks use the new value. */
+function isUpdated(view: StoreView, service: Service, rotation: Rotation, now: Millis): boolean {
+  return isJob(service) || verdictOn(view, service, rotation, now).isReplaced;
 }
 
 function removeUnused(view: StoreView, kind: SecretOrConfigKind, object: Secret): Action[] {

@@ -1,0 +1,197 @@
+import { type Millis, messageOf, Semaphore } from "@creel/shared";
+import type { RouteMetrics } from "@creel/shared/api/http-routes";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
+import { write } from "@creel/shared/kind";
+import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
+import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import { taskName } from "../causes/format.ts";
+import type { Controller, ControllerContext } from "../controllers/controller.ts";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { acceptsTraffic, type ChangeSet, isDown, type StoreView } from "../store/mod.ts";
+import { type Claim, claimsOf } from "./claims.ts";
+import { type Counts, ErrorStreak } from "./error-streak.ts";
+
+const INTERVAL_MS = 10_000;
+const TIMEOUT_MS = 5_000;
+const AT_ONCE = 32;
+
+/** What one node's proxy tells. */
+interface Report {
+  nodeId: string;
+  /** Since its start, by the ids of routes. */
+  counts: Map<string, Counts>;
+  /** Why it does not reach a task, by the task's id. */
+  unreachable: [string, string][];
+}
+
+/** What is known of a route with one version of its service. */
+interface Watched {
+  version: string;
+  errors: ErrorStreak;
+  unreachableSince: Millis | undefined;
+}
+
+type Failure = Pick<SiteFailure, "since" | "fault" | "detail">;
+
+/** Asks the proxies how the routes answer, and records those that fail. Without routes it does nothing. */
+export class FailureWatch implements Controller {
+  readonly #peers: NodeConnector;
+  /** Kept open, since a handshake with each node costs more than the question. By node id and address. */
+  readonly #connections = new Map<string, NodeConnection<NodeProxyServer>>();
+  /** The counts that each node has told last. */
+  #counts = new Map<string, Report["counts"]>();
+  #watched = new Map<string, Watched>();
+  #hasRun = false;
+
+  constructor(peers: NodeConnector) {
+    this.#peers = peers;
+  }
+
+  concerns(changes: ChangeSet): boolean {
+    return this.#watched.size === 0 && changes.services.size > 0;
+  }
+
+  async run(context: ControllerContext): Promise<Millis | undefined> {
+    const { clock, signal } = context;
+    if (!this.#hasRun) signal.addEventListener("abort", () => this.#keepConnections([]));
+    this.#hasRun = true;
+    const hasRoutes = watchedClaims(context.view()).length > 0;
+    const nodes = hasRoutes ? context.view().nodes().filter(hasProxy) : [];
+    this.#keepConnections(nodes);
+    const turns = new Semaphore(AT_ONCE);
+    const reports = (
+      await Promise.all(nodes.map((node) => turns.run(() => this.#ask(node, context))))
+    ).flat();
+    const writes = this.#judge(context.view(), reports, clock.now());
+    if (writes.length > 0) await context.propose([write(writes)]);
+    return this.#watched.size > 0 ? clock.now() + INTERVAL_MS : undefined;
+  }
+
+  #judge(view: StoreView, reports: Report[], now: Millis): ObjectWrite[] {
+    const recorded = view.of(SITE_FAILURES);
+    const unreachable = new Map(reports.flatMap((report) => report.unreachable));
+    const before = this.#watched;
+    const failing = new Set<string>();
+    const writes: ObjectWrite[] = [];
+    this.#watched = new Map();
+    for (const claim of watchedClaims(view)) {
+      const { route, service } = claim;
+      const record = currentFailure(view, claim);
+      const version = `${service.id} ${service.specVersion}`;
+      const known = before.get(route.id);
+      const watched = known?.version === version ? known : resumed(version, record, now);
+      this.#watched.set(route.id, watched);
+      // The answers since the last look may be those of the version before. And a site without tasks is known to be down.
+      const hasTasks = view.recordsOfService(service.id).some(acceptsTraffic);
+      if (!hasTasks) watched.errors = new ErrorStreak(now);
+      else if (watched === known) watched.errors.add(this.#newAnswers(route.id, reports), now);
+      const failure = failureOf(view, claim, watched, unreachable, now);
+      if (!failure) continue;
+      failing.add(route.id);
+      const own = { id: route.id, meta: undefined, serviceId: service.id, specVersion: service.specVersion };
+      if (record?.fault !== failure.fault) writes.push(SITE_FAILURES.put({ ...own, ...failure }));
+    }
+    for (const { id } of recorded.list()) if (!failing.has(id)) writes.push(SITE_FAILURES.remove(id));
+    this.#counts = new Map(reports.map(({ nodeId, counts }) => [nodeId, counts]));
+    return writes;
+  }
+
+  /** A node that did not answer the last time has nothing to compare with. */
+  #newAnswers(routeId: string, reports: Report[]): Counts {
+    const sum = { requests: 0, errors: 0 };
+    for (const { nodeId, counts } of reports) {
+      const [last, now] = [this.#counts.get(nodeId), counts.get(routeId)];
+      if (!last || !now) continue;
+      const was = last.get(routeId);
+      // a proxy that was restarted counts from 0
+      const isContinued = was && was.requests <= now.requests && was.errors <= now.errors;
+      sum.requests += now.requests - (isContinued ? was.requests : 0);
+      sum.errors += now.errors - (isContinued ? was.errors : 0);
+    }
+    return sum;
+  }
+
+  async #ask(node: Node, { logger, signal }: ControllerContext): Promise<Report[]> {
+    if (signal.aborted) return [];
+    const key = keyOf(node);
+    const connection =
+      this.#connections.get(key) ??
+      this.#peers.open<NodeProxyServer>(NodeProxyService, nodeAddress(node), { nodeId: node.id }, TIMEOUT_MS);
+    this.#connections.set(key, connection);
+    try {
+      const { metrics, problems } = await connection.calls.report({});
+      const routes: RouteMetrics[] = JSON.parse(metrics || "[]");
+      const counts = new Map(routes.map(({ Route, Responses }) => [Route, countsOf(Responses)]));
+      const unreachable = problems.map(({ taskId, text }): [string, string] => [taskId, text]);
+      return [{ nodeId: node.id, counts, unreachable }];
+    } catch (error) {
+      // the other nodes tell enough, and a node that stays away is a problem of its own
+      logger.debug({ node: node.id, error: messageOf(error) }, "a proxy does not report");
+      return [];
+    }
+  }
+
+  #keepConnections(nodes: Node[]): void {
+    const kept = new Set(nodes.map(keyOf));
+    for (const [key, connection] of this.#connections) {
+      if (kept.has(key)) continue;
+      connection.close();
+      this.#connections.delete(key);
+    }
+  }
+}
+
+/** The recorded failure of a route, unless its service has changed since. */
+export function currentFailure(view: StoreView, { route, service }: Claim): SiteFailure | undefined {
+  const record = view.of(SITE_FAILURES).get(route.id);
+  return record?.serviceId === service.id && record.specVersion === service.specVersion ? record : undefined;
+}
+
+const watchedClaims = (view: StoreView): Claim[] =>
+  [...claimsOf(view).served.values()].filter(({ route }) => !route.redirect);
+
+const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
+
+const hasProxy = (node: Node): boolean =>
+  !isDown(node) && nodeAddress(node) !== "" && Boolean(node.description?.proxyKey);
+
+function countsOf(responses: number[]): Counts {
+  return { requests: responses.reduce((sum, count) => sum + count, 0), errors: responses.at(-1) ?? 0 };
+}
+
+/** Goes on from what an earlier leader has recorded. */
+function resumed(version: string, record: SiteFailure | undefined, now: Millis): Watched {
+  const since = (fault: SiteFault) => (record?.fault === fault ? record.since : undefined);
+  return {
+    version,
+    errors: new ErrorStreak(now, since(SiteFault.SITE_FAULT_ERRORS)),
+    unreachableSince: since(SiteFault.SITE_FAULT_UNREACHABLE),
+  };
+}
+
+function failureOf(
+  view: StoreView,
+  { service }: Claim,
+  watched: Watched,
+  unreachable: Map<string, string>,
+  now: Millis,
+): Failure | undefined {
+  const tasks = view.recordsOfService(service.id).filter(acceptsTraffic);
+  const [task] = tasks;
+  const isUnreachable = task !== undefined && tasks.every(({ id }) => unreachable.has(id));
+  const since = isUnreachable ? (watched.unreachableSince ?? now) : undefined;
+  watched.unreachableSince = since;
+  // at the second look: a task that ends is unreachable a moment before the managers know of it
+  if (task && since !== undefined && since < now) {
+    const detail = `${taskName(view, task)}: ${unreachable.get(task.id)}`;
+    return { since, fault: SiteFault.SITE_FAULT_UNREACHABLE, detail };
+  }
+  const { errors } = watched;
+  if (!errors.isFailing) return undefined;
+  const total = errors.total();
+  const detail = `${total.errors} of ${total.requests} requests got a status of 500 or more`;
+  return { since: errors.since ?? now, fault: SiteFault.SITE_FAULT_ERRORS, detail };
+}

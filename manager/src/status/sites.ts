@@ -1,0 +1,50 @@
+import type { Millis } from "@creel/shared";
+import type { Finding } from "../causes/finding.ts";
+import { claimsOf } from "../sites/claims.ts";
+import { changeBefore, routeFailure } from "../sites/failures.ts";
+import { type StoreView, stackOf } from "../store/mod.ts";
+import type { ServiceHealth } from "./services.ts";
+
+/** For a site without tasks. The proxies' findings have waited already. */
+const PATIENCE_MS = 30_000;
+
+/**
+ * The routes whose visitors get errors. Their services are not well, whatever their tasks do. If a service lacks its tasks, that is
+ * the problem from which the site's follows, so it gets the way back too: an alert tells only of the first.
+ */
+export function siteFindings(view: StoreView, services: ServiceHealth[], now: Millis): Finding[] {
+  const byId = new Map(services.map((each) => [each.service.id, each]));
+  const advised = new Set<Finding>();
+  return [...claimsOf(view).served.values()].flatMap((claim): Finding[] => {
+    const { route, service } = claim;
+    const [health, failure] = [byId.get(service.id), routeFailure(view, claim, now)];
+    if (!health || !failure) return [];
+    const { code, since, summary, detail } = failure;
+    const own =
+      code === "no-task" ? health.findings.find(({ ID }) => ID === `service/${service.id}`) : undefined;
+    // its tasks are stopped on purpose, as for a move of their volume
+    if (own?.Severity === "pending") return [];
+    const advice = () => changeBefore(view, service, since)?.text ?? [];
+    if (own && !own.CausedBy && !advised.has(own)) {
+      const { causes } = own;
+      own.causes = () => causes().concat(advice());
+      advised.add(own);
+    }
+    if (!own) health.state = code === "errors" ? "degraded" : "down";
+    const name = service.spec?.name ?? service.id;
+    return [
+      {
+        ID: `site/${route.id}`,
+        Kind: "site-failing",
+        Severity: "critical",
+        Subject: { Kind: "route", ID: service.id, Name: route.host },
+        Summary: `${route.id.replace(/\/$/, "")} ${summary}`,
+        since,
+        patience: code === "no-task" ? PATIENCE_MS : 0,
+        silencedWith: [name, stackOf(service) ?? name],
+        causes: () => (own ? [] : [detail, advice()].flat().filter(Boolean)),
+        ...(own && { CausedBy: own.CausedBy ?? own.ID }),
+      },
+    ];
+  });
+}

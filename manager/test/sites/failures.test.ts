@@ -1,0 +1,198 @@
+import assert from "node:assert/strict";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import type { NodeConnector } from "@creel/shared/tls";
+import { Decider } from "../../src/alerts/decide.ts";
+import type { RequestContext } from "../../src/control/proposal.ts";
+import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { proposalFor } from "../../src/requests.ts";
+import { FailureWatch } from "../../src/sites/failure-watch.ts";
+import { whyRoute } from "../../src/sites/why.ts";
+import { whyService } from "../../src/why/service.ts";
+import { Cluster } from "../status/support.ts";
+
+const ROUTE = "shop.internal/";
+const WAY_BACK =
+  /^deployment 2 of shop \(by ann\) came just before it; to go back: creel stack rollback shop 1$/;
+
+/** The stack `shop` in its second version, and the proxy of the node `w`. */
+class Site extends Cluster {
+  answers = [0, 0, 0, 0, 0];
+  unreachable: string[] = [];
+  watch = this.newWatch();
+
+  constructor() {
+    super();
+    for (const { id, status, description } of this.view.nodes())
+      this.setNode(id, status, { ...description!, featureLevel: 3, port: 2377, proxyKey: id });
+    this.deploy("web:1");
+    this.deploy("web:2");
+  }
+
+  get web() {
+    return this.view.serviceByName("shop_web")!;
+  }
+
+  deploy(image: string, replicas = 2): void {
+    const labels = {
+      "com.docker.stack.namespace": "shop",
+      "creel.http.hosts": "shop.internal",
+      "creel.http.port": "80",
+    };
+    const spec = ServiceSpec.fromPartial({
+      name: "shop_web",
+      labels,
+      task: { container: { image } },
+      mode: { $case: "replicated", value: { replicas } },
+    });
+    const value = Deploy.fromPartial({
+      stack: "shop",
+      author: "ann",
+      timeout: 0,
+      content: { services: [{ spec }] },
+    });
+    const request: ControlRequest = { kind: { $case: "deploy", value } };
+    const context = {
+      view: this.view,
+      clock: { now: () => this.now },
+      random: this.random,
+    } as RequestContext;
+    this.apply(...proposalFor(request, context).actions);
+    for (let i = 0; i < 100 && !deploymentsOf(this.view, "shop").every(hasEnded); i++) this.run(1_000);
+    assert.equal(deploymentsOf(this.view, "shop").at(-1)!.state, "completed");
+  }
+
+  newWatch(): FailureWatch {
+    const report = async (nodeId: string) => ({
+      metrics: JSON.stringify(nodeId === "w" ? [{ Route: ROUTE, Responses: this.answers }] : []),
+      problems: this.unreachable.map((taskId) => ({ taskId, text: "nothing listens on port 80" })),
+    });
+    const open = (_: unknown, __: string, { nodeId }: { nodeId: string }) => ({
+      calls: { report: () => report(nodeId) },
+      close: () => {},
+    });
+    return new FailureWatch({ open } as unknown as NodeConnector);
+  }
+
+  /** So many good answers and errors in each ten seconds. */
+  async visit(seconds: number, good: number, errors: number): Promise<void> {
+    const context = {
+      view: () => this.view,
+      propose: async (actions) => void this.apply(...actions),
+      signal: new AbortController().signal,
+      clock: { now: () => this.now },
+    } as ControllerContext;
+    for (let passed = 0; passed < seconds; passed += 10) {
+      this.answers = [0, this.answers[1]! + good, 0, 0, this.answers[4]! + errors];
+      this.run(10_000);
+      await this.watch.run(context);
+    }
+  }
+
+  why(): string[] {
+    const findings = { name: "", problems: [], whyService: () => whyService(this.view, this.web, this.now) };
+    return whyRoute(this.view, "shop.internal", findings, this.now).causes.map(({ text }) => text);
+  }
+
+  /** The lines of the alerts that begin. */
+  alerts(): string[][] {
+    const [decider, { findings }] = [new Decider(), this.health()];
+    decider.decide(this.view, findings, this.now);
+    return decider
+      .decide(this.view, findings, this.now + 30_000)
+      .begun.map(({ summary, causes }) => [summary, ...causes]);
+  }
+}
+
+describe("a site that fails", () => {
+  const ERRORS = "critical site-failing: shop.internal answers most requests with errors";
+
+  it("is a problem after a minute of mostly errors, with the way back, also under a new leader", async () => {
+    const site = new Site();
+    await site.visit(10, 1_000, 0);
+    await site.visit(60, 2, 8);
+    assert.deepEqual(site.problems(), []);
+    await site.visit(10, 2, 8);
+    assert.deepEqual(site.problems(), [ERRORS]);
+    assert.equal(site.status().Services.Well, 0);
+    const [[, count, advice]] = site.alerts() as [string[]];
+    assert.equal(count, "56 of 70 requests got a status of 500 or more");
+    assert.match(advice!, WAY_BACK);
+    assert.ok(
+      site.why().some((text) => WAY_BACK.test(text)),
+      site.why().join("\n"),
+    );
+    site.watch = site.newWatch();
+    await site.visit(30, 2, 8);
+    await site.visit(120, 0, 0);
+    assert.deepEqual(site.problems(), [ERRORS], "silence is no recovery");
+    await site.visit(20, 10, 0);
+    assert.deepEqual(site.problems(), []);
+  });
+
+  it("ends with the version that has failed", async () => {
+    const site = new Site();
+    await site.visit(90, 0, 10);
+    assert.deepEqual(site.problems(), [ERRORS]);
+    site.deploy("web:3");
+    assert.deepEqual(site.problems(), []);
+    await site.visit(30, 0, 0);
+    assert.deepEqual(site.problems(), []);
+  });
+
+  it("is none for a burst of errors, a minority of them, a restarted proxy, or a service without replicas", async () => {
+    const site = new Site();
+    await site.visit(40, 0, 500);
+    await site.visit(120, 0, 0);
+    await site.visit(120, 6, 4);
+    site.answers = [0, 0, 0, 0, 0];
+    await site.visit(90, 6, 4);
+    assert.deepEqual(site.problems(), []);
+    site.deploy("web:2", 0);
+    await site.visit(120, 0, 10);
+    assert.deepEqual(site.problems(), []);
+  });
+
+  it("is found with one visitor a minute", async () => {
+    const site = new Site();
+    for (let minute = 0; minute < 6; minute++) {
+      await site.visit(50, 0, 0);
+      await site.visit(10, 0, 1);
+    }
+    assert.deepEqual(site.problems(), [ERRORS]);
+  });
+
+  it("is down without any visitor when none of its running tasks can be reached", async () => {
+    const site = new Site();
+    const ids = site.live(site.web.id).map(({ id }) => id);
+    site.unreachable = ids.slice(1);
+    await site.visit(30, 0, 0);
+    assert.deepEqual(site.problems(), []);
+    site.unreachable = ids;
+    await site.visit(20, 0, 0);
+    assert.deepEqual(site.problems(), [
+      "critical site-failing: shop.internal is down: no task of shop_web can be reached",
+    ]);
+    assert.match(site.alerts()[0]![1]!, /^shop_web\.\d: nothing listens on port 80$/);
+    site.unreachable = [];
+    await site.visit(10, 0, 0);
+    assert.deepEqual(site.problems(), []);
+  });
+
+  it("makes one alert with its service when the tasks fail, which has the way back", () => {
+    const site = new Site();
+    site.broken.set("web:2", TaskState.TASK_STATE_STARTING);
+    for (const { id } of site.live(site.web.id)) site.fail(id);
+    site.run(40_000);
+    assert.match(
+      site.problems().join(),
+      /site-failing: shop\.internal is down: no task of shop_web is ready/,
+    );
+    const [lines, ...more] = site.alerts() as [string[]];
+    assert.deepEqual(more, []);
+    assert.match(lines.at(-2)!, WAY_BACK);
+    assert.match(lines.at(-1)!, /^affected: shop\.internal is down/);
+  });
+});
