@@ -2,7 +2,7 @@ import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
-import { followVerdicts, isRefusal } from "../../live/verdicts.ts";
+import { currentVerdicts, followVerdicts, isRefusal } from "../../live/verdicts.ts";
 import { StatusLines, type StatusRow } from "../../output/status-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
 import { convergedText, progressRow } from "../service/progress.ts";
@@ -92,11 +92,15 @@ export async function failureLines(context: Context, deployment: Deployment): Pr
     ...list("Left as they were", "skipped"),
     ...list("Rolled back", "undone"),
     ...notesOf(deployment),
-    ...(deployment.RollbackTo &&
-    Steps.some((step) => /^(failed|could not be set up) on/.test(step.Error ?? ""))
+    ...(deployment.RollbackTo && (await hasFailedJob(context, deployment))
       ? ["To go back without running jobs, add --skip-jobs"]
       : []),
   ];
+}
+
+async function hasFailedJob({ client }: Context, { Stack, Steps }: Deployment): Promise<boolean> {
+  const jobs = (await currentVerdicts(client, { stack: Stack })).filter(({ Kind }) => Kind === "job");
+  return Steps.some(({ State, Service }) => State === "failed" && jobs.some(({ Name }) => Name === Service));
 }
 
 async function waitForUndone(context: Context, { Stack, Steps }: Deployment, o: WaitOptions): Promise<void> {
