@@ -31,6 +31,8 @@ const StackServiceSchema = Type.Object({
   RegistryAuth: maybe(Type.String()),
   /** A job that may turn out to be a server: it is waited for only for a minute. */
   MayKeepRunning: Flag,
+  /** A task that ends with status 0 is done, although the service has no restart policy. */
+  MayEnd: Flag,
 });
 /** A service in the body of a deployment. */
 export type StackService = Static<typeof StackServiceSchema>;
@@ -65,6 +67,12 @@ export const DeploySchema = Type.Object({
   Prune: Flag,
   /** These are only some of the stack's services. */
   Partial: Flag,
+  /** Other services of the stack that are removed, also with `Partial`. */
+  Remove: maybe(Type.Array(Type.String())),
+  /** Services whose tasks are replaced even if nothing has changed. */
+  Recreate: maybe(Type.Array(Type.String())),
+  /** Volumes that a node must have already. */
+  ExternalVolumes: maybe(Type.Array(Type.String())),
   Record: maybe(RecordSchema),
   Commit: maybe(CommitSchema),
   ...common,

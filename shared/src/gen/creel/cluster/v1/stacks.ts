@@ -96,7 +96,11 @@ export interface Deployment {
   commit?:
     | Commit
     | undefined;
+  /** names of services whose tasks are replaced even if nothing has changed */
+  recreate: string[];
   /** The rest is written by the loop. */
+  displaced: DisplacedService[];
+  /** queued, preparing, running, completed, failed */
   state: string;
   startedAt: number;
   endedAt: number;
@@ -120,6 +124,15 @@ export interface Commit {
   subject: string;
   /** the folder had changes that are not in it */
   dirty: boolean;
+}
+
+/** A service of `remove` that had to go early, as another one takes its port, route or volume. */
+export interface DisplacedService {
+  spec:
+    | ServiceSpec
+    | undefined;
+  /** name */
+  by: string;
 }
 
 export interface StackChange {
@@ -175,6 +188,10 @@ export interface Deploy {
   /** 0: the deployment before the current one */
   rollbackTo: number;
   skipJobs: boolean;
+  /** see Deployment */
+  recreate: string[];
+  /** services of the stack that go although `content` is partial */
+  remove: string[];
   /** what to add to the stack's record */
   record:
     | StackRecord
@@ -770,6 +787,8 @@ function createBaseDeployment(): Deployment {
     timeout: 0,
     probation: undefined,
     commit: undefined,
+    recreate: [],
+    displaced: [],
     state: "",
     startedAt: 0,
     endedAt: 0,
@@ -821,6 +840,12 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.commit !== undefined) {
       Commit.encode(message.commit, writer.uint32(322).fork()).join();
+    }
+    for (const v of message.recreate) {
+      writer.uint32(1202).string(v!);
+    }
+    for (const v of message.displaced) {
+      DisplacedService.encode(v!, writer.uint32(1210).fork()).join();
     }
     if (message.state !== "") {
       writer.uint32(90).string(message.state);
@@ -967,6 +992,22 @@ export const Deployment: MessageFns<Deployment> = {
             message.commit = Commit.decode(reader, reader.uint32());
             continue;
           }
+          case 150: {
+            if (tag !== 1202) {
+              break;
+            }
+
+            message.recreate.push(reader.string());
+            continue;
+          }
+          case 151: {
+            if (tag !== 1210) {
+              break;
+            }
+
+            message.displaced.push(DisplacedService.decode(reader, reader.uint32()));
+            continue;
+          }
           case 11: {
             if (tag !== 90) {
               break;
@@ -1087,6 +1128,10 @@ export const Deployment: MessageFns<Deployment> = {
       timeout: isSet(object.timeout) ? globalThis.Number(object.timeout) : 0,
       probation: isSet(object.probation) ? globalThis.Number(object.probation) : undefined,
       commit: isSet(object.commit) ? Commit.fromJSON(object.commit) : undefined,
+      recreate: globalThis.Array.isArray(object?.recreate) ? object.recreate.map((e: any) => globalThis.String(e)) : [],
+      displaced: globalThis.Array.isArray(object?.displaced)
+        ? object.displaced.map((e: any) => DisplacedService.fromJSON(e))
+        : [],
       state: isSet(object.state) ? globalThis.String(object.state) : "",
       startedAt: isSet(object.startedAt)
         ? globalThis.Number(object.startedAt)
@@ -1108,7 +1153,9 @@ export const Deployment: MessageFns<Deployment> = {
       refused: isSet(object.refused) ? globalThis.Boolean(object.refused) : false,
       undone: isSet(object.undone) ? globalThis.Boolean(object.undone) : false,
       before: isSet(object.before) ? globalThis.String(object.before) : "",
-      warnings: globalThis.Array.isArray(object?.warnings) ? object.warnings.map((e: any) => globalThis.String(e)) : [],
+      warnings: globalThis.Array.isArray(object?.warnings)
+        ? object.warnings.map((e: any) => globalThis.String(e))
+        : [],
       probationUntil: isSet(object.probationUntil)
         ? globalThis.Number(object.probationUntil)
         : isSet(object.probation_until)
@@ -1154,6 +1201,12 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.commit !== undefined) {
       obj.commit = Commit.toJSON(message.commit);
+    }
+    if (message.recreate?.length) {
+      obj.recreate = message.recreate;
+    }
+    if (message.displaced?.length) {
+      obj.displaced = message.displaced.map((e) => DisplacedService.toJSON(e));
     }
     if (message.state !== "") {
       obj.state = message.state;
@@ -1210,6 +1263,8 @@ export const Deployment: MessageFns<Deployment> = {
     message.commit = (object.commit !== undefined && object.commit !== null)
       ? Commit.fromPartial(object.commit)
       : undefined;
+    message.recreate = object.recreate?.map((e) => e) || [];
+    message.displaced = object.displaced?.map((e) => DisplacedService.fromPartial(e)) || [];
     message.state = object.state ?? "";
     message.startedAt = object.startedAt ?? 0;
     message.endedAt = object.endedAt ?? 0;
@@ -1322,6 +1377,93 @@ export const Commit: MessageFns<Commit> = {
     message.id = object.id ?? "";
     message.subject = object.subject ?? "";
     message.dirty = object.dirty ?? false;
+    return message;
+  },
+};
+
+function createBaseDisplacedService(): DisplacedService {
+  return { spec: undefined, by: "" };
+}
+
+export const DisplacedService: MessageFns<DisplacedService> = {
+  encode(message: DisplacedService, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.spec !== undefined) {
+      ServiceSpec.encode(message.spec, writer.uint32(10).fork()).join();
+    }
+    if (message.by !== "") {
+      writer.uint32(18).string(message.by);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DisplacedService {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDisplacedService();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.spec = ServiceSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.by = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DisplacedService {
+    return {
+      spec: isSet(object.spec) ? ServiceSpec.fromJSON(object.spec) : undefined,
+      by: isSet(object.by) ? globalThis.String(object.by) : "",
+    };
+  },
+
+  toJSON(message: DisplacedService): unknown {
+    const obj: any = {};
+    if (message.spec !== undefined) {
+      obj.spec = ServiceSpec.toJSON(message.spec);
+    }
+    if (message.by !== "") {
+      obj.by = message.by;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DisplacedService>): DisplacedService {
+    return DisplacedService.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DisplacedService>): DisplacedService {
+    const message = createBaseDisplacedService();
+    message.spec = (object.spec !== undefined && object.spec !== null)
+      ? ServiceSpec.fromPartial(object.spec)
+      : undefined;
+    message.by = object.by ?? "";
     return message;
   },
 };
@@ -1772,6 +1914,8 @@ function createBaseDeploy(): Deploy {
     timeout: 0,
     rollbackTo: 0,
     skipJobs: false,
+    recreate: [],
+    remove: [],
     record: undefined,
     resetPaths: [],
     probation: undefined,
@@ -1807,6 +1951,12 @@ export const Deploy: MessageFns<Deploy> = {
     }
     if (message.skipJobs !== false) {
       writer.uint32(72).bool(message.skipJobs);
+    }
+    for (const v of message.recreate) {
+      writer.uint32(1202).string(v!);
+    }
+    for (const v of message.remove) {
+      writer.uint32(1210).string(v!);
     }
     if (message.record !== undefined) {
       StackRecord.encode(message.record, writer.uint32(1122).fork()).join();
@@ -1908,6 +2058,22 @@ export const Deploy: MessageFns<Deploy> = {
             message.skipJobs = reader.bool();
             continue;
           }
+          case 150: {
+            if (tag !== 1202) {
+              break;
+            }
+
+            message.recreate.push(reader.string());
+            continue;
+          }
+          case 151: {
+            if (tag !== 1210) {
+              break;
+            }
+
+            message.remove.push(reader.string());
+            continue;
+          }
           case 140: {
             if (tag !== 1122) {
               break;
@@ -1971,6 +2137,8 @@ export const Deploy: MessageFns<Deploy> = {
         : isSet(object.skip_jobs)
         ? globalThis.Boolean(object.skip_jobs)
         : false,
+      recreate: globalThis.Array.isArray(object?.recreate) ? object.recreate.map((e: any) => globalThis.String(e)) : [],
+      remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
       record: isSet(object.record) ? StackRecord.fromJSON(object.record) : undefined,
       resetPaths: globalThis.Array.isArray(object?.resetPaths)
         ? object.resetPaths.map((e: any) => globalThis.String(e))
@@ -2011,6 +2179,12 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.skipJobs !== false) {
       obj.skipJobs = message.skipJobs;
     }
+    if (message.recreate?.length) {
+      obj.recreate = message.recreate;
+    }
+    if (message.remove?.length) {
+      obj.remove = message.remove;
+    }
     if (message.record !== undefined) {
       obj.record = StackRecord.toJSON(message.record);
     }
@@ -2042,6 +2216,8 @@ export const Deploy: MessageFns<Deploy> = {
     message.timeout = object.timeout ?? 0;
     message.rollbackTo = object.rollbackTo ?? 0;
     message.skipJobs = object.skipJobs ?? false;
+    message.recreate = object.recreate?.map((e) => e) || [];
+    message.remove = object.remove?.map((e) => e) || [];
     message.record = (object.record !== undefined && object.record !== null)
       ? StackRecord.fromPartial(object.record)
       : undefined;
