@@ -1,7 +1,9 @@
 // The main job: a cluster on this machine, a scaled service, load-balanced answers.
-import { mkdtempSync, rmSync } from "node:fs";
+
+import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { removeTreeSync } from "../shared/src/remove-tree.ts";
 import { live } from "./src/demo/live.ts";
 import { sendRequests, tallyTable } from "./src/demo/requests.ts";
 import { converged, createService, scaleService } from "./src/demo/service.ts";
@@ -74,7 +76,7 @@ async function cleanUp(): Promise<void> {
     if (!once) say("taking the cluster down");
     await lab.down();
   }
-  rmSync(dir, { recursive: true, force: true });
+  removeTreeSync(dir);
 }
 
 let failure: Error | undefined;

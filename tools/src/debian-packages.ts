@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { removeTreeSync } from "../../shared/src/remove-tree.ts";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
@@ -57,6 +58,6 @@ export function unpackPackages(dir: string, release: string, packages: string[])
     // Another process may have finished first: its result is used.
     if (!existsSync(dir)) renameSync(at("root"), dir);
   } finally {
-    rmSync(work, { recursive: true, force: true });
+    removeTreeSync(work);
   }
 }

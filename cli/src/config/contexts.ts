@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { pemOf } from "@creel/shared/text";
 import { invalid } from "../invalid.ts";
 import { configDir, readConfig, readJson, writeAtomically, writeConfig } from "./files.ts";
@@ -95,8 +96,8 @@ export class ContextStore {
   remove(name: string): void {
     this.get(name);
     if (this.#shared() === name) this.use(DEFAULT);
-    rmSync(join(this.#dir, "contexts/meta", digest(name)), { recursive: true, force: true });
-    rmSync(this.tlsPath(name), { recursive: true, force: true });
+    removeTreeSync(join(this.#dir, "contexts/meta", digest(name)));
+    removeTreeSync(this.tlsPath(name));
   }
 
   /** The certificates stored with a context; undefined when it has none. */

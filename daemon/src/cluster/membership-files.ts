@@ -1,16 +1,8 @@
-import {
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseUnlockKey } from "@creel/manager";
 import { CreelError, messageOf } from "@creel/shared";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { Identity } from "@creel/shared/tls";
 import type { NodeAddresses } from "./addresses.ts";
 import { seal, unseal } from "./sealing.ts";
@@ -104,11 +96,11 @@ export class MembershipFiles {
 
   /** Deletes the manager's data. */
   clearManager(): void {
-    rmSync(this.managerDir, { recursive: true, force: true });
+    removeTreeSync(this.managerDir);
   }
 
   clear(): void {
-    rmSync(this.dir, { recursive: true, force: true });
+    removeTreeSync(this.dir);
   }
 
   // biome-ignore lint/suspicious/noExplicitAny: the caller knows the file's content

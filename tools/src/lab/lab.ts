@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { Rest } from "../rest.ts";
 import { native, root } from "../root.ts";
 import { removeCgroups, thawCgroups } from "./cgroups.ts";
@@ -226,9 +227,9 @@ export class Lab {
     await attempt(() => killAll(() => networkProcesses(this.#state.bridge)));
     await attempt(() => void this.#native(["network", "delete", this.#state.bridge]));
     await attempt(() => removeCgroups(this.cgroup));
-    await attempt(() => rmSync(this.execRoots, { recursive: true, force: true, maxRetries: 5 }));
+    await attempt(() => removeTreeSync(this.execRoots));
     for (const node of this.#state.nodes) {
-      await attempt(() => rmSync(join(this.dir, node.name), { recursive: true, force: true, maxRetries: 5 }));
+      await attempt(() => removeTreeSync(join(this.dir, node.name)));
     }
     if (errors.length > 0) throw new AggregateError(errors, errors.map((error) => error.message).join("; "));
     removeState(this.dir);
@@ -309,7 +310,7 @@ export class Lab {
     writeFileSync(flagsFile, JSON.stringify(savedFlags));
     const execRoot = this.execRoot(node.name);
     const run = join(home, "run");
-    for (const path of [execRoot, run]) rmSync(path, { recursive: true, force: true });
+    for (const path of [execRoot, run]) removeTreeSync(path);
     mkdirSync(execRoot, { recursive: true });
     symlinkSync(execRoot, run);
     const creeld = [

@@ -1,6 +1,7 @@
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { root } from "../root.ts";
 import { packNpm } from "./npm.ts";
 import { version } from "./tree.ts";
@@ -49,6 +50,6 @@ export function packClient(directory: string): string {
     writeFileSync(join(tree, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
     return packNpm(tree, directory, 9, manifest.name);
   } finally {
-    rmSync(tree, { recursive: true, force: true });
+    removeTreeSync(tree);
   }
 }

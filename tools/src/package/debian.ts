@@ -5,11 +5,11 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { root } from "../root.ts";
 import { version } from "./tree.ts";
 
@@ -57,7 +57,7 @@ export function packDebian(tree: string, directory: string, level: number): stri
     mkdirSync(dirname(join(stage, to)), { recursive: true });
     renameSync(join(stage, from), join(stage, to));
   };
-  rmSync(stage, { recursive: true, force: true });
+  removeTreeSync(stage);
   try {
     mkdirSync(join(stage, "usr/lib"), { recursive: true });
     execFileSync("cp", ["--archive", "--link", tree, join(stage, "usr/lib/creel")]);
@@ -86,6 +86,6 @@ export function packDebian(tree: string, directory: string, level: number): stri
     });
     return file;
   } finally {
-    rmSync(stage, { recursive: true, force: true });
+    removeTreeSync(stage);
   }
 }

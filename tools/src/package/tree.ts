@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { native, root } from "../root.ts";
 import { manPage } from "./man.ts";
 
@@ -55,7 +56,7 @@ function writeManual(share: string): string[] {
  * arranged like a checkout, where creeld and creel find their parts.
  */
 export function writeTree(tree: string): void {
-  rmSync(tree, { recursive: true, force: true });
+  removeTreeSync(tree);
   const copy = (from: string, to: string) => cpSync(join(root, from), join(tree, to), { recursive: true });
   const unmapped = (path: string) => !path.endsWith(".map");
   for (const name of ["creeld", "creel"])

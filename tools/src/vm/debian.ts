@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 
 const CACHE = "/var/cache/creel-test";
 const STALE_MS = 3_600_000;
@@ -92,7 +93,7 @@ export function changeDisk(disk: string, change: (root: string) => void): void {
       run("umount", root);
     }
   } finally {
-    rmSync(root, { recursive: true });
+    removeTreeSync(root);
   }
 }
 
@@ -135,7 +136,7 @@ function build(directory: string, { packages, extraSuite, files, enabled, disk }
     if (name.startsWith("initrd.img-")) cpSync(join(tree, "boot", name), target.initrd);
   }
   run("mke2fs", "-q", "-t", "ext4", "-L", disk.label, "-d", tree, target.disk, disk.size);
-  rmSync(tree, { recursive: true, force: true });
+  removeTreeSync(tree);
 }
 
 /** Makes a directory in the cache unless it exists, and removes the earlier ones of the same name. */
@@ -147,7 +148,7 @@ function kept(name: string, recipe: string, make: (directory: string) => void): 
     for (const other of readdirSync(CACHE)) {
       const isStale =
         other.startsWith("making-") && Date.now() - statSync(join(CACHE, other)).mtimeMs > STALE_MS;
-      if (ours.test(other) || isStale) rmSync(join(CACHE, other), { recursive: true, force: true });
+      if (ours.test(other) || isStale) removeTreeSync(join(CACHE, other));
     }
     const making = mkdtempSync(join(CACHE, "making-"));
     try {
@@ -155,7 +156,7 @@ function kept(name: string, recipe: string, make: (directory: string) => void): 
       // another run may have been faster
       if (!existsSync(path)) renameSync(making, path);
     } finally {
-      rmSync(making, { recursive: true, force: true });
+      removeTreeSync(making);
     }
   }
   return inDirectory(path);

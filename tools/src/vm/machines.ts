@@ -5,6 +5,7 @@ import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
+import { removeTreeSync } from "../../../shared/src/remove-tree.ts";
 import { SERVER_FILES, writeCertificates } from "./certificates.ts";
 import { changeDisk, copyDisk, type DebianDisk, debianDisk, withPackage } from "./debian.ts";
 import {
@@ -198,10 +199,10 @@ export class VmCluster {
     for (const machine of this.machines) {
       await cutPower(machine);
       ip(["link", "delete", machine.tap], true);
-      rmSync(join(this.dir, machine.name), { recursive: true, force: true });
+      removeTreeSync(join(this.dir, machine.name));
     }
     ip(["link", "delete", this.#state.bridge], true);
-    rmSync(join(this.dir, "certificates"), { recursive: true, force: true });
+    removeTreeSync(join(this.dir, "certificates"));
     rmSync(join(this.dir, "machines.json"), { force: true });
   }
 

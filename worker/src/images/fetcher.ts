@@ -1,8 +1,9 @@
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Clock, CreelError, isCreelError, type Logger, messageOf, type Random } from "@creel/shared";
 import type { Progress, RegistryAuth, RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf, hasRegistry, isImageId, repositoryOf } from "@creel/shared/image-reference";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import type { EngineClient } from "../engine/client.ts";
 import { PeerDownloads } from "./peer-downloads.ts";
 import { openPeerSocket } from "./peer-socket.ts";
@@ -57,7 +58,7 @@ export class ImageFetcher {
 
   constructor(options: ImageFetcherOptions) {
     this.#options = options;
-    rmSync(options.socketDir, { recursive: true, force: true });
+    removeTreeSync(options.socketDir);
     mkdirSync(options.socketDir, { recursive: true, mode: 0o700 });
   }
 

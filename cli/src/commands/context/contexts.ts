@@ -1,4 +1,5 @@
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { pemOf } from "@creel/shared/text";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -121,7 +122,7 @@ export function update(command: Command, bind: Bind): void {
         if (o.docker === undefined) store.save(context, {});
         else {
           const endpoint = endpointOf(store, globalOptions, o);
-          rmSync(store.tlsPath(name), { recursive: true, force: true });
+          removeTreeSync(store.tlsPath(name));
           store.save(withEndpoint(context, endpoint), endpoint.tls);
         }
         print(name);

@@ -1,7 +1,8 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { withDefaultTag } from "@creel/shared/image-reference";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Build, FileUse, Model, Service } from "../../compose/model.ts";
@@ -212,6 +213,6 @@ async function buildOne(
       inputs: build.no_cache || o.build ? undefined : inputs.digest(rest),
     };
   } finally {
-    if (folder) rmSync(folder, { recursive: true, force: true });
+    if (folder) removeTreeSync(folder);
   }
 }
