@@ -2,6 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
+import { watchAgain } from "./watch-again.ts";
 
 /** The manager sends a line every five seconds. */
 const SILENCE_MS = 15_000;
@@ -49,7 +50,8 @@ export async function* watchForever(
   let hasConnected = false;
   while (!signal.aborted) {
     try {
-      for await (const changes of watchOnce(client, signal)) {
+      const watch = () => watchOnce(client, signal);
+      for await (const changes of hasConnected ? watchAgain(client, watch) : watch()) {
         hasConnected = true;
         yield changes;
       }

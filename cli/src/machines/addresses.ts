@@ -6,6 +6,7 @@ import { BlockList, isIPv4 } from "node:net";
 import { promisify } from "node:util";
 import { InvalidArgumentError } from "commander";
 import { quote, type SshTarget, targetArguments } from "../ssh/target.ts";
+import type { Facts } from "./facts.ts";
 import type { Machine } from "./machine.ts";
 
 /** The port on which nodes serve each other. */
@@ -40,8 +41,12 @@ export async function sshAddress(target: SshTarget): Promise<string | undefined>
 }
 
 /** The addresses that a machine could use, best first: private ones, public ones, then the one that NAT translates for it. */
-export function candidatesOf(own: string[], ssh: string | undefined): string[] {
-  const rank = (address: string): number => (isPrivate(address) ? 0 : 2) + (address === ssh ? 0 : 1);
+export function candidatesOf({ addresses, bridged, uplink }: Facts, ssh: string | undefined): string[] {
+  const own = addresses.filter(
+    (address) => !bridged.includes(address) || address === ssh || address === uplink,
+  );
+  const rank = (address: string): number =>
+    (isPrivate(address) ? 0 : 3) + (address === ssh ? 0 : address === uplink ? 1 : 2);
   const translated = ssh && !own.includes(ssh) && !isPrivate(ssh) && !ssh.startsWith("127.") ? [ssh] : [];
   return [...own.toSorted((a, b) => rank(a) - rank(b)), ...translated];
 }

@@ -1,3 +1,4 @@
+import { isContainerInterface } from "@creel/shared/container-interfaces";
 import { compareNatural } from "../output/natural-order.ts";
 import { FIND_ROOT, type Machine } from "./machine.ts";
 
@@ -30,6 +31,10 @@ export interface Facts {
   freeBytes: number;
   /** IPv4, without loopback and link-local ones. */
   addresses: string[];
+  /** Those of them that only the machine's own containers reach, such as that of docker0. */
+  bridged: string[];
+  /** The address of the default route; empty if there is none. */
+  uplink: string;
   /** How Creel is installed. An installation that was cut off counts as none. */
   installed: "deb" | "tgz" | "checkout" | undefined;
   root: string;
@@ -50,7 +55,25 @@ const SCRIPT = String.raw`
   [ ! -e "$root/tools/setup.mjs" ] || echo checkout=yes
   for dir in /var/tmp /usr; do echo "free=$(stat -f -c '%a %S' $dir)"; done
   grep -B1 '/32 host LOCAL' /proc/net/fib_trie | sed -n 's/.*-- \([0-9.]*\)$/address=\1/p'
+  ip -o -4 address 2>/dev/null | sed -n 's/^[0-9]*: *\([^ ]*\) *inet \([0-9.]*\).*/interface=\1 \2/p'
+  # This asks the kernel, and sends nothing.
+  ip -o -4 route get 192.0.2.1 2>/dev/null | sed -n 's/.* src \([0-9.]*\).*/uplink=\1/p'
   echo "time=$(date +%s)"`;
+
+/** cloud-init writes its status when it begins, and its result when it has ended. */
+const SETTING_UP = "[ -e /run/cloud-init/status.json ] && ! [ -e /run/cloud-init/result.json ]";
+const SET_UP_SECONDS = 600;
+
+/**
+ * Waits while a new cloud machine sets itself up: it may still change its name, its users and its clock, and install packages.
+ * Gives up silently, since this command may be a part of that.
+ */
+export async function waitForCloudInit(machine: Machine, onWait: () => void): Promise<void> {
+  if ((await machine.attempt(SETTING_UP)).status !== 0) return;
+  onWait();
+  const script = `for _ in $(seq ${SET_UP_SECONDS}); do ${SETTING_UP} || break; sleep 1; done`;
+  await machine.run("wait for cloud-init", script, { timeoutMs: INSTALL_MS });
+}
 
 /** Looks at a machine without changing it. Waits for an installation that is under way. */
 export async function factsOf(machine: Machine): Promise<Facts> {
@@ -83,6 +106,11 @@ function parseFacts(output: string, now: number): Facts {
     clockErrorMs: Number(one("time")) * 1000 - now,
     freeBytes: Math.min(...free),
     addresses: [...new Set(all("address"))].filter((address) => !/^(127|169\.254)\./.test(address)),
+    bridged: all("interface").flatMap((text) => {
+      const [name = "", address = ""] = text.split(" ");
+      return isContainerInterface(name) ? [address] : [];
+    }),
+    uplink: one("uplink"),
     installed: installed(),
     root,
     digest: one("digest"),

@@ -1,3 +1,4 @@
+import { stopSharing } from "../ssh/process.ts";
 import { quote } from "../ssh/target.ts";
 import { DIGEST_FILE, type Facts, INSTALL_MS, LOCK } from "./facts.ts";
 import type { Machine } from "./machine.ts";
@@ -17,7 +18,11 @@ const ADD = `
     apt_install "$@" >/dev/null 2>&1 && return
     # An earlier installation was cut off, or apt has no lists yet.
     dpkg --configure --pending || true
-    apt-get -q -o Acquire::Retries=0 update >/dev/null 2>&1 || true
+    # A new machine fetches its lists by itself, and apt does not wait for that lock.
+    for _ in $(seq 60); do
+      apt-get -q -o Acquire::Retries=0 update 2>&1 | grep 'Could not get lock' >/dev/null || break
+      sleep 5
+    done
     apt_install "$@"
   }`;
 
@@ -25,6 +30,10 @@ const INSTALL = {
   deb: (): string => `add --reinstall --no-install-recommends "$dir/creel.deb"`,
   tgz: (root: string): string => `
     root=${quote(root || ARCHIVE_ROOT)}
+    # rm would go on into a folder that is mounted below.
+    mount=$(cut -d' ' -f5 /proc/self/mountinfo | sed 's/\\\\040/ /g; s,$,/,' |
+      grep -F -e "$root/" -e "$root.new/" -e "$root.old/" || true)
+    [ -z "$mount" ] || { echo "unmount $mount"; exit 1; }
     rm -rf "$root.new" "$root.old"; mkdir -p "$root.new"
     tar -xzf "$dir/creel.tgz" -C "$root.new" --strip-components=1 --no-same-owner
     "$root.new/build/native/node" --version 2>/dev/null || add libatomic1 || add libatomic
@@ -37,7 +46,7 @@ const INSTALL = {
 /** Sends a package to a machine and installs it. Once it has arrived, the machine goes on without the client. */
 export async function install(machine: Machine, facts: Facts, pack: Package, report: Report): Promise<void> {
   const script = `${ADD}
-    dir=$(mktemp -d /var/tmp/creel-package.XXXXXX); trap 'rm -rf "$dir"' EXIT; chmod 755 "$dir"
+    dir=$(mktemp -d /var/tmp/creel-package.XXXXXX); trap 'rm -f "$dir"/creel.*; rmdir "$dir"' EXIT; chmod 755 "$dir"
     cat > "$dir/creel.${pack.kind}"
     echo "${pack.digest}  $dir/creel.${pack.kind}" | sha256sum --check --quiet
     ${LOCKED}
@@ -66,11 +75,14 @@ export async function prepareSystem(machine: Machine, { user }: Facts): Promise<
   const script = `${ADD}
     ${LOCKED}
     ${user ? `usermod --append --groups creel ${quote(user)}` : ""}
+    case " $LOGIN_GROUPS " in *" $(getent group creel | cut -d: -f3) "*) ;; *) echo "new group" ;; esac
     [ -e /etc/ssl/certs/ca-certificates.crt ] || [ -e /etc/pki/tls/cert.pem ] || add ca-certificates || true
     for program in ${Object.keys(PROGRAMS).join(" ")}; do
       command -v $program >/dev/null || add $program || echo "missing $program"
     done`;
   const lines = (await machine.run("prepare the system", script, { timeoutMs: INSTALL_MS })).split("\n");
+  // A connection keeps the groups with which it has logged in.
+  if (user && lines.includes("new group")) await stopSharing(machine.target);
   return Object.entries(PROGRAMS)
     .filter(([program]) => lines.includes(`missing ${program}`))
     .map(

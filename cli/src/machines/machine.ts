@@ -12,6 +12,8 @@ const GREETING = "creel shell 1";
 /** Reads a line with two lengths, a script and its input, and answers with a line: output and exit status in base64. */
 const LOOP = [
   "cd /; umask 022; export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH",
+  // With sudo: the groups of the login, which a shared connection has had since it was opened.
+  'export LOGIN_GROUPS="$0"',
   `echo ${GREETING}`,
   'while read -r a b; do script=$(head -c "$a")',
   // The output is collected first, so that a script runs to its end if the connection is lost.
@@ -19,7 +21,8 @@ const LOOP = [
   'echo "$out"',
   "done",
 ].join("; ");
-const AS_ROOT = 'if [ "$(id -u)" = 0 ]; then exec sh -c "$0"; else LC_ALL=C exec sudo -n sh -c "$0"; fi';
+const AS_ROOT =
+  'if [ "$(id -u)" = 0 ]; then exec sh -c "$0"; else LC_ALL=C exec sudo -n sh -c "$0" "$(id -G)"; fi';
 
 /** Sets `root` to the folder of the installed Creel, or to nothing. */
 export const FIND_ROOT = String.raw`

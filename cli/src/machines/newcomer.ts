@@ -9,7 +9,7 @@ import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";
 import { CLUSTER_PORT, candidatesOf, probe, sshAddress } from "./addresses.ts";
-import { type Facts, factsOf, unfitness } from "./facts.ts";
+import { type Facts, factsOf, unfitness, waitForCloudInit } from "./facts.ts";
 import { install, prepareSystem } from "./install.ts";
 import { type Machine, onAll, throwAll } from "./machine.ts";
 import { changeNode, SSH_LABEL, STEP_MS, waitForNode } from "./nodes.ts";
@@ -70,6 +70,7 @@ export async function examine(
 
 async function examineOne(machine: Machine, o: NewcomerOptions, report: Report): Promise<Newcomer> {
   report("checking");
+  await waitForCloudInit(machine, () => report("waiting for cloud-init"));
   const facts = await factsOf(machine);
   const problem = unfitness(machine.name, facts);
   if (problem) throw invalid(problem);
@@ -81,7 +82,7 @@ async function examineOne(machine: Machine, o: NewcomerOptions, report: Report):
     throw invalid(
       `another program uses port ${CLUSTER_PORT} on ${machine.name}: if it is Swarm, run docker swarm leave there`,
     );
-  const candidates = candidatesOf(facts.addresses, await sshAddress(machine.target));
+  const candidates = candidatesOf(facts, await sshAddress(machine.target));
   newcomer.candidates = candidates.filter((address) => o.subnet?.check(address) ?? true);
   if (newcomer.candidates.length > 0) return newcomer;
   throw invalid(
@@ -173,6 +174,7 @@ async function requestJoin(cluster: Client, { machine, candidates }: Newcomer): 
     );
   const request = {
     AdvertiseAddr: candidates[0],
+    FollowAddress: true,
     RemoteAddrs: managerAddresses(await cluster.call("GET /nodes")),
     JoinToken: JoinTokens.Worker,
     Availability: "pause",

@@ -12,6 +12,7 @@ const builtin = process.getBuiltinModule;
 interface Dialer {
   host: Host;
   connect(): Promise<Socket>;
+  close?(): void;
 }
 
 /** All clients of a host share one, so that a command has one SSH connection, and talks to one manager. */
@@ -37,8 +38,17 @@ export async function dial(host: Host): Promise<Socket> {
   }
 }
 
+/** Has the next connection to a host with several managers look for one again. */
+export async function chooseAgain(host: Host): Promise<void> {
+  const dialer = host.others && dialers.get(host);
+  if (!dialer) return;
+  dialers.delete(host);
+  // whoever has waited for it has its error
+  (await dialer.catch(() => undefined))?.close?.();
+}
+
 async function open(host: Host): Promise<Dialer> {
-  if (host.ssh) return { host, connect: await (await import("../ssh/tunnel.ts")).openTunnel(host.ssh) };
+  if (host.ssh) return { host, ...(await (await import("../ssh/tunnel.ts")).openTunnel(host.ssh)) };
   return { host, connect: () => connectDirectly(host) };
 }
 
@@ -83,8 +93,10 @@ async function chooseManager({ others = [], context, ...first }: Host): Promise<
       const dialer = await open(host);
       if (await isManager(dialer)) {
         if (host !== first) switchTo(host, context, problems[0]!);
+        answering?.close?.();
         return dialer;
       }
+      if (answering) dialer.close?.();
       answering ??= dialer;
       problems.push(`${addressOf(host)} is not an active manager`);
     } catch (error) {

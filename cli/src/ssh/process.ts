@@ -21,6 +21,7 @@ const GREETING_MS = 180_000;
 const MAX_TEXT = 65_536;
 /** A jump host's ssh may keep the pipes open after this one has ended. */
 const LAST_OUTPUT_MS = 1000;
+const STOP_MS = 10_000;
 
 /** The connection could not be made, or is lost. */
 export class SshError extends DaemonError {
@@ -41,11 +42,22 @@ function spawnSsh(args: string[]): ChildProcessWithoutNullStreams {
   return spawn("/bin/sh", ["-c", `trap '' INT QUIT; exec ssh "$@"`, "sh", ...args]);
 }
 
+/** Keeps later commands from using a shared connection to the machine, if there is one. Its sessions go on. */
+export async function stopSharing(target: SshTarget): Promise<void> {
+  const child = spawnSsh(["-O", "stop", ...targetArguments(target)]);
+  const timer = setTimeout(() => child.kill(), STOP_MS);
+  // ssh fails if there is none
+  await new Promise((resolve) => child.on("close", resolve).on("error", resolve));
+  clearTimeout(timer);
+}
+
 /** One process of the system's `ssh`, which runs a command on a machine. */
 export class SshProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #target: SshTarget;
   #started = false;
+  /** What has come instead of the greeting. */
+  #seen = Buffer.alloc(0);
   /** Resolves when ssh has ended, with the error for whatever still needed it. */
   readonly ended: Promise<SshError>;
 
@@ -61,7 +73,7 @@ export class SshProcess {
     this.ended = new Promise((resolve) => {
       const end = (status: number | null, text = stderr): void => {
         running.delete(child);
-        resolve(new SshError(explainSsh(target, status, text, this.#started)));
+        resolve(new SshError(explainSsh(target, status, text, this.#started, this.#seen.toString())));
       };
       child.on("error", () => end(127, "ssh: not found"));
       child.on("close", (status) => end(status));
@@ -79,7 +91,6 @@ export class SshProcess {
   /** Reads the output up to the end of `greeting`, by which the command shows that it runs. */
   async greeted(greeting: string): Promise<void> {
     const { output } = this;
-    let seen = Buffer.alloc(0);
     let timer: NodeJS.Timeout | undefined;
     // ssh ignores Ctrl-C, and would go on asking for a password.
     const interrupt = (): void => {
@@ -93,8 +104,9 @@ export class SshProcess {
         timer = setTimeout(() => reject(new SshError(silent)), GREETING_MS);
         void this.ended.then(reject);
         const read = (chunk: Buffer): void => {
-          seen = Buffer.concat([seen.subarray(-MAX_TEXT), chunk]);
+          const seen = Buffer.concat([this.#seen.subarray(-MAX_TEXT), chunk]);
           const at = seen.indexOf(greeting);
+          this.#seen = at < 0 ? seen : Buffer.alloc(0);
           if (at < 0) return;
           output.pause().off("data", read);
           output.unshift(seen.subarray(at + greeting.length));

@@ -48,13 +48,19 @@ function explainSocket(target: SshTarget, code: string): DaemonError {
   return new DaemonError(
     0,
     code === "EACCES"
-      ? `SSH reaches ${name}, but this user may not use creeld's socket: run sudo usermod -aG creel ${target.user ?? "$USER"} there, and log in again`
+      ? `SSH reaches ${name}, but this user may not use creeld's socket: run sudo usermod -aG creel ${target.user ?? "$USER"} there, and log in again; a shared connection ends with ssh -O exit`
       : `SSH reaches ${name}, but creeld does not run there: start it with systemctl start creeld`,
   );
 }
 
-/** Starts ssh. Returns a function that opens a connection to the machine's daemon. */
-export async function openTunnel(target: SshTarget): Promise<() => Promise<Socket>> {
+/** The way to a machine's daemon. */
+export interface Tunnel {
+  connect(): Promise<Socket>;
+  close(): void;
+}
+
+/** Starts ssh. */
+export async function openTunnel(target: SshTarget): Promise<Tunnel> {
   const ssh = new SshProcess(target, `creel -H unix://${target.socketPath ?? NODE_SOCKET} system dial-stdio`);
   ssh.input.write(GREETING);
   await ssh.greeted(GREETING);
@@ -72,7 +78,7 @@ export async function openTunnel(target: SshTarget): Promise<() => Promise<Socke
     session.destroy();
   });
   ssh.hold(false);
-  return async () => {
+  const connect = async (): Promise<Socket> => {
     if (lost) throw lost;
     const stream = session.request({ ":method": "CONNECT", ":authority": "creeld" });
     streams.add(stream);
@@ -85,6 +91,7 @@ export async function openTunnel(target: SshTarget): Promise<() => Promise<Socke
     stream.on("response", ({ refused }) => refused && stream.destroy(explainSocket(target, String(refused))));
     return asSocket(stream);
   };
+  return { connect, close: () => ssh.close() };
 }
 
 /** Serves the other end of a tunnel until `input` ends. */

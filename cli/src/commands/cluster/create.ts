@@ -90,6 +90,7 @@ async function createCluster(
       await cluster.call("POST /swarm/init", {
         body: {
           AdvertiseAddr: founder.candidates[0],
+          FollowAddress: true,
           Spec: { Labels: { [CLUSTER_KEY]: name }, Dispatcher },
         },
       });
@@ -150,10 +151,12 @@ async function findFounder(name: string, all: Newcomer[]): Promise<Newcomer | un
 /** Leaves each machine with the one address at which all others reach it. */
 async function chooseAddresses(all: Newcomer[]): Promise<void> {
   const [only] = all;
-  if (all.length === 1) {
-    const ssh = await sshAddress(only!.machine.target);
-    if (ssh && only!.facts.addresses.includes(ssh) && only!.candidates.includes(ssh))
-      only!.candidates = [ssh];
+  if (only && all.length === 1) {
+    const { facts, candidates } = only;
+    const best = [await sshAddress(only.machine.target), facts.uplink].find(
+      (address) => address && facts.addresses.includes(address) && candidates.includes(address),
+    );
+    if (best) only.candidates = [best];
     return;
   }
   const othersOf = (one: Newcomer): Newcomer[] => all.filter((each) => each !== one);

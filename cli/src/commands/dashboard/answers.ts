@@ -1,6 +1,7 @@
 import { READ_ROUTES } from "@creel/shared/api/dashboard";
 import { followLog } from "../../live/logs.ts";
 import { watchOnce } from "../../live/watch.ts";
+import { watchAgain } from "../../live/watch-again.ts";
 import { type Client, readText } from "../../rest/client.ts";
 import { carryOut, planAction, readAction } from "./actions.ts";
 
@@ -21,7 +22,7 @@ export async function answer(
   const text = (name: string) => query.get(name) ?? "";
   switch (route) {
     case "GET /api/watch":
-      return { lines: watchOnce(client, signal) };
+      return { lines: watchAgain(client, () => watchOnce(client, signal)) };
     case "GET /api/logs": {
       const kind = text("kind") === "task" ? "task" : "service";
       const wanted = { kind, id: text("id"), service: text("service"), search: text("search") } as const;
