@@ -24,7 +24,8 @@ describe("a manager's connections to the Internet", () => {
     await once(proxy.listen(0, "127.0.0.1"), "listening");
     const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
     const proxies = () => ({ httpProxy: address, httpsProxy: `user:secret@${address}`, noProxy: "" });
-    const send = (url: string) => webhookCaller(proxies)({ url, headers: {} }, new AbortController().signal);
+    const send = async (url: string) =>
+      (await webhookCaller(proxies)({ url, headers: {} }, new AbortController().signal))?.message ?? "";
     try {
       assert.equal(await send("http://hooks.invalid/secret"), "");
       assert.match(await send("https://hooks.invalid/secret"), /^(?!.*secret).*403/);

@@ -15,6 +15,8 @@ const RETURN_MS = 60 * 60_000;
 /** Of one message; the others follow in the next. */
 const MAX_ALERTS = 50;
 const MAX_CONSEQUENCES = 10;
+/** So many of them come with their own causes, which say what to do. */
+const MAX_EXPLAINED = 3;
 
 /** The alerts that begin and end now, and the writes that record it. */
 export interface Decision {
@@ -54,14 +56,13 @@ export class Decider {
     this.#endAt = new Map(ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + calmOf(each)]));
     const dueAt = minOf([...this.#beginAt.values(), ...this.#endAt.values()]);
     const isDue = (at: Millis | undefined) => dueAt <= now && at! <= now + TOGETHER_MS;
-    const begun = beginning
-      .filter(({ ID }) => isDue(this.#beginAt.get(ID)))
-      .slice(0, MAX_ALERTS)
-      .map((finding) => withConsequences(finding, findings));
+    const begun = beginning.filter(({ ID }) => isDue(this.#beginAt.get(ID))).slice(0, MAX_ALERTS);
     const ended = ending.filter(({ id }) => isDue(this.#endAt.get(id))).slice(0, MAX_ALERTS);
     const isOld = ({ endedAt }: AlertRecord) => endedAt !== 0 && now - endedAt >= RETURN_MS;
     const forgotten = records.list().filter((each) => isOld(each) && !present.has(each.id));
-    const begin = (problem: AlertProblem) => {
+    const begin = (finding: Finding) => {
+      // deployers can read the record, and may not see the causes in other stacks
+      const problem = withConsequences(finding, findings, 0);
       const before = records.get(problem.id);
       const returns = before && !isOld(before) ? before.returns + 1 : 0;
       return ALERTS.put({ id: problem.id, meta: undefined, problem, endedAt: 0, returns });
@@ -71,7 +72,8 @@ export class Decider {
       ...ended.map((record) => ALERTS.put({ ...record, endedAt: now })),
       ...forgotten.map(({ id }) => ALERTS.remove(id)),
     ];
-    return { begun, ended: ended.map(({ problem }) => problem!), writes, dueAt };
+    const told = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
+    return { begun: told, ended: ended.map(({ problem }) => problem!), writes, dueAt };
   }
 }
 
@@ -79,13 +81,18 @@ function calmOf({ returns }: AlertRecord): Millis {
   return Math.min(CALM_MS * 4 ** returns, MAX_CALM_MS);
 }
 
-function withConsequences(finding: Finding, all: Finding[]): AlertProblem {
+function withConsequences(finding: Finding, all: Finding[], explained: number): AlertProblem {
   const problem = toProblem(finding);
   const consequences = all.filter(
     ({ CausedBy, Severity }) => CausedBy === finding.ID && Severity !== "pending",
   );
-  const lines = consequences.slice(0, MAX_CONSEQUENCES).map(({ Summary }) => `affected: ${Summary}`);
-  if (consequences.length > lines.length) lines.push(`affected: ${consequences.length - lines.length} more`);
+  const lines = consequences.slice(0, MAX_CONSEQUENCES).flatMap((each, i) => {
+    const causes = i < explained ? toProblem(each).Causes : [];
+    const further = causes.filter((cause) => !problem.Causes.includes(cause));
+    return [`affected: ${each.Summary}`, ...further.map((cause) => `  ${cause}`)];
+  });
+  if (consequences.length > MAX_CONSEQUENCES)
+    lines.push(`affected: ${consequences.length - MAX_CONSEQUENCES} more`);
   append(problem.Causes, lines);
   return toStoredProblem(problem);
 }

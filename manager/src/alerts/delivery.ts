@@ -4,17 +4,24 @@ import { write } from "@creel/shared/kind";
 import { ALERT_MESSAGES, ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import type { ControllerContext } from "../controllers/controller.ts";
 import { alertMessage, webhookRequest } from "./formats.ts";
-import type { CallWebhook } from "./webhook.ts";
+import type { CallWebhook, WebhookFailure } from "./webhook.ts";
 
 const HEARTBEAT_MS = 60_000;
 const MIN_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 120_000;
 /** Between two messages to one receiver: Slack takes one a second. */
 const PACE_MS = 1_000;
+/** A receiver that is being deployed may answer 404 for some seconds. With the delays between them, these take 15 s. */
+const MAX_REFUSALS = 5;
 
-/** How long to wait after so many failures in a row. */
-export function retryDelay(failures: number): Millis {
-  return Math.min(MIN_RETRY_MS * 2 ** (failures - 1), MAX_RETRY_MS);
+/** How long to wait after so many failures in a row, of which this is the last. */
+export function retryDelay(failures: number, { retryAfterMs = 0 }: WebhookFailure): Millis {
+  return Math.max(Math.min(MIN_RETRY_MS * 2 ** (failures - 1), MAX_RETRY_MS), retryAfterMs);
+}
+
+/** Whether a message is given up, so that it does not hold up later ones. */
+export function isGivenUp(failures: number, { isPermanent = false }: WebhookFailure): boolean {
+  return isPermanent && failures >= MAX_REFUSALS;
 }
 
 /** Sends each receiver its messages in their order, or its heartbeats. A receiver that hangs delays no other. */
@@ -43,29 +50,36 @@ export class Delivery {
       const receiver = context.view().of(ALERT_RECEIVERS).get(first.id);
       return receiver && keyOf(receiver) === keyOf(first) ? receiver : undefined;
     };
-    let [delivered, failures] = [first.delivered, 0];
+    let [delivered, refused, error, failures] = [first.delivered, first.refused ?? 0, first.error, 0];
     for (let receiver = current(); receiver && !signal.aborted; receiver = current()) {
       const isHeartbeat = receiver.format === "heartbeat";
       const queued = context.view().of(ALERT_MESSAGES).list();
       const next = queued.filter(({ number }) => number > delivered).sort((a, b) => a.number - b.number)[0];
-      let error = "";
-      if (isHeartbeat) error = await this.#callWebhook({ url: receiver.url, headers: {} }, signal);
-      else if (next) {
-        const message = alertMessage(context.view(), next, next.number - delivered - 1);
-        error = await this.#callWebhook(webhookRequest(receiver, message), signal);
-        if (error === "") delivered = next.number;
+      let failure: WebhookFailure | undefined;
+      if (isHeartbeat || next) {
+        const message = next && alertMessage(context.view(), next, next.number - delivered - 1 + refused);
+        const request = message ? webhookRequest(receiver, message) : { url: receiver.url, headers: {} };
+        failure = await this.#callWebhook(request, signal);
+        error = failure?.message ?? "";
       } else if (receiver.delivered === delivered) break;
       if (signal.aborted) break;
-      failures = error === "" ? 0 : failures + 1;
-      if (error !== "" && error !== receiver.error)
-        logger.warn({ receiver: receiver.id, error }, "cannot deliver an alert; retrying");
+      failures = failure ? failures + 1 : 0;
+      if (failure && error !== receiver.error)
+        logger.warn({ receiver: receiver.id, error }, "cannot deliver an alert");
+      let pause = failure ? retryDelay(failures, failure) : PACE_MS;
+      if (isHeartbeat) pause = Math.max(HEARTBEAT_MS, failure?.retryAfterMs ?? 0);
+      else if (next && (!failure || isGivenUp(failures, failure))) {
+        refused = failure ? refused + next.number - delivered : 0;
+        [delivered, failures, pause] = [next.number, 0, PACE_MS];
+      }
       // If this fails, `delivered` still keeps this leader from sending the message twice.
       if (error !== receiver.error || delivered !== receiver.delivered) {
+        const changed = { ...receiver, delivered, error, refused: refused || undefined };
         await context
-          .propose([write([ALERT_RECEIVERS.put({ ...receiver, delivered, error }, receiver.meta!.version)])])
+          .propose([write([ALERT_RECEIVERS.put(changed, receiver.meta!.version)])])
           .catch((cause) => logger.debug({ error: messageOf(cause) }, "cannot record a delivery"));
       }
-      await sleep(clock, isHeartbeat ? HEARTBEAT_MS : failures > 0 ? retryDelay(failures) : PACE_MS, signal);
+      await sleep(clock, pause, signal);
     }
     this.#busy.delete(keyOf(first));
   }

@@ -1,22 +1,20 @@
 import { type Clock, type Logger, messageOf, newId, type Random, sleep } from "@creel/shared";
 import type { AlertMessage, AlertTest } from "@creel/shared/api/alerts";
 import type { AlertProblem, AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
-import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
-import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ALERT_RECEIVERS, toStoredProblem } from "@creel/shared/kinds/alerts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import { toProblem } from "../causes/finding.ts";
 import type { Replica } from "../replica/replica.ts";
 import { noLeaderFinding, type RaftFacts } from "../status/nodes.ts";
+import { namingSilent, silentManagers } from "../status/standstill.ts";
 import { isSilenced } from "./decide.ts";
-import { retryDelay } from "./delivery.ts";
+import { isGivenUp, retryDelay } from "./delivery.ts";
 import { alertMessage, webhookRequest } from "./formats.ts";
 import type { CallWebhook } from "./webhook.ts";
 
 /** Far longer than an election takes. */
 const PATIENCE_MS = 20_000;
-const PEER_TIMEOUT_MS = 3_000;
 /** With the delays between them, about an hour. */
 const MAX_ATTEMPTS = 36;
 
@@ -44,8 +42,11 @@ export class DirectAlerts {
   test(receivers: AlertReceiver[]): Promise<AlertTest[]> {
     const message = this.#message([], []);
     const send = async (receiver: AlertReceiver) => {
-      const error = await this.#options.callWebhook(webhookRequest(receiver, message), this.#stopped.signal);
-      return { Name: receiver.id, ...(error !== "" && { Error: error }) };
+      const failure = await this.#options.callWebhook(
+        webhookRequest(receiver, message),
+        this.#stopped.signal,
+      );
+      return { Name: receiver.id, ...(failure && { Error: failure.message }) };
     };
     return Promise.all(receivers.map(send));
   }
@@ -68,21 +69,20 @@ export class DirectAlerts {
   }
 
   async #tellOfNoLeader(over: AbortSignal): Promise<void> {
-    const { replica, raftFacts, clock } = this.#options;
+    const { replica, raftFacts, peers, clock } = this.#options;
     for (;;) {
       await sleep(clock, PATIENCE_MS, over);
       if (over.aborted) return;
       const [view, raft] = [replica.view(), raftFacts()];
       const all = view.of(ALERT_RECEIVERS).list();
       const receivers = all.filter(({ format }) => format !== "heartbeat");
-      const finding = noLeaderFinding(view, raft);
-      if (receivers.length === 0 || isSilenced(view, finding, clock.now())) continue;
+      if (receivers.length === 0 || isSilenced(view, noLeaderFinding(view, raft), clock.now())) continue;
+      const silent = await silentManagers(view, raft.selfId, peers);
       // of the managers that reach each other, the one with the lowest Raft id speaks
       const own = view.node(raft.selfId)?.manager?.raftId ?? 0;
       const before = view.nodes().filter(({ manager }) => manager && manager.raftId < own);
-      if ((await Promise.all(before.map((node) => this.#answers(node)))).includes(true) || over.aborted)
-        continue;
-      const problem = toStoredProblem(toProblem(finding));
+      if (before.some(({ id }) => !silent.includes(id)) || over.aborted) continue;
+      const problem = toStoredProblem(toProblem(namingSilent(noLeaderFinding(view, raft), view, silent)));
       const begin = this.#message([problem], []);
       const end = new Promise((resolve) => over.addEventListener("abort", resolve)).then(() =>
         this.#message([], [problem]),
@@ -94,29 +94,16 @@ export class DirectAlerts {
     }
   }
 
-  /** Whether the node runs its manager: only those serve this call, and without a leader too. */
-  async #answers({ id, manager }: Node): Promise<boolean> {
-    const { peers } = this.#options;
-    const peer = peers.open<CaServer>(CaService, manager!.addr, { nodeId: id }, PEER_TIMEOUT_MS);
-    try {
-      await peer.calls.getRoot({});
-      return true;
-    } catch {
-      return false;
-    } finally {
-      peer.close();
-    }
-  }
-
   async #deliver(receiver: AlertReceiver, message: AlertMessage): Promise<boolean> {
     const { replica, callWebhook, clock, logger } = this.#options;
     const { signal } = this.#stopped;
     const isWanted = () => replica.view().of(ALERT_RECEIVERS).get(receiver.id)?.url === receiver.url;
     for (let attempt = 1; attempt <= MAX_ATTEMPTS && !signal.aborted && isWanted(); attempt++) {
-      const error = await callWebhook(webhookRequest(receiver, message), signal);
-      if (error === "") return true;
-      logger.warn({ receiver: receiver.id, error }, "cannot deliver an alert; retrying");
-      await sleep(clock, retryDelay(attempt), signal);
+      const failure = await callWebhook(webhookRequest(receiver, message), signal);
+      if (!failure) return true;
+      logger.warn({ receiver: receiver.id, error: failure.message }, "cannot deliver an alert");
+      if (isGivenUp(attempt, failure)) break;
+      await sleep(clock, retryDelay(attempt, failure), signal);
     }
     return false;
   }

@@ -2,6 +2,7 @@ import { plural } from "@creel/shared/amounts";
 import type { Alert, AlertMessage } from "@creel/shared/api/alerts";
 import type { AlertProblem, AlertReceiver, QueuedAlertMessage } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { fromStoredProblem } from "@creel/shared/kinds/alerts";
+import { clusterName, DEFAULT_NAME } from "../status/cluster-name.ts";
 import type { StoreView } from "../store/mod.ts";
 import type { WebhookRequest } from "./webhook.ts";
 
@@ -20,12 +21,12 @@ export function alertMessage(
   const alerts = (problems: AlertProblem[], State: Alert["State"]) =>
     problems.map((each) => ({ ...fromStoredProblem(each), State }));
   const Alerts = [...alerts(begun, "firing"), ...alerts(ended, "resolved")];
-  const Cluster = view.cluster().spec?.name ?? "";
+  const Cluster = clusterName(view);
   const heading = ({ State, Summary }: Alert) => (State === "firing" ? Summary : `Resolved: ${Summary}`);
   const [first, ...others] = Alerts;
   const what = first ? heading(first) : "This is a test: alerts of this cluster arrive here";
   const more = others.length > 0 ? ` (and ${others.length} more)` : "";
-  const Title = `[${Cluster === "default" ? "Creel" : Cluster}] ${what}${more}`;
+  const Title = `[${Cluster === DEFAULT_NAME ? "Creel" : Cluster}] ${what}${more}`;
   const lines = Alerts.flatMap((alert) => [
     ...(alert === first ? [] : [heading(alert)]),
     ...(alert.State === "firing" ? alert.Causes.map((cause) => `  ${cause}`) : []),
@@ -64,11 +65,20 @@ function ntfyRequest(url: string, { Title, Text, Alerts }: AlertMessage): Webhoo
   const firing = Alerts.filter(({ State }) => State === "firing");
   const headers = {
     "content-type": "text/plain; charset=utf-8",
-    title: Title.replace(/[^ -~]/g, "?").slice(0, MAX_TITLE),
+    title: headerText(Title),
     priority: firing.some(({ Severity }) => Severity === "critical") ? "high" : "default",
     tags: firing.length > 0 ? "warning" : "white_check_mark",
   };
   return { url, headers, body: cut(Text.slice(Title.length + 1) || Title, MAX_BYTES.ntfy) };
+}
+
+/** Headers carry only ASCII; ntfy reads other letters as RFC 2047 encodes them. */
+function headerText(text: string): string {
+  const line = text
+    .replace(/\p{Cc}+/gu, " ")
+    .slice(0, MAX_TITLE)
+    .toWellFormed();
+  return /[^ -~]|=\?/.test(line) ? `=?UTF-8?B?${Buffer.from(line).toString("base64")}?=` : line;
 }
 
 function cut(text: string, bytes: number): string {

@@ -109,10 +109,10 @@ function creationCause(view: StoreView, task: TaskRecord, madeBy: Cause): WhyCau
   const { kind, at } = madeBy;
   const text = creationText(view, madeBy);
   if (kind === CauseKind.CAUSE_RESTART) return newCause("restarted", at, text);
-  const to = task.nodeId === "" ? "" : ` to ${nodeName(view, task.nodeId)}`;
-  return movesTasks(kind)
-    ? newCause("moved", at, `moved${to}: ${text}`)
-    : newCause("made", at, `created: ${text}`);
+  if (!movesTasks(kind)) return newCause("made", at, `created: ${text}`);
+  if (task.nodeId === "") return newCause("moved", at, `waits for a node: ${text}`);
+  const what = task.nodeId === madeBy.subject ? "started again on" : "moved to";
+  return newCause("moved", at, `${what} ${nodeName(view, task.nodeId)}: ${text}`);
 }
 
 /** Whether tasks created for this cause run on another node than their predecessors. */

@@ -1,6 +1,8 @@
 import { type Clock, type Millis, type Plan, type Random, sleep, type Unplaced } from "@creel/shared";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import { isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
+import { Locations } from "../volumes/mod.ts";
 import { unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
 
@@ -66,9 +68,26 @@ async function unplacedWithout(
     const { serviceId } = task;
     const existing = found.get(serviceId);
     if (existing) existing.tasks++;
-    else found.set(serviceId, { serviceId, serviceName: task.group.serviceName, tasks: 1, reason: task.err });
+    else
+      found.set(serviceId, {
+        serviceId,
+        serviceName: task.group.serviceName,
+        tasks: 1,
+        reason: dataReason(store.view(), node, serviceId) ?? task.err,
+      });
   }
   return [...found.values()];
+}
+
+/** The scheduler's own reason would say what to do about a node that is down, and this one is not. */
+function dataReason(view: StoreView, node: Node, serviceId: string): string | undefined {
+  const locations = Locations.of(view);
+  const name = [...locations.names()].find(
+    (each) =>
+      locations.servicesOf(each).some(({ id }) => id === serviceId) &&
+      locations.copiesOf(each).some(({ nodeId }) => nodeId === node.id),
+  );
+  return name && `the data of volume ${name} is on ${hostnameOf(node)}`;
 }
 
 function downStatus(node: Node, since: Millis): Node["status"] {

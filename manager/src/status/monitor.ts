@@ -3,6 +3,7 @@ import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
@@ -13,6 +14,7 @@ import { LiveUsage } from "../usage/live-usage.ts";
 import { ActivityLog } from "./activity.ts";
 import { type Health, healthOf, statusOf } from "./health.ts";
 import type { RaftFacts } from "./nodes.ts";
+import { fullLogFinding, missingReports, namingSilent, silentManagers, withReports } from "./standstill.ts";
 import { summariesOf } from "./summaries.ts";
 import { followVerdicts, type VerdictRequest } from "./verdicts.ts";
 import { type Snapshot, watch } from "./watch.ts";
@@ -21,6 +23,14 @@ import { type Snapshot, watch } from "./watch.ts";
 const LEADER_WAIT_MS = 5_000;
 /** Watchers share a snapshot for so long, unless the state changes. */
 const SNAPSHOT_MS = 2_000;
+
+/** What the nodes have answered while the state stands still. */
+interface Answers {
+  /** Of the state. */
+  index: number;
+  silent: string[];
+  reports: Action[];
+}
 
 export interface MonitorOptions {
   replica: Replica;
@@ -37,6 +47,10 @@ export class Monitor {
   readonly #listeners = new Set<() => void>();
   readonly #stopped = new AbortController();
   #snapshot: { at: Millis; value: Snapshot } | undefined;
+  #answers: Answers | undefined;
+  #asking: Promise<void> | undefined;
+  /** Since when this manager cannot write its log while no other leads. */
+  #fullSince: Millis | undefined;
   #leader = 0;
   #leaderlessSince: Millis;
 
@@ -52,7 +66,9 @@ export class Monitor {
     });
   }
 
-  raftChanged({ leader }: RaftStatus): void {
+  raftChanged({ id, leader, diskFull }: RaftStatus): void {
+    const isFull = diskFull && (leader === 0 || leader === id);
+    this.#fullSince = isFull ? (this.#fullSince ?? this.#options.clock.now()) : undefined;
     if (leader === this.#leader) return;
     if (leader === 0) this.#leaderlessSince = this.#options.clock.now();
     this.#leader = leader;
@@ -92,7 +108,8 @@ export class Monitor {
   async status(): Promise<ClusterStatus> {
     const { replica, clock } = this.#options;
     await withTimeout(clock, LEADER_WAIT_MS, "the leader", replica.linearizableView()).catch(() => {});
-    return statusOf(this.health());
+    await this.#askNodes();
+    return statusOf(this.#observedHealth());
   }
 
   /** The containers of all nodes, or the tasks of some services. */
@@ -132,10 +149,45 @@ export class Monitor {
     };
   }
 
+  get #standsStill(): boolean {
+    return this.#leader === 0 || this.#fullSince !== undefined;
+  }
+
+  async #askNodes(): Promise<void> {
+    if (!this.#standsStill) {
+      this.#answers = undefined;
+      return;
+    }
+    const { replica, peers, clock } = this.#options;
+    const view = replica.view();
+    this.#asking ??= Promise.all([
+      this.#leader === 0 ? silentManagers(view, this.raftFacts().selfId, peers) : [],
+      this.#fullSince === undefined ? [] : missingReports(view, this.#usage, clock.now()),
+    ]).then(([silent, reports]) => {
+      this.#answers = { index: view.index, silent, reports };
+      this.#asking = undefined;
+    });
+    await this.#asking;
+  }
+
+  #observedHealth(): Health {
+    const { replica, clock } = this.#options;
+    const answers = this.#answers;
+    if (!this.#standsStill || answers?.index !== replica.view().index) return this.health();
+    const [raft, now] = [this.raftFacts(), clock.now()];
+    const view =
+      answers.reports.length > 0 ? withReports(replica.fork(), answers.reports, now) : replica.view();
+    const health = healthOf(view, raft, now);
+    const full = this.#fullSince === undefined ? [] : [fullLogFinding(view, raft.selfId, this.#fullSince)];
+    const findings = [...full, ...health.findings.map((each) => namingSilent(each, view, answers.silent))];
+    return { ...health, findings };
+  }
+
   #current(): Snapshot {
     const at = this.#options.clock.now();
     if (!this.#snapshot || Math.abs(at - this.#snapshot.at) >= SNAPSHOT_MS) {
-      const health = this.health();
+      void this.#askNodes();
+      const health = this.#observedHealth();
       const value = { index: health.view.index, status: statusOf(health), ...summariesOf(health) };
       this.#snapshot = { at, value };
     }

@@ -1,6 +1,7 @@
 // Risks: nothing is wrong yet, but one ordinary event would stop the cluster or lose data. They are no problems, and begin no alert.
 import { plural } from "@creel/shared/amounts";
 import type { Risk } from "@creel/shared/api/status";
+import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { allRecordedHoldings } from "../backups/inventory.ts";
 import { configIn } from "../backups/settings.ts";
@@ -10,11 +11,29 @@ import { clusterSubject, nodeSubject } from "./nodes.ts";
 const MAX_RISKS = 50;
 const NAMED_VOLUMES = 3;
 
-const CHECKS: ((view: StoreView) => Risk[])[] = [twoManagers, sharedHostnames, dataWithoutBackups];
+const CHECKS: ((view: StoreView) => Risk[])[] = [
+  twoManagers,
+  sharedHostnames,
+  dataWithoutBackups,
+  refusedAlerts,
+];
 
 /** Runs all checks for risks. */
 export function risksOf(view: StoreView): Risk[] {
   return CHECKS.flatMap((check) => check(view)).slice(0, MAX_RISKS);
+}
+
+function refusedAlerts(view: StoreView): Risk[] {
+  const refusing = view
+    .of(ALERT_RECEIVERS)
+    .list()
+    .filter(({ refused }) => refused);
+  return refusing.map(({ id, error }) => ({
+    Kind: "alerts-refused",
+    Subject: clusterSubject(view),
+    Summary: `the receiver ${id} has refused the last alert: ${error}`,
+    Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
+  }));
 }
 
 function twoManagers(view: StoreView): Risk[] {

@@ -5,6 +5,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
+import { SlotFinder } from "../loops/slots.ts";
 import { troubleCauses } from "../paths/describe.ts";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
@@ -69,18 +70,28 @@ function availabilityCauses(view: StoreView, node: Node, live: TaskRecord[]): Wh
   return [newCause("availability", 0, text, exampleTasks(view, live))];
 }
 
-/** Tasks that were moved away from the node, grouped by cause and time. */
+/** What has become of a task that was given up on its node. */
+function fateOf(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
+  const service = view.service(task.serviceId);
+  const successor =
+    service && slots.slotOf(service, task).findLast((each) => each.createdAt > task.createdAt);
+  if (!successor || successor.nodeId === task.nodeId) return "interrupted";
+  return successor.nodeId === "" ? "without a place" : "moved away";
+}
+
+/** Tasks that were given up on the node, grouped by cause, time and what has become of them. */
 function movedTasks(view: StoreView, node: Node): WhyCause[] {
   const left = new Map<string, TaskRecord[]>();
+  const slots = new SlotFinder(view);
   for (const task of view.records()) {
     const cause = task.stoppedBy;
     if (!cause || task.nodeId !== node.id || cause.subject !== node.id) continue;
-    const key = `${cause.at} ${cause.kind}`;
+    const key = `${cause.at} ${cause.kind} ${fateOf(view, slots, task)}`;
     left.set(key, [...(left.get(key) ?? []), task]);
   }
   return [...left.values()].map((tasks) => {
     const cause = tasks[0]!.stoppedBy!;
-    const text = `${plural(tasks.length, "task")} moved away: ${stopText(view, cause)}`;
+    const text = `${plural(tasks.length, "task")} ${fateOf(view, slots, tasks[0]!)}: ${stopText(view, cause)}`;
     return newCause("moved", cause.at, text, exampleTasks(view, tasks));
   });
 }

@@ -158,6 +158,17 @@ describe("a plan", () => {
     assert.equal((await planOf(sim, create(reserving("web", 2, 6)))).withoutANode.fits, true);
   });
 
+  it("names the data that would be lost with a node, without advice for a node that is down", async () => {
+    const sim = threeNodes();
+    const mounts = [{ type: "volume", source: "data", target: "/data" }];
+    const task = aTaskSpec({ container: { image: "db", mounts } });
+    const { losses } = (await planOf(sim, create(aServiceSpec("db", 1, { task })))).withoutANode;
+    assert.deepEqual(
+      losses.flatMap(({ unplaced }) => unplaced.map(({ reason }) => reason)),
+      [`the data of volume data is on host-${losses[0]?.nodeId}`],
+    );
+  });
+
   it("of a removed service stops all of its tasks", async () => {
     const sim = threeNodes();
     execute(sim, create(aServiceSpec("web", 2)));

@@ -12,7 +12,7 @@ import type { NodeConnector } from "@creel/shared/tls";
 import { Alerts } from "../../src/alerts/alerts.ts";
 import { DirectAlerts } from "../../src/alerts/direct.ts";
 import { alertMessage, webhookRequest } from "../../src/alerts/formats.ts";
-import { type CallWebhook, webhookCaller } from "../../src/alerts/webhook.ts";
+import { type CallWebhook, type WebhookFailure, webhookCaller } from "../../src/alerts/webhook.ts";
 import { ControllerRunner } from "../../src/controllers/runner.ts";
 import type { Failures } from "../../src/loops/isolation.ts";
 import { NO_PROXIES } from "../../src/outbound.ts";
@@ -27,11 +27,14 @@ describe("alerts", () => {
   let sent: AlertMessage[];
   let refusal: string;
   let heartbeats: number;
+  let refusalKind: Omit<WebhookFailure, "message">;
+  let attempts: number[];
   const logger = createLogger("silent");
   const call: CallWebhook = async ({ body }) => {
     if (body === undefined) heartbeats++;
     else if (refusal === "") sent.push(JSON.parse(body));
-    return refusal;
+    attempts.push(clock.now());
+    return refusal === "" ? undefined : { message: refusal, ...refusalKind };
   };
   const titles = () => sent.map(({ Title }) => Title.replace(/^\[.*?\] /, ""));
   const add = (id: string, format = "json") =>
@@ -70,6 +73,7 @@ describe("alerts", () => {
 
   beforeEach(() => {
     [cluster, clock, sent, refusal, heartbeats] = [new Cluster(), new HandClock(), [], "", 0];
+    [refusalKind, attempts] = [{}, []];
     clock.jump(cluster.now);
     newLeader();
   });
@@ -97,7 +101,7 @@ describe("alerts", () => {
     assert.deepEqual(titles(), ["host-m3 is down"]);
     assert.match(
       sent[0]!.Text,
-      /50 tasks moved away[\s\S]*affected: s\d+: 0 of 1 task runs[\s\S]*affected: 40 more\none more/,
+      /^(?!.*moved).*50 tasks without a place.*affected: one more lost manager.*affected: s\d+: 0 of 1 task runs.*affected: 41 more$/s,
     );
     cluster.revive("m3");
     await pass(5);
@@ -161,6 +165,51 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /host-n3 is down[\s\S]*\(3 earlier messages could not be delivered\)$/);
   });
 
+  it("give up a message that the receiver refuses for good, and go on with the next", async () => {
+    add("ops");
+    [refusal, refusalKind] = ["it answers with status 400", { isPermanent: true }];
+    cluster.kill("w");
+    await pass(600);
+    assert.equal(attempts.length, 5);
+    assert.match(cluster.status().Risks![0]!.Summary, /ops has refused the last alert: .* 400/);
+    refusal = "";
+    cluster.nodes("x");
+    cluster.kill("x");
+    await pass(30);
+    assert.deepEqual(titles(), ["host-x is down"]);
+    assert.match(sent[0]!.Text, /\(1 earlier message could not be delivered\)$/);
+    assert.deepEqual(cluster.status().Risks, []);
+  });
+
+  it("wait for as long as the receiver asks", async () => {
+    add("ops");
+    [refusal, refusalKind] = ["it answers with status 429", { retryAfterMs: 300_000 }];
+    cluster.kill("w");
+    await pass(200);
+    refusal = "";
+    await pass(200);
+    assert.deepEqual([attempts.length, titles()], [2, ["host-w is down"]]);
+    assert.ok(attempts[1]! - attempts[0]! >= 300_000);
+  });
+
+  it("call the cluster by its name, and say what status says about a service that waits for its data", async () => {
+    add("ops");
+    const stored = cluster.view.cluster();
+    const spec = { ...stored.spec!, name: "default", labels: { "creel.cluster": "prod" } };
+    cluster.apply({
+      kind: { $case: "putCluster", value: { cluster: { ...stored, spec }, ifVersion: stored.meta!.version } },
+    });
+    const mounts = [{ type: "volume", source: "data", target: "/data" }];
+    cluster.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ container: { image: "db", mounts } }) }));
+    await pass(10);
+    cluster.kill(cluster.live("db")[0]!.nodeId);
+    await pass(30);
+    const { Causes } = cluster.status().Problems.find(({ Subject }) => Subject.Name === "db")!;
+    assert.match(Causes.join(), /node rm --force/);
+    assert.deepEqual([sent[0]!.Cluster, sent[0]!.Title.slice(0, 6)], ["prod", "[prod]"]);
+    assert.match(sent[0]!.Text, /affected: db: 0 of 1 task runs\n[\s\S]*node rm --force/);
+  });
+
   it("begin only after a silence", async () => {
     add("ops");
     cluster.apply(
@@ -210,6 +259,7 @@ describe("alerts", () => {
     }
     const summary = "the cluster has no leader, as host-m2 sees it";
     assert.deepEqual(titles(), [summary, `Resolved: ${summary}`]);
+    assert.match(sent[0]!.Text, /host-m1 does not answer/);
   });
 
   it("keep users' text as text, within the limits of each form", () => {
@@ -225,7 +275,8 @@ describe("alerts", () => {
     assert.ok(slack.text.includes("&lt;!channel&gt;") && slack.mrkdwn === false && slack.text.length < 3000);
     assert.ok(discord.content.includes("\\[a\\](b)") && discord.content.length < 2000);
     assert.deepEqual(discord.allowed_mentions, { parse: [] });
-    assert.match(ntfy.headers.title!, /^[ -~]+$/);
+    const [, title = ""] = /^=\?UTF-8\?B\?([\w+/=]+)\?=$/.exec(ntfy.headers.title!) ?? [];
+    assert.match(Buffer.from(title, "base64").toString(), /\] wéb X: y$/);
     assert.ok(ntfy.headers.priority === "high" && Buffer.byteLength(ntfy.body!) < 4096);
   });
 });
@@ -235,13 +286,27 @@ describe("a call of a webhook", () => {
     const server = createServer(({ url, headers, socket }, response) => {
       if (url === "/closes") socket.destroy();
       else if (url === "/endless") response.writeHead(200).write("x");
-      else response.writeHead(headers.authorization === `Basic ${btoa("user:secret")}` ? 204 : 401).end();
+      else if (url === "/busy") response.writeHead(429, { "retry-after": "90" }).end();
+      else if (url === "/later") {
+        const at = (seconds: number) => new Date(seconds * 1000).toUTCString();
+        response.writeHead(503, { date: at(1000), "retry-after": at(1060) }).end();
+      } else response.writeHead(headers.authorization === `Basic ${btoa("user:secret")}` ? 204 : 401).end();
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
     const callWebhook = webhookCaller(() => NO_PROXIES);
-    const send = (url: string) => callWebhook({ url, headers: {}, body: "{}" }, new AbortController().signal);
+    const call = (url: string) => callWebhook({ url, headers: {}, body: "{}" }, new AbortController().signal);
+    const send = async (url: string) => (await call(url))?.message ?? "";
     try {
+      const failures = await Promise.all(["", "busy", "later"].map((path) => call(`http://${host}/${path}`)));
+      assert.deepEqual(
+        failures.map((each) => [each?.isPermanent, each?.retryAfterMs]),
+        [
+          [true, 0],
+          [false, 90_000],
+          [false, 60_000],
+        ],
+      );
       assert.equal(await send(`http://user:secret@${host}/`), "");
       assert.equal(await send(`http://${host}/endless`), "");
       assert.equal(await send(`http://${host}/`), "it answers with status 401");

@@ -1,6 +1,7 @@
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Context } from "../../context.ts";
+import type { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
@@ -8,6 +9,8 @@ import type { Host } from "../../rest/address.ts";
 import { Client } from "../../rest/client.ts";
 import { findNode } from "./find.ts";
 import { volumesOn } from "./move-volumes.ts";
+
+const NAMED_HOSTS = 3;
 
 /** What `creel node retire` is going to do. */
 export interface Retirement {
@@ -57,6 +60,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
     `remove ${name} from the cluster`,
   ].map((line) => `  - ${line}`);
   const notes = [
+    ...(await visitorNotes(context.client, node)),
     ...(staying.length > 0
       ? [`These volumes belong to the machine, and stay there: ${namesOf(staying)}.`]
       : []),
@@ -69,6 +73,24 @@ export async function planRetirement(context: Context, given: string): Promise<R
     ...(successor ? [successor] : []),
   ]);
   return { node, name, successor, otherManager, lines: [`To retire ${name}:`, ...lines, ...notes] };
+}
+
+/** Every node answers visitors, and the cluster cannot know to which ones DNS or a load balancer sends them. */
+async function visitorNotes(client: Client, { Description, Status }: Node): Promise<string[]> {
+  const routes = await client.call("GET /creel/routes").catch((error: DaemonError) => {
+    // Managers of older releases have no routes.
+    if (error.status !== 404 && error.status !== 501) throw error;
+    return [];
+  });
+  const hosts = [...new Set(routes.map(({ Host }) => Host))];
+  const services = hosts.length > 0 ? [] : await client.call("GET /services");
+  if (hosts.length === 0 && !services.some(({ Endpoint }) => Endpoint?.Ports?.length)) return [];
+  const more = hosts.length > NAMED_HOSTS ? `, and ${hosts.length - NAMED_HOSTS} more` : "";
+  const named = hosts.length > 0 ? ` (${hosts.slice(0, NAMED_HOSTS).join(", ")}${more})` : "";
+  return [
+    `Host names${named} or a load balancer may point at ${Description.Hostname} (${Status.Addr}).`,
+    "It stops answering visitors when it leaves: point them at other nodes first.",
+  ];
 }
 
 const namesOf = (volumes: ClusterVolume[]): string => volumes.map(({ Name }) => Name).join(", ");

@@ -61,11 +61,11 @@ function serviceLines({ Name, Change, Counts, Tasks }: ServicePlan): string[] {
 function lossLines({ Checked, Nodes, Losses }: PlanResponse["WithoutANode"]): string[] {
   const checkedText = Checked < Nodes ? ` (looked at ${Checked} of ${Nodes} nodes, the fullest first)` : "";
   if (Losses.length === 0) return [`Fits with any one node fewer: yes${checkedText}`];
-  const losses = Losses.map(({ Node, Unplaced }) => {
-    const unplacedText = Unplaced.map(
-      ({ ServiceName, Tasks, Reason }) => `${plural(Tasks, "task")} of ${ServiceName}: ${Reason}`,
-    );
-    return `  without ${Node.Hostname}: no place for ${unplacedText.join("; ")}`;
-  });
+  const losses = Losses.flatMap(({ Node, Unplaced }) =>
+    Unplaced.map(
+      ({ ServiceName, Tasks, Reason }) =>
+        `  without ${Node.Hostname}: no place for ${plural(Tasks, "task")} of ${ServiceName}: ${Reason}`,
+    ),
+  );
   return [`Fits with any one node fewer: no${checkedText}`, ...losses];
 }

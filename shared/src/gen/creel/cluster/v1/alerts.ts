@@ -25,10 +25,12 @@ export interface AlertReceiver {
   url: string;
   /** the user: json, slack, discord, ntfy, heartbeat */
   format: string;
-  /** manager/alerts: the number of the last message that it has accepted */
+  /** manager/alerts: the number of the last message that it has accepted, or refused for good */
   delivered: number;
   /** manager/alerts: why the last request failed */
   error: string;
+  /** manager/alerts: the messages since the last accepted one that were given up */
+  refused?: number | undefined;
 }
 
 /** Written by the user, and removed by manager/alerts when it is over. */
@@ -84,7 +86,7 @@ export interface AlertProblem {
 }
 
 function createBaseAlertReceiver(): AlertReceiver {
-  return { id: "", meta: undefined, url: "", format: "", delivered: 0, error: "" };
+  return { id: "", meta: undefined, url: "", format: "", delivered: 0, error: "", refused: undefined };
 }
 
 export const AlertReceiver: MessageFns<AlertReceiver> = {
@@ -106,6 +108,9 @@ export const AlertReceiver: MessageFns<AlertReceiver> = {
     }
     if (message.error !== "") {
       writer.uint32(50).string(message.error);
+    }
+    if (message.refused !== undefined) {
+      writer.uint32(1360).uint32(message.refused);
     }
     return writer;
   },
@@ -171,6 +176,14 @@ export const AlertReceiver: MessageFns<AlertReceiver> = {
             message.error = reader.string();
             continue;
           }
+          case 170: {
+            if (tag !== 1360) {
+              break;
+            }
+
+            message.refused = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -191,6 +204,7 @@ export const AlertReceiver: MessageFns<AlertReceiver> = {
       format: isSet(object.format) ? globalThis.String(object.format) : "",
       delivered: isSet(object.delivered) ? globalThis.Number(object.delivered) : 0,
       error: isSet(object.error) ? globalThis.String(object.error) : "",
+      refused: isSet(object.refused) ? globalThis.Number(object.refused) : undefined,
     };
   },
 
@@ -214,6 +228,9 @@ export const AlertReceiver: MessageFns<AlertReceiver> = {
     if (message.error !== "") {
       obj.error = message.error;
     }
+    if (message.refused !== undefined) {
+      obj.refused = Math.round(message.refused);
+    }
     return obj;
   },
 
@@ -228,6 +245,7 @@ export const AlertReceiver: MessageFns<AlertReceiver> = {
     message.format = object.format ?? "";
     message.delivered = object.delivered ?? 0;
     message.error = object.error ?? "";
+    message.refused = object.refused ?? undefined;
     return message;
   },
 };
