@@ -45,7 +45,7 @@ export const deploy: Bench = {
     for (const rest of [lab.rest("node1"), peer.rest]) await rest.post("/images/load", await baseImage());
 
     let version = 0;
-    /** Returns the seconds until the new version is served, and adds those until the command has ended to `whole`. */
+    /** Returns the seconds until the new version is served, and adds those until the command has ended to `whole`. A probation only adds to those. */
     const side = (program: string, args: string[], address: string, whole: number[]) => async () => {
       const text = `version ${++version}`;
       writeFileSync(join(project, "source"), text);
@@ -61,7 +61,7 @@ export const deploy: Bench = {
     const sides = {
       creel: side(
         join(root, "bin/creel"),
-        ["-H", `unix://${lab.socket("node1")}`, "up"],
+        ["-H", `unix://${lab.socket("node1")}`, "up", "--probation", "5s"],
         lab.node("node1").address,
         whole.creel,
       ),
@@ -80,7 +80,7 @@ export const deploy: Bench = {
         name: "served with docker compose",
         samples: served.compose,
       }),
-      measure(time("the whole command, which watches the update for 5 s"), whole.creel.slice(1), command),
+      measure(time("the whole command, with a probation of 5 s"), whole.creel.slice(1), command),
     ];
   },
 };

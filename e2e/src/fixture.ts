@@ -5,6 +5,9 @@ import { Lab, type LabOptions } from "../../tools/src/lab/lab.ts";
 import { type Disk, mountDisk } from "./disk.ts";
 import { assertNothingLeft, tracesOf } from "./lab-leaks.ts";
 
+// For every `creel` that a test starts. Tests of the probation itself give --probation.
+process.env.CREEL_PROBATION = "1s";
+
 /** A lab that the tests of one `describe` share; `lab` is set in the `before` hook. */
 export interface Fixture {
   lab: Lab;

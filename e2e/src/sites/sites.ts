@@ -22,7 +22,7 @@ import { type HostProcess, hostProcesses } from "../processes.ts";
 import { until } from "../wait.ts";
 
 /** In the order into which `docker service update` brings them; another one would make it replace the tasks. */
-const MOUNTS = [
+export const MOUNTS = [
   [resolve(root), "/creel"],
   [process.execPath, "/node"],
 ].sort(([a], [b]) => (a! < b! ? -1 : 1));

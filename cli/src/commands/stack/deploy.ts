@@ -22,10 +22,17 @@ import {
 import { follow } from "./follow.ts";
 import { stackFilter } from "./objects.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+import { probationOption } from "./probation-option.ts";
 
 type UpOptions = FileOptions &
   WaitOptions &
-  BuildOptions & { prune?: boolean; removeOrphans?: boolean; deps?: boolean; json?: boolean };
+  BuildOptions & {
+    prune?: boolean;
+    removeOrphans?: boolean;
+    deps?: boolean;
+    json?: boolean;
+    probation?: number;
+  };
 
 /** Adds the options that `creel up` and `creel stack deploy` share. */
 function deployOptions(command: Command): Command {
@@ -34,6 +41,7 @@ function deployOptions(command: Command): Command {
     "when to look up which image a tag means (default: always)",
   );
   waitOptions(command, "give up after this time without progress (default: 5m, and more for jobs and pulls)")
+    .addOption(probationOption())
     .option("--build", "build also the services that name an image")
     .option("--no-build", "build nothing")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
@@ -125,7 +133,15 @@ async function run(
   const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);
   const request = {
     params: { name },
-    body: { ...prepared.body, Values, Prune: prune, Timeout: o.timeout, Author: author(), Commit },
+    body: {
+      ...prepared.body,
+      Values,
+      Prune: prune,
+      Timeout: o.timeout,
+      Probation: o.probation,
+      Author: author(),
+      Commit,
+    },
   };
 
   if (isPlan) {

@@ -11,6 +11,7 @@ import { changeLine, plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { failureLines, follow } from "./follow.ts";
 import { author } from "./prepare.ts";
+import { probationOption } from "./probation-option.ts";
 
 const STACK = "default: that of the compose file in this folder";
 /** Of so many changes, the list has the details. */
@@ -89,6 +90,7 @@ export function rollback(command: Command, bind: Bind): void {
       "[number]",
       "the deployment to restore (default: the last completed one before the current one)",
     )
+    .addOption(probationOption())
     .option("--skip-jobs", "leave jobs as they are, such as a migration that cannot run on newer data")
     .action(
       bind(
@@ -96,7 +98,7 @@ export function rollback(command: Command, bind: Bind): void {
           context: Context,
           first: string | undefined,
           second: string | undefined,
-          o: FileOptions & WaitOptions & { skipJobs?: boolean },
+          o: FileOptions & WaitOptions & { skipJobs?: boolean; probation?: number },
         ) => {
           const [given, number] =
             second === undefined && /^\d+$/.test(first ?? "") ? [undefined, first] : [first, second];
@@ -107,6 +109,7 @@ export function rollback(command: Command, bind: Bind): void {
             To: number ? Number(number) : undefined,
             SkipJobs: o.skipJobs,
             Timeout: o.timeout,
+            Probation: o.probation,
             Author: author(),
           };
           const { Deployment, New, Warnings } = await context.client.call(
