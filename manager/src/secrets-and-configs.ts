@@ -9,6 +9,7 @@ import type {
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { restartConditionOf } from "@creel/shared/stack";
 import { inBatches, isJob, type StoreView, withRequestedPorts } from "./store/mod.ts";
 
 /** Accessors for either secrets or configs: they have the same shape, in separate tables. */
@@ -88,7 +89,7 @@ export function pinnedRevisions(
  */
 export function keepCompletedTasks(view: StoreView, kind: SecretOrConfigKind, id: string): Action[] {
   return servicesUsing(view, kind, id).flatMap((service) => {
-    if (isJob(service) || (service.spec?.task?.restart?.condition || "any") === "any") return [];
+    if (isJob(service) || restartConditionOf(service.spec) === "any") return [];
     const completed = view
       .recordsOfService(service.id)
       .filter(

@@ -41,6 +41,12 @@ export function joinedServices(container: ContainerSpec | undefined): string[] {
   return [...new Set([networkOf, pidOf, ipcOf])].filter((name): name is string => Boolean(name));
 }
 
+/** After which ends a service's tasks are replaced: `any`, `on-failure` or `none`. */
+export function restartConditionOf(spec: ServiceSpec | undefined): string {
+  const condition = spec?.task?.restart?.condition || "any";
+  return condition === "any" && spec?.mayEnd ? "on-failure" : condition;
+}
+
 /** The DNS domain in which a stack's services have their names once more. Its tasks look there first. */
 export function stackDomain(stack: string): string {
   return `${stack}.stack`;

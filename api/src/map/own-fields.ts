@@ -12,6 +12,9 @@ export function keepOwnFields(spec: ServiceSpec, body: ServiceBody, { spec: exis
   const sent = body.TaskTemplate?.ContainerSpec ?? {};
   if (container && before) keepOwnContainerFields(container, sent, before);
   if (existing?.labels[IMPLIED_JOB_LABEL]) keepJob(spec, existing);
+  // a policy that the client gives takes its place
+  if (existing?.mayEnd && spec.task?.restart?.condition === existing.task?.restart?.condition)
+    spec.mayEnd = true;
   for (const [i, port] of (spec.endpoint?.ports ?? []).entries()) {
     if ("HostIP" in (body.EndpointSpec?.Ports?.[i] ?? {})) continue;
     const same = existing?.endpoint?.ports.find((other) => isSamePort(other, port));

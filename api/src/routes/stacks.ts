@@ -52,6 +52,8 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
       values,
       prune: body.Prune ?? false,
       partial: body.Partial ?? false,
+      remove: body.Remove ?? [],
+      recreate: body.Recreate ?? [],
       commit: body.Commit
         ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
         : undefined,

@@ -1,5 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { restartConditionOf } from "@creel/shared/stack";
 import { byAge, type SlotKey } from "../loops/slots.ts";
 import { fitsSpec } from "../scheduler/mod.ts";
 import {
@@ -84,7 +85,7 @@ export class Progress {
 
   #isComplete({ state }: TaskRecord): boolean {
     if (state !== TaskState.TASK_STATE_COMPLETE) return false;
-    return isJob(this.#service) || (this.#service.spec?.task?.restart?.condition || "any") !== "any";
+    return isJob(this.#service) || restartConditionOf(this.#service.spec) !== "any";
   }
 
   #isReadyFor(task: TaskRecord, ms: Millis): boolean {

@@ -6,6 +6,7 @@ import {
   TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
+import { restartConditionOf } from "@creel/shared/stack";
 import { hasFailed, type TaskRecord } from "../store/mod.ts";
 
 const DEFAULT_DELAY = 5_000;
@@ -25,7 +26,7 @@ export function runsOnce({ spec }: Service): boolean {
 /** Whether the restart policy allows replacing a finished task. `slot`: all tasks of the slot, oldest first. */
 export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskRecord, now: Millis): boolean {
   const policy = service.spec?.task?.restart;
-  const condition = policy?.condition || "any";
+  const condition = restartConditionOf(service.spec);
   if (condition === "none" || runsOnce(service)) return false;
   if (condition === "on-failure" && ended.state === TaskState.TASK_STATE_COMPLETE) return false;
   const max = policy?.maxAttempts ?? 0;

@@ -10,10 +10,11 @@ import {
 } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
 import { hasSchedule } from "@creel/shared/schedule";
-import { PRE_START_LABEL } from "@creel/shared/stack";
 import { CONFIGS, SECRETS, type SecretOrConfigKind } from "../secrets-and-configs.ts";
 import { isJob, type StoreView } from "../store/mod.ts";
 import { composeKeys } from "./compose-keys.ts";
+import { updatedNetwork } from "./networks.ts";
+import { rerunsOf } from "./reruns.ts";
 import { hasFailedRun } from "./runs.ts";
 import { dataOf, type NewValues, targetOf } from "./target.ts";
 
@@ -44,10 +45,12 @@ export function workOf(
 ): Work {
   const work: Work = { changes: [], steps: [], warnings: [] };
   const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
-  for (const name of deployment.remove)
-    if (view.serviceByName(name)) add({ kind: "service", name, action: "remove" });
-  for (const { name } of content.networks)
+  for (const spec of content.networks) {
+    const { name } = spec;
     if (!view.networkByName(name)) add({ kind: "network", name, action: "create" });
+    else if (updatedNetwork(view, spec))
+      add({ kind: "network", name, action: "update", details: ["attachable"] });
+  }
 
   const values = new Map<string, Buffer>();
   for (const { kind, file, name } of filesOf(content)) {
@@ -72,16 +75,17 @@ export function workOf(
   }
 
   const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
-  for (const service of content.services) {
-    if (deployment.untouched.includes(service.spec!.name)) continue;
-    const hooked = content.services.find(
-      ({ spec }) => spec!.name === service.spec!.labels[PRE_START_LABEL],
-    )?.spec;
-    const precedes = hooked && getsNewTasks(view, hooked, newValues) ? hooked.name : undefined;
-    const { step, change } = stepOf(view, service, newValues, work.steps, precedes);
+  const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec!.name));
+  const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
+  const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
+  for (const service of services) {
+    const reason = isRecreated(service.spec!) ? "is recreated" : reruns.get(service.spec!.name);
+    const { step, change } = stepOf(view, service, newValues, work.steps, reason);
     work.steps.push(step);
     if (change) add({ kind: "service", name: step.service, ...change });
   }
+  for (const name of deployment.remove)
+    if (view.serviceByName(name)) add({ kind: "service", name, action: "remove" });
   return work;
 }
 
@@ -116,7 +120,7 @@ export function withForceUpdate(spec: ServiceSpec, forceUpdate: number): Service
 const replacesTasks = (differences: string[]): boolean =>
   differences.some(
     (field) =>
-      !/^(Labels|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
+      !/^(Labels|MayEnd|Mode|UpdateConfig|RollbackConfig|EndpointSpec|TaskTemplate\.Placement)\b/.test(field),
   );
 
 function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues): boolean {
@@ -127,13 +131,13 @@ function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues):
   );
 }
 
-/** `precedes`: the service whose new tasks this job has to run before. */
+/** `reason`: why the service gets new tasks even if it has not changed. */
 function stepOf(
   view: StoreView,
   { spec, dependsOn }: StackService,
   newValues: NewValues,
   earlier: DeploymentStep[],
-  precedes: string | undefined,
+  reason: string | undefined,
 ): { step: DeploymentStep; change?: Partial<StackChange> } {
   const current = view.serviceByName(spec!.name);
   const step = DeploymentStep.fromPartial({ service: spec!.name, state: "waiting", changes: true });
@@ -155,7 +159,7 @@ function stepOf(
     : [
         ...(runsOnce && hasFailedRun(view, current) ? ["runs again, as it has failed"] : []),
         ...restarted.map(({ service }) => `restarts with ${service}`),
-        ...(precedes ? [`runs before ${precedes}`] : []),
+        ...(reason ? [reason] : []),
       ];
   if (wantsJob !== isJob(current)) {
     // A service that runs once has done what the job would do: it becomes one with its next change.

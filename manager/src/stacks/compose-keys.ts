@@ -16,6 +16,7 @@ const SECTIONS: Record<string, string> = {
 const KEYS: Record<string, string> = {
   "Mode.Replicated": "deploy.replicas",
   Mode: "deploy.mode",
+  MayEnd: "restart",
   "EndpointSpec.Mode": "deploy.endpoint_mode",
   "TaskTemplate.RestartPolicy.Condition": "restart",
   "TaskTemplate.Placement.Platforms": "platform",

@@ -51,6 +51,7 @@ function meaningOf(given: ServiceSpec): Plain {
     absentSections: undefined,
     emptySections: undefined,
     imageByTag: undefined,
+    mayEnd: undefined,
     rolledBackFrom: undefined,
     name,
     // the mode tells the same

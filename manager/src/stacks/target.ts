@@ -4,6 +4,7 @@ import {
   type SecretReference,
   type Service,
   type ServiceSpec,
+  TaskState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { digestOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { credentialsFor } from "@creel/shared/stack";
@@ -41,7 +42,10 @@ export function targetOf(
   const linked = withIds(view, wanted);
   if (!current?.spec) return { spec: linked, differences: [] };
   const spec = withKeptParts(linked, current.spec);
-  const fields = specDifferences(spec, current.spec);
+  const fields = [
+    ...specDifferences(spec, current.spec),
+    ...(endsOtherwise(view, spec, current) ? ["MayEnd"] : []),
+  ];
   const values = outdatedValues(view, current.spec, newValues);
   const isSameTask = values.length === 0 && !fields.some((field) => field.startsWith("TaskTemplate"));
   return {
@@ -49,6 +53,14 @@ export function targetOf(
     spec: isSameTask ? { ...spec, task: current.spec.task } : spec,
     differences: [...fields.flatMap((field) => describe(field, spec, current.spec!)), ...values],
   };
+}
+
+/** To a server that another client or an earlier release has deployed, `mayEnd` is no change: it gets it with its next one. */
+function endsOtherwise(view: StoreView, { mayEnd = false }: ServiceSpec, current: Service): boolean {
+  if (mayEnd === (current.spec?.mayEnd ?? false)) return false;
+  return (
+    !mayEnd || view.recordsOfService(current.id).some(({ state }) => state === TaskState.TASK_STATE_COMPLETE)
+  );
 }
 
 function withIds(view: StoreView, spec: ServiceSpec): ServiceSpec {

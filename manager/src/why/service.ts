@@ -3,6 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule } from "@creel/shared/schedule";
+import { restartConditionOf } from "@creel/shared/stack";
 import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
@@ -98,7 +99,7 @@ function emptySlots(view: StoreView, service: Service, tasks: TaskRecord[]): Why
     const previous = last.get(slotKey(task));
     if (!previous || previous.createdAt < task.createdAt) last.set(slotKey(task), task);
   }
-  const condition = service.spec?.task?.restart?.condition || "any";
+  const condition = restartConditionOf(service.spec);
   return mergeCauses(
     [...last.values()].map((task) => ({
       ...newCause(

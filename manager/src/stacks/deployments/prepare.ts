@@ -13,6 +13,7 @@ import {
   servicesUsing,
 } from "../../secrets-and-configs.ts";
 import { filesOf, NEW_VALUE, workOf } from "../changes.ts";
+import { updatedNetwork } from "../networks.ts";
 import { dataOf, outdatedValues } from "../target.ts";
 import { type Round, request } from "./round.ts";
 
@@ -60,6 +61,8 @@ function make(round: Round, { kind, name, action, details }: StackChange): void 
   if (kind === "network") {
     const spec = content.networks.find((each) => each.name === name);
     if (!view.networkByName(name)) request(round, { $case: "createNetwork", value: { spec } });
+    const network = spec && updatedNetwork(view, spec);
+    if (network) round.actions.push({ kind: { $case: "putNetwork", value: { network } } });
     return;
   }
   const { kind: of, file } = filesOf(content).find((each) => each.kind.name === kind && each.name === name)!;
