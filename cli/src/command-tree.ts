@@ -547,6 +547,11 @@ export const groups: CommandGroup[] = [
         "list",
       ),
       command(
+        "renew",
+        "order a host's certificate now, with a new key",
+        async () => (await import("./commands/route/renew.ts")).renew,
+      ),
+      command(
         "settings",
         "show the settings for certificates and trusted proxies",
         async () => (await routes()).settings,

@@ -57,6 +57,9 @@ export const OUTLASTING: Feature = { what: "resuming tasks", level: 3 };
 /** Nodes compare volumes, remove old images, and tell a task that has done its work from one that a shutdown has ended. */
 export const STACK_RESOURCES: Feature = { what: "comparing volumes", level: 3, everywhere: true };
 
+/** Renewals on request, and accounts that are bound to the user's. */
+export const ACME_REQUESTS: Feature = { what: "this request about certificates", level: 3 };
+
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
   what: "a secret with a driver",

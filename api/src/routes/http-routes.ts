@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { CreelError } from "@creel/shared";
-import { type HttpSettings, HttpSettingsSchema } from "@creel/shared/api/http-routes";
+import { type HttpSettings, HttpSettingsSchema, RenewalSchema } from "@creel/shared/api/http-routes";
+import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { HTTP_SETTINGS, httpSettings, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
@@ -12,6 +13,7 @@ import { bodyOf } from "../schema/body.ts";
 
 const MAX_TAIL = 1_000;
 const MAX_TRUSTED_PROXIES = 1_000;
+const readRenewal = bodyOf(RenewalSchema);
 const readSettings = bodyOf(HttpSettingsSchema);
 
 /** The cluster's HTTP routes, their proxies, and their settings. */
@@ -39,22 +41,40 @@ export function httpRouteRoutes(routes: RouteTable, { cluster }: ApiContext): vo
     });
   });
 
+  routes.add("POST /creel/routes/renew", "admin:route", async ({ body }, reply) => {
+    const { Host, Revoke } = readRenewal(body);
+    const value = { host: hostName(Host) ?? refuse(Host, "a host name"), revoke: Revoke ?? false };
+    await cluster.control({ kind: { $case: "renewCertificate", value } });
+    return reply.code(204).send();
+  });
+
   routes.add("GET /creel/routes/settings", "read:route", async () => toSettings(httpSettings(await view())));
 
   routes.add("POST /creel/routes/settings", "admin:route", async ({ body }) => {
-    const { AcmeEmail, AcmeDirectory, AcmeCA, AcmeSkipCheck, TrustedProxies } = readSettings(body);
+    const { AcmeEmail, AcmeDirectory, AcmeCA, AcmeSkipCheck, AcmeEabID, AcmeEabKey, TrustedProxies } =
+      readSettings(body);
     if (AcmeEmail && !/^[\w.+'=-]+@[\w.-]+$/.test(AcmeEmail)) refuse(AcmeEmail, "an email address");
     if (AcmeDirectory && URL.parse(AcmeDirectory)?.protocol !== "https:")
       refuse(AcmeDirectory, "an https:// URL");
     if (TrustedProxies && TrustedProxies.length > MAX_TRUSTED_PROXIES)
       refuse("…", `a list of at most ${MAX_TRUSTED_PROXIES} subnets`);
-    const before = httpSettings(await view());
+    if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
+      throw new CreelError("invalid_parameter", {
+        message: "an external account needs both its id and its key",
+      });
+    if (AcmeEabKey && !/^[\w+/-]{16,}={0,2}$/.test(AcmeEabKey))
+      refuse("…", "the key of an external account, in base 64");
+    const current = await view();
+    if (AcmeEabID) requireFeatures([ACME_REQUESTS], current.nodes());
+    const before = httpSettings(current);
     const after: StoredSettings = {
       ...before,
       acmeEmail: AcmeEmail ?? before.acmeEmail,
       acmeDirectory: AcmeDirectory ?? before.acmeDirectory,
       acmeCa: AcmeCA ? certificatesIn(AcmeCA) : (AcmeCA ?? before.acmeCa),
       acmeSkipCheck: AcmeSkipCheck ?? before.acmeSkipCheck,
+      acmeEabId: AcmeEabID ?? before.acmeEabId,
+      acmeEabKey: AcmeEabID === "" ? "" : AcmeEabKey || before.acmeEabKey,
       trustedProxies:
         TrustedProxies?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ??
         before.trustedProxies,
@@ -88,6 +108,7 @@ function toSettings(stored: StoredSettings): HttpSettings {
     AcmeDirectory: stored.acmeDirectory,
     AcmeCA: stored.acmeCa,
     AcmeSkipCheck: stored.acmeSkipCheck,
+    AcmeEabID: stored.acmeEabId ?? "",
     TrustedProxies: stored.trustedProxies,
   };
 }

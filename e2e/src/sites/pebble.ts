@@ -20,10 +20,12 @@ export interface Pebble {
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
   /** Has it suggest a renewal of this certificate (PEM) at once. */
   askForRenewal(certificate: string): void;
+  /** Whether the certificate with this serial number is valid or revoked. */
+  statusOf(serial: string): string;
 }
 
-/** Starts pebble on the lab's last node, whose DNS server it asks. It refuses `blocked.example.org`, and a fifth of all nonces. */
-export async function startPebble(lab: Lab): Promise<Pebble> {
+/** Starts pebble on the lab's last node, whose DNS server it asks. It refuses `blocked.example.org`, and a fifth of all nonces. `more`: its settings. */
+export async function startPebble(lab: Lab, more: object = {}): Promise<Pebble> {
   const folder = compiled("pebble", join(root, "e2e/pebble"), (go, to) =>
     go(["build", "-o", to, "github.com/letsencrypt/pebble/v2/cmd/pebble"]),
   );
@@ -60,6 +62,7 @@ export async function startPebble(lab: Lab): Promise<Pebble> {
       retryAfter: { authz: 1, order: 1 },
     },
     profiles: { default: { description: "90 days", validityPeriod: 90 * 86_400 } },
+    ...more,
   };
   writeFileSync(config!, JSON.stringify({ pebble }));
   const settings = ["PEBBLE_VA_NOSLEEP=1", "PEBBLE_WFE_NONCEREJECT=20", "PEBBLE_AUTHZREUSE=0"];
@@ -87,6 +90,7 @@ export async function startPebble(lab: Lab): Promise<Pebble> {
     root: issuer,
     count: (text) => log.split(text).length - 1,
     signal: (signal) => void process.kill(pid, signal),
+    statusOf: (serial) => JSON.parse(manage(`/cert-status-by-serial/${serial}`)).Status,
     askForRenewal(Certificate) {
       const [start, end] = [2, 1].map((hours) => new Date(Date.now() - hours * 3_600_000).toISOString());
       const ARIResponse = JSON.stringify({ suggestedWindow: { start, end } });

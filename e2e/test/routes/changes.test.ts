@@ -194,7 +194,7 @@ describe("routes while the cluster changes", function () {
     const { lab } = fixture;
     const pebble: Pebble = await startPebble(lab);
     const url = "https://shop.example.org/";
-    await createSite(lab, "shop", { hosts: "shop.example.org,shop.internal,shop.example.net" }, ...GRACE);
+    await createSite(lab, "shop", { hosts: "shop.example.org,shop.localhost,shop.example.net" }, ...GRACE);
     await everywhere(lab, url, 200, { ca: await siteAuthority(lab) });
     const old = await currentLeader();
     await own().ok("swarm", "update", "--acme-email", "admin@example.org", ...pebble.options);

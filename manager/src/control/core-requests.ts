@@ -1,6 +1,7 @@
 import { CreelError } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { CONFIGS, SECRETS } from "../secrets-and-configs.ts";
+import { renewCertificate } from "./certificates.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
@@ -16,7 +17,7 @@ import { createService, removeService, updateService } from "./services.ts";
 import { invalid } from "./validation.ts";
 import { adoptVolume } from "./volumes.ts";
 
-/** Checks a request about services, nodes, networks, secrets, configs or volumes, and returns the actions that carry it out. */
+/** Checks a request about services, nodes, networks, secrets, configs, volumes or certificates, and returns the actions that carry it out. */
 export function coreProposalFor(request: ControlRequest, context: RequestContext): Proposal {
   const { kind } = request;
   switch (kind?.$case) {
@@ -60,6 +61,8 @@ export function coreProposalFor(request: ControlRequest, context: RequestContext
       return adoptVolume(kind.value, context);
     case "writeObjects":
       return { actions: [{ kind }], id: "", warnings: [] };
+    case "renewCertificate":
+      return renewCertificate(kind.value, context);
     case "rebalance":
       return startRebalance(kind.value, context);
     default:

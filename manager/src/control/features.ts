@@ -1,4 +1,5 @@
 import {
+  ACME_REQUESTS,
   DEPLOYING,
   type Feature,
   featuresOfCluster,
@@ -33,6 +34,8 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
     case "deploy":
     case "storeStackValue":
       return [DEPLOYING];
+    case "renewCertificate":
+      return [ACME_REQUESTS];
     case "restartService":
       return [RESTARTS];
     case "runJob":

@@ -1,8 +1,9 @@
 // Which certificate a host is served with.
 import type { HostCertificate } from "@creel/shared/api/http-routes";
 import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES } from "@creel/shared/kinds/routes";
+import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import type { StoreView } from "../store/mod.ts";
+import { isOwnAuthority } from "./authorities.ts";
 import { type Claim, claimsOf } from "./claims.ts";
 import { secretsOf } from "./secrets.ts";
 
@@ -41,11 +42,19 @@ export function isPublicName(host: string): boolean {
   return !host.startsWith("*.") && !PRIVATE_NAME.test(host);
 }
 
+/** Whether the cluster's authority can sign the name after a check by HTTP. */
+export function canBeOrdered(view: StoreView, host: string): boolean {
+  if (host.startsWith("*.") || /(^|\.)localhost$/.test(host)) return false;
+  return isPublicName(host) || isOwnAuthority(httpSettings(view));
+}
+
 /** Whether the host gets its certificate by ACME, if that is turned on. */
 export function wantsAcme(view: StoreView, host: string): boolean {
   const claims = claimsOf(view).byHost.get(host) ?? [];
   return (
-    isPublicName(host) && claims.some(hasHttps) && claims.every(({ route }) => route.certificate.length === 0)
+    canBeOrdered(view, host) &&
+    claims.some(hasHttps) &&
+    claims.every(({ route }) => route.certificate.length === 0)
   );
 }
 

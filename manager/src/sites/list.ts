@@ -66,7 +66,7 @@ function toCertificate(view: StoreView, host: string): HostCertificate | undefin
   if (!served) return undefined;
   const { source, signed } = served;
   const isOrdered = httpSettings(view).acmeEmail !== "" && wantsAcme(view, host);
-  const failure = isOrdered ? view.of(ACME_CERTIFICATES).get(host)?.failure : undefined;
+  const { failure, isRequested } = (isOrdered && view.of(ACME_CERTIFICATES).get(host)) || {};
   return {
     Host: host,
     Source: source,
@@ -74,6 +74,7 @@ function toCertificate(view: StoreView, host: string): HostCertificate | undefin
     NotBefore: time(signed.notBefore),
     NotAfter: time(signed.notAfter),
     RenewAt: source === "cluster" || (source === "acme" && isOrdered) ? time(signed.renewAt) : undefined,
+    Renewing: isRequested || undefined,
     Failure: failure && {
       Message: failure.message,
       Since: time(failure.since),

@@ -18,7 +18,7 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource } from "@creel/shared/tls";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
-import { isPublicName } from "./certificates.ts";
+import { canBeOrdered } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 import { listRoutes } from "./list.ts";
 import { checkName, probeOf } from "./name-check.ts";
@@ -62,9 +62,9 @@ export class RouteQueries {
     const view = this.#view;
     const { web, clock, whyService } = this.#outside;
     const host = routedHost(view, asked);
-    const isTried = isPublicName(host) && !httpSettings(view).acmeSkipCheck;
+    const isTried = canBeOrdered(view, host) && !httpSettings(view).acmeSkipCheck;
     const [name, problems] = await Promise.all([
-      isTried ? checkName(web, host, probeOf(view.cluster().id)) : "",
+      isTried ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
       this.#problems(),
     ]);
     return whyRoute(view, host, { name, problems, whyService }, clock.now());

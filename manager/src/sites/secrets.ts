@@ -11,6 +11,8 @@ const MAX_USERS = 1_000;
 /** Each step doubles the time, and all sites of a node share one thread for it. */
 const MAX_BCRYPT_COST = 14;
 const MAX_CHAIN = 10;
+/** A certificate with a shorter life is renewed after half of it, others after two thirds. */
+const SHORT_LIFE_MS = 10 * 86_400_000;
 const PEM = /-----BEGIN ([A-Z ]{1,30})-----[^-]*-----END \1-----/g;
 
 const invalid = (message: string) => new CreelError("invalid_parameter", { message });
@@ -123,7 +125,9 @@ export function parseCertificate(text: string, host: string): SignedCertificate 
     issuer: /^CN=(.*)$/m.exec(leaf.issuer ?? "")?.[1] ?? leaf.issuer ?? "",
     notBefore,
     notAfter,
-    renewAt: Math.round(notBefore + ((notAfter - notBefore) * 2) / 3),
+    renewAt: Math.round(
+      notBefore + (notAfter - notBefore) * (notAfter - notBefore < SHORT_LIFE_MS ? 1 / 2 : 2 / 3),
+    ),
   };
 }
 

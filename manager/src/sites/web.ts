@@ -13,6 +13,8 @@ export interface WebRequest {
   body?: string;
   /** PEM: the roots to trust; empty: the usual ones. */
   ca?: string;
+  /** The URL has an address of one of the cluster's names: no proxy is used, and any certificate will do. */
+  isCheck?: boolean;
   timeoutMs: number;
   signal?: AbortSignal;
 }
@@ -31,16 +33,20 @@ export interface Web {
   resolve(host: string): Promise<string[]>;
 }
 
-/** Plain HTTP, by which the cluster checks its own names, uses no proxy. */
+/** The real one. */
 export const systemWeb = (proxies: () => Proxies): Web => ({
   resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
-  async request({ url, method, headers, body, ca, timeoutMs, signal }) {
+  async request({ url, method, headers, body, ca, isCheck, timeoutMs, signal }) {
     const timeout = AbortSignal.timeout(timeoutMs);
     const options = { method, headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout };
     try {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        const tls = () =>
+          isCheck
+            ? { agent: false, servername: headers.host, rejectUnauthorized: false }
+            : { agent: agentFor(new URL(url), proxies(), ca) };
         const request = url.startsWith("https:")
-          ? httpsRequest(url, { ...options, agent: agentFor(new URL(url), proxies(), ca) }, resolve)
+          ? httpsRequest(url, { ...options, ...tls() }, resolve)
           : httpRequest(url, { ...options, agent: false }, resolve);
         request.on("error", reject).end(body);
       });

@@ -4,7 +4,9 @@ import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_ACCOUNTS, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
+import { newKey } from "../../src/sites/acme/account.ts";
 import { AcmeController } from "../../src/sites/acme/controller.ts";
+import { directoryOf } from "../../src/sites/authorities.ts";
 import { clusterCertificates } from "../../src/sites/cluster-certificates.ts";
 import { listRoutes } from "../../src/sites/list.ts";
 import { probeOf } from "../../src/sites/name-check.ts";
@@ -14,7 +16,8 @@ import { aServiceSpec } from "../support/specs.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
-const DIRECTORY = "https://authority.test/directory";
+/** Only its name counts: all requests go to a `Web` of the test. */
+const DIRECTORY = directoryOf(HttpSettings.fromPartial({}));
 
 /** A cluster with one route, and a context for its controllers on the simulation's clock. */
 function cluster() {
@@ -98,5 +101,26 @@ describe("the certificates of routes", () => {
     await Promise.all([woken(), new AcmeController(web).run(context)]);
     assert.equal(web.orders, 2, "the account has had its share of orders");
     assert.equal(Date.parse(certificate().Failure!.RetryAt), sim.now + 2 * HOUR);
+  });
+
+  it("are ordered with a new account once the old one is deactivated", async () => {
+    const { sim, context, woken, certificate } = cluster();
+    await clusterCertificates().run(context);
+    const busy = busyAuthority(sim);
+    const old = { id: DIRECTORY, key: newKey(), url: "https://authority.test/old", email: "a@shop.example" };
+    sim.apply(write([ACME_ACCOUNTS.put({ ...old, meta: undefined, orderedAt: [] })]));
+    const problem = JSON.stringify({ type: "urn:ietf:params:acme:error:unauthorized" });
+    const web: Web = {
+      ...busy,
+      async request(request) {
+        const header = Buffer.from(JSON.parse(request.body ?? "{}").protected ?? "", "base64url");
+        return header.includes(old.url) ? { status: 403, headers: {}, body: problem } : busy.request(request);
+      },
+    };
+    const controller = new AcmeController(web);
+    for (const _ of [1, 2]) await Promise.all([woken(), controller.run(context)]);
+    assert.notEqual(sim.view.of(ACME_ACCOUNTS).get(DIRECTORY)!.key, old.key);
+    assert.equal(busy.orders, 1);
+    assert.match(certificate().Failure!.Message, /rateLimited/);
   });
 });

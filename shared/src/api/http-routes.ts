@@ -36,6 +36,8 @@ export interface HostCertificate {
   NotAfter: string;
   /** RFC 3339; absent for certificates from secrets. */
   RenewAt?: string;
+  /** A renewal that a user has asked for is under way. */
+  Renewing?: boolean;
   /** Why the latest attempt to get or renew a certificate has failed. Absent after a success. */
   Failure?: { Message: string; Since: string; Attempts: number; RetryAt: string };
 }
@@ -99,6 +101,8 @@ export interface HttpSettings {
   AcmeCA: string;
   /** Order certificates without checking first that a name leads to the cluster. */
   AcmeSkipCheck: boolean;
+  /** The key id of the user's account with the authority; empty if it needs none. Its key is never shown. */
+  AcmeEabID: string;
   /** Addresses and subnets of proxies in front of the cluster, whose `X-Forwarded-*` are believed. */
   TrustedProxies: string[];
 }
@@ -109,7 +113,16 @@ export const HttpSettingsSchema = Type.Object({
   AcmeDirectory: maybe(Type.String({ maxLength: 2_000 })),
   AcmeCA: maybe(Type.String({ maxLength: 500_000 })),
   AcmeSkipCheck: maybe(Type.Boolean()),
+  AcmeEabID: maybe(Type.String({ maxLength: 1_000 })),
+  AcmeEabKey: maybe(Type.String({ maxLength: 1_000 })),
   TrustedProxies: maybe(Type.Array(Type.String())),
+});
+
+/** The body of POST /creel/routes/renew. */
+export const RenewalSchema = Type.Object({
+  Host: Type.String({ maxLength: 300 }),
+  /** Afterwards, the present certificate is revoked. */
+  Revoke: maybe(Type.Boolean()),
 });
 
 /** The REST routes about HTTP routes. */
@@ -125,6 +138,8 @@ export interface HttpRouteRoutes {
   };
   /** The root certificate of the cluster's CA for sites, as PEM. It is made for the first route with HTTPS. */
   "GET /creel/routes/ca": { response: { Certificate: string } };
+  /** Orders a host's certificate now, with a new key. */
+  "POST /creel/routes/renew": { body: Static<typeof RenewalSchema>; status: 204 };
   /** The settings for all routes. */
   "GET /creel/routes/settings": { response: HttpSettings };
   /** Changes the settings for all routes. */

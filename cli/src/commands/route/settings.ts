@@ -8,10 +8,20 @@ export interface RouteSettings {
   acmeDirectory?: string;
   acmeCa?: string;
   acmeSkipCheck?: boolean;
+  acmeEabId?: string;
+  acmeEabKey?: string;
   trustedProxies?: string;
 }
 
-const NAMES = ["acmeEmail", "acmeDirectory", "acmeCa", "acmeSkipCheck", "trustedProxies"];
+const NAMES = [
+  "acmeEmail",
+  "acmeDirectory",
+  "acmeCa",
+  "acmeSkipCheck",
+  "acmeEabId",
+  "acmeEabKey",
+  "trustedProxies",
+];
 
 export function routeSettingOptions(command: Command, parseBoolean: (text: string) => boolean): Command {
   return command
@@ -21,6 +31,11 @@ export function routeSettingOptions(command: Command, parseBoolean: (text: strin
     )
     .option("--acme-directory <url>", "the ACME authority; '' for Let's Encrypt")
     .option("--acme-ca <file>", "root certificates to trust for that URL; '' for the usual ones")
+    .option(
+      "--acme-eab-id <id>",
+      "key id of your account with the authority (external account binding); '' for none",
+    )
+    .option("--acme-eab-key <file>", "file with the HMAC key of that account")
     .option(
       "--acme-skip-check [true|false]",
       "order without checking that a name leads to the cluster",
@@ -46,6 +61,8 @@ export async function changeRouteSettings({ client, print }: Context, o: RouteSe
       AcmeDirectory: o.acmeDirectory,
       AcmeCA: o.acmeCa && readTextFile(o.acmeCa),
       AcmeSkipCheck: o.acmeSkipCheck,
+      AcmeEabID: o.acmeEabId,
+      AcmeEabKey: o.acmeEabKey && readTextFile(o.acmeEabKey).trim(),
       TrustedProxies: o.trustedProxies?.split(/[\s,]+/).filter(Boolean),
     },
   });

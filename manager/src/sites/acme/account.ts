@@ -1,10 +1,10 @@
 import { generateKeyPairSync } from "node:crypto";
 import { type Millis, Semaphore } from "@creel/shared";
-import { AcmeAccount } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { AcmeAccount, type HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_ACCOUNTS } from "@creel/shared/kinds/routes";
 import type { ControllerContext } from "../../controllers/controller.ts";
-import type { AcmeClient } from "./client.ts";
+import { type AcmeClient, AcmeError, accountBinding } from "./client.ts";
 
 /** Let's Encrypt allows an account 300 orders in three hours. */
 const MAX_ORDERS = 280;
@@ -25,7 +25,7 @@ export class Accounts {
     context: ControllerContext,
     client: AcmeClient,
     directory: string,
-    email: string,
+    { acmeEmail: email, acmeEabId, acmeEabKey }: HttpSettings,
   ): Promise<AcmeAccount> {
     return this.#turn.run(async () => {
       const known = context.view().of(ACME_ACCOUNTS).get(directory);
@@ -37,8 +37,18 @@ export class Accounts {
         await client.post(account, account.url, { contact });
         return await save(context, { ...account, email });
       }
-      const { newAccount } = await client.directory();
-      const { location } = await client.post(account, newAccount, { contact, termsOfServiceAgreed: true });
+      const { newAccount, meta } = await client.directory();
+      const externalAccountBinding =
+        acmeEabId && acmeEabKey ? accountBinding(acmeEabId, acmeEabKey, account.key, newAccount) : undefined;
+      if (meta?.externalAccountRequired && !externalAccountBinding)
+        throw new Error(
+          "it needs the key of your account there: use creel swarm update --acme-eab-id ID --acme-eab-key FILE",
+        );
+      const { location } = await client.post(account, newAccount, {
+        contact,
+        termsOfServiceAgreed: true,
+        externalAccountBinding,
+      });
       return await save(context, { ...account, url: location, email });
     });
   }
@@ -55,11 +65,31 @@ export class Accounts {
     });
   }
 
-  /** The authority does not know the account any more: the next order registers it again. */
-  forget(context: ControllerContext, directory: string): Promise<unknown> {
-    return this.#turn.run(() =>
-      save(context, { ...context.view().of(ACME_ACCOUNTS).get(directory)!, url: "" }),
-    );
+  /**
+   * Whether a refusal is about the account: the authority does not know it, or has deactivated it. The next order then registers
+   * a new one.
+   */
+  async replaceIfLost(
+    context: ControllerContext,
+    client: AcmeClient,
+    directory: string,
+    refusal: unknown,
+  ): Promise<boolean> {
+    const mayBeLost = (error: unknown) =>
+      error instanceof AcmeError &&
+      error.status > 0 &&
+      ["accountDoesNotExist", "unauthorized"].includes(error.type);
+    if (!mayBeLost(refusal)) return false;
+    return await this.#turn.run(async () => {
+      const account = context.view().of(ACME_ACCOUNTS).get(directory);
+      if (!account?.url) return false;
+      // `unauthorized` is also the answer about an order of another account
+      const isLost = await client
+        .post<{ status?: string }>(account, account.url)
+        .then(({ value }) => value.status !== "valid", mayBeLost);
+      if (isLost) await save(context, { ...account, key: newKey(), url: "", orderedAt: [] });
+      return isLost;
+    });
   }
 }
 

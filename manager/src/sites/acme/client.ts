@@ -1,13 +1,14 @@
 // ACME's requests (RFC 8555), and its renewal information (RFC 9773).
-import { createHash, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
+import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 import type { Clock, Millis } from "@creel/shared";
 import { x509 } from "../../ca/signing-keys.ts";
 import type { Web, WebRequest, WebResponse } from "../web.ts";
 
-export const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
 const TIMEOUT_MS = 30_000;
 const NONCE_ATTEMPTS = 10;
 const MAX_DETAIL = 500;
+/** A reason for a revocation, in RFC 5280. */
+const KEY_COMPROMISE = 1;
 
 export interface Problem {
   type?: string;
@@ -42,7 +43,9 @@ interface Directory {
   newNonce: string;
   newAccount: string;
   newOrder: string;
+  revokeCert: string;
   renewalInfo?: string;
+  meta?: { externalAccountRequired?: boolean };
 }
 
 export interface Answer<T> {
@@ -114,6 +117,19 @@ export class AcmeClient {
     }
   }
 
+  /** Revokes a certificate as one whose key is known to others. That key signs the request, so any account's certificate can be. */
+  async revoke({ chain, key }: { chain: string; key: string }): Promise<void> {
+    const certificate = Buffer.from(x509.PemConverter.decodeFirst(chain)).toString("base64url");
+    try {
+      await this.post({ key, url: "" }, (await this.directory()).revokeCert, {
+        certificate,
+        reason: KEY_COMPROMISE,
+      });
+    } catch (error) {
+      if (!(error instanceof AcmeError && error.type === "alreadyRevoked")) throw error;
+    }
+  }
+
   /** When the authority wants the certificate renewed; undefined if it does not tell such things. */
   async renewalWindow(chain: string): Promise<{ start: Millis; end: Millis; retryAt: Millis } | undefined> {
     const { renewalInfo } = await this.directory();
@@ -166,6 +182,14 @@ function parse(text: string): object {
 function jwkOf(key: KeyObject): object {
   const { crv, kty, x, y } = createPublicKey(key).export({ format: "jwk" });
   return { crv, kty, x, y };
+}
+
+/** Binds an account's key to the user's account with the authority (RFC 8555, 7.3.4). */
+export function accountBinding(id: string, macKey: string, accountKey: string, url: string): object {
+  const header = base64url({ alg: "HS256", kid: id, url });
+  const payload = base64url(jwkOf(createPrivateKey(accountKey)));
+  const mac = createHmac("sha256", Buffer.from(macKey, "base64url")).update(`${header}.${payload}`);
+  return { protected: header, payload, signature: mac.digest("base64url") };
 }
 
 /** What the nodes answer to a challenge. */

@@ -1,15 +1,18 @@
 import { type Millis, messageOf, minOf } from "@creel/shared";
-import type { AcmeCertificate, AcmeFailure, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import type { AcmeCertificate, HttpSettings, Revocation } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/kinds/routes";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { type ChangeSet, changesOf } from "../../store/mod.ts";
+import { directoryOf } from "../authorities.ts";
 import { wantsAcme } from "../certificates.ts";
 import { claimsOf, routesChanged } from "../claims.ts";
+import { probeOf } from "../name-check.ts";
 import type { Web } from "../web.ts";
 import { Accounts } from "./account.ts";
-import { AcmeClient, AcmeError, LETS_ENCRYPT } from "./client.ts";
-import { type Attempt, NameError, obtain, store, storedOf } from "./order.ts";
+import { AcmeClient } from "./client.ts";
+import { failureOf, isRefusal, mayAskAnyway } from "./failure.ts";
+import { type Attempt, awaitAnswer, obtain, store, storedOf } from "./order.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -17,13 +20,6 @@ const DAY_MS = 24 * HOUR_MS;
 const AT_ONCE = 4;
 /** How often the authority is asked when to renew, unless it says otherwise. */
 const WINDOW_CHECK_MS = 6 * HOUR_MS;
-/** The first and the longest wait after a failure. Let's Encrypt allows five failed validations of a name in an hour. */
-const WAITS = {
-  name: [10_000, 5 * MINUTE_MS],
-  connection: [30_000, HOUR_MS],
-  refusal: [15 * MINUTE_MS, DAY_MS],
-} as const;
-const MAX_WAIT_MS = 8 * DAY_MS;
 
 /** Orders and renews the certificates of public names, a few at a time, once the user has turned that on. */
 export class AcmeController implements Controller {
@@ -34,13 +30,19 @@ export class AcmeController implements Controller {
   readonly #windowCheckAt = new Map<string, Millis>();
   /** For hosts whose failure could not even be stored. */
   readonly #notBefore = new Map<string, Millis>();
+  /** The hosts whose last attempt has replaced the account. */
+  readonly #hasNewAccount = new Set<string>();
 
   constructor(web: Web) {
     this.#web = web;
   }
 
   concerns(changes: ChangeSet): boolean {
-    if (changesOf(HTTP_SETTINGS, changes).length === 0) return routesChanged(changes);
+    if (changesOf(HTTP_SETTINGS, changes).length === 0)
+      return (
+        routesChanged(changes) ||
+        changesOf(ACME_CERTIFICATES, changes).some(({ after }) => after?.isRequested)
+      );
     this.#windowCheckAt.clear();
     return true;
   }
@@ -52,7 +54,7 @@ export class AcmeController implements Controller {
       settings.acmeEmail === ""
         ? []
         : [...claimsOf(view).byHost.keys()].filter((host) => wantsAcme(view, host));
-    await this.#tidy(context, new Set(hosts));
+    await this.#prune(context, new Set(hosts));
     const stored = context.view().of(ACME_CERTIFICATES);
     const times = stored
       .list()
@@ -69,7 +71,7 @@ export class AcmeController implements Controller {
   }
 
   /** Drops what has expired, and ends the orders of hosts without a route. Valid certificates stay, as a route may come back. */
-  async #tidy({ view, propose, clock }: ControllerContext, hosts: Set<string>): Promise<void> {
+  async #prune({ view, propose, clock }: ControllerContext, hosts: Set<string>): Promise<void> {
     const writes = view()
       .of(ACME_CERTIFICATES)
       .list()
@@ -83,8 +85,8 @@ export class AcmeController implements Controller {
         const binds = stored.failure?.settingsVersion === 0 && stored.failure.retryAt > clock.now();
         const failure = binds ? stored.failure : undefined;
         if (!signed && !failure) return [ACME_CERTIFICATES.remove(stored.id)];
-        const isTidy = signed === stored.signed && failure === stored.failure && !stored.order;
-        return isTidy ? [] : [ACME_CERTIFICATES.put({ ...stored, signed, failure, order: undefined })];
+        const isSame = signed === stored.signed && failure === stored.failure && !stored.order;
+        return isSame ? [] : [ACME_CERTIFICATES.put({ ...stored, signed, failure, order: undefined })];
       });
     if (writes.length > 0) await propose([write(writes)]);
   }
@@ -113,20 +115,55 @@ export class AcmeController implements Controller {
     }
   }
 
+  /** A name that does not seem to lead to the cluster delays its first order, and none that renews a certificate. */
   async #order(attempt: Attempt): Promise<void> {
-    const { host, context, directory } = attempt;
+    const { host, context, client, directory } = attempt;
+    const stored = storedOf(attempt);
+    let nameProblem = "";
+    const fail = (error: unknown, isOrderLost: boolean) => {
+      const now = Math.round(context.clock.now());
+      const failure = failureOf(error, nameProblem, storedOf(attempt), attempt.settings, now);
+      context.logger.warn({ host, error: failure.message }, "could not get a certificate");
+      return store(attempt, { failure, isRequested: false, ...(isOrderLost && { order: undefined }) });
+    };
     try {
+      if (dueRevocations(stored).length > 0) return await this.#revoke(attempt);
+      if (stored.order?.directory !== directory) {
+        const { answered, problem } = await awaitAnswer(attempt, probeOf(context.view().cluster().id));
+        if (answered !== "all" && answered !== "some") nameProblem = problem;
+        if (nameProblem && !mayAskAnyway(stored, directory, context.clock.now()))
+          return await fail(undefined, false);
+      }
       await obtain(attempt);
       this.#windowCheckAt.delete(host);
       context.logger.info({ host }, "got a certificate");
     } catch (error) {
       if (context.signal.aborted) return;
-      const isLost = error instanceof AcmeError && error.type === "accountDoesNotExist";
-      if (isLost) await this.#accounts.forget(context, directory);
-      const failure = failureOf(error, attempt);
-      context.logger.warn({ host, error: failure.message }, "could not get a certificate");
-      await store(attempt, { failure, ...((isRefusal(error) || isLost) && { order: undefined }) });
+      // the next attempt begins at once, with a new account
+      if (
+        !this.#hasNewAccount.has(host) &&
+        (await this.#accounts.replaceIfLost(context, client, directory, error))
+      ) {
+        this.#hasNewAccount.add(host);
+        return await store(attempt, { order: undefined });
+      }
+      await fail(error, isRefusal(error));
     }
+    this.#hasNewAccount.delete(host);
+  }
+
+  async #revoke(attempt: Attempt): Promise<void> {
+    const { host, context, web, settings } = attempt;
+    const { clock, signal, logger } = context;
+    const due = dueRevocations(storedOf(attempt));
+    for (const { signed, directory } of due) {
+      if (!signed || signed.notAfter < clock.now()) continue;
+      await new AcmeClient({ web, clock, directory, ca: settings.acmeCa, signal }).revoke(signed);
+      logger.info({ host }, "revoked a certificate");
+    }
+    const isDone = ({ signed }: Revocation) => due.some((each) => each.signed?.chain === signed?.chain);
+    const revocations = storedOf(attempt).revocations.filter((each) => !isDone(each));
+    await store(attempt, { revocations, failure: undefined, isRequested: revocations.length > 0 });
   }
 
   /** Moves the renewal to a random time in the window that the authority suggests. */
@@ -145,54 +182,24 @@ export class AcmeController implements Controller {
     const window = `${start}-${end}`;
     const latest = signed!.notAfter - (signed!.notAfter - signed!.notBefore) / 10;
     const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));
-    if (window !== known) await store(attempt, { window, signed: { ...signed!, renewAt } });
+    // a renewal that has failed is not put off
+    if (window !== known && !storedOf(attempt).failure)
+      await store(attempt, { window, signed: { ...signed!, renewAt } });
   }
 }
 
-export function directoryOf({ acmeDirectory }: HttpSettings): string {
-  return acmeDirectory || LETS_ENCRYPT;
+/** Those whose certificate is no longer served. */
+function dueRevocations({ revocations, signed }: AcmeCertificate): Revocation[] {
+  return revocations.filter((each) => each.signed?.chain !== signed?.chain);
 }
 
 /** When the next attempt is due. */
 function orderTime(stored: AcmeCertificate | undefined, settings: HttpSettings): Millis {
+  if (!stored || stored.isRequested) return 0;
   const directory = directoryOf(settings);
-  const renewAt = stored?.directory === directory ? (stored.signed?.renewAt ?? 0) : 0;
-  const failure = stored?.failure?.directory === directory ? stored.failure : undefined;
+  const isCurrent = stored.directory === directory && stored.revocations.length === 0;
+  const renewAt = isCurrent ? (stored.signed?.renewAt ?? 0) : 0;
+  const failure = stored.failure?.directory === directory ? stored.failure : undefined;
   const stands = failure && [0, settings.meta?.version].includes(failure.settingsVersion);
   return Math.max(renewAt, stands ? failure.retryAt : 0);
-}
-
-/** Whether the authority has judged the order, so that asking again soon would count against its limits. */
-function isRefusal(error: unknown): error is AcmeError {
-  const passing = ["badNonce", "accountDoesNotExist", "invalidContact", "unsupportedContact", ""];
-  return (
-    error instanceof AcmeError &&
-    error.status < 500 &&
-    (error.status === 0 || error.status === 429 || !passing.includes(error.type))
-  );
-}
-
-function failureOf(error: unknown, attempt: Attempt): AcmeFailure {
-  const { directory, settings, context } = attempt;
-  const now = Math.round(context.clock.now());
-  const { failure } = storedOf(attempt);
-  const before = failure?.directory === directory ? failure : undefined;
-  const kind = isRefusal(error) ? "refusal" : error instanceof NameError ? "name" : "connection";
-  const [attempts, refusals] = [
-    (before?.attempts ?? 0) + 1,
-    (before?.refusals ?? 0) + Number(kind === "refusal"),
-  ];
-  const [first, longest] = WAITS[kind];
-  const wait = Math.min(first * 2 ** ((kind === "refusal" ? refusals : attempts) - 1), longest);
-  const asked = error instanceof AcmeError ? Math.min(error.retryAt, now + MAX_WAIT_MS) : 0;
-  const isKnown = error instanceof AcmeError || error instanceof NameError;
-  return {
-    message: isKnown ? error.message : `cannot order at ${directory}: ${messageOf(error)}`,
-    since: before?.since ?? now,
-    attempts,
-    refusals,
-    retryAt: Math.round(Math.max(now + wait, asked)),
-    directory,
-    settingsVersion: kind === "refusal" ? 0 : (settings.meta?.version ?? 0),
-  };
 }

@@ -11,7 +11,8 @@ import { write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES } from "@creel/shared/kinds/routes";
 import { importKey, SIGNING_ALGORITHM, x509 } from "../../ca/signing-keys.ts";
 import type { ControllerContext } from "../../controllers/controller.ts";
-import { checkName, probeOf } from "../name-check.ts";
+import { hasKnownLimits } from "../authorities.ts";
+import { checkName, type NameCheck } from "../name-check.ts";
 import { parseCertificate } from "../secrets.ts";
 import type { Web } from "../web.ts";
 import { type Accounts, newKey } from "./account.ts";
@@ -31,13 +32,10 @@ const BLIND_SPREAD_MS = 1_000;
 const POLL_MS = 1_000;
 const MAX_POLL_MS = 30_000;
 /** Then the attempt counts as failed, and the next one looks at the same order. */
-const PATIENCE_MS = 5 * 60_000;
+const ORDER_TIMEOUT_MS = 5 * 60_000;
 const WEEK_MS = 7 * 24 * 3_600_000;
 /** Let's Encrypt's limit for one name. */
 const MAX_CERTIFICATES_A_WEEK = 5;
-
-/** The name does not lead to the cluster. The authority was not asked. */
-export class NameError extends Error {}
 
 interface OrderState {
   status: string;
@@ -77,18 +75,18 @@ export async function obtain(attempt: Attempt): Promise<void> {
   const { clock, signal } = context;
   const stored = storedOf(attempt);
   const begun = stored.order?.directory === directory ? stored.order : undefined;
-  if (!begun) await awaitAnswer(attempt, probeOf(context.view().cluster().id));
-  const account = await accounts.open(context, client, directory, settings.acmeEmail);
+  const account = await accounts.open(context, client, directory, settings);
   const order = begun ?? (await place(attempt, account));
-  const end = clock.now() + PATIENCE_MS;
+  const end = clock.now() + ORDER_TIMEOUT_MS;
   for (let pause = POLL_MS; ; pause *= 1.2) {
     const { value: state, retryAt } = await client.post<OrderState>(account, order.url);
     if (state.status === "valid") {
       const { text } = await client.post(account, state.certificate);
       const signed = parseCertificate(`${text}\n${order.key}`, host);
-      const issuedAt = [...issuedThisWeek(attempt), Math.round(clock.now())];
+      const issuedAt = [...issuedThisWeek(attempt), Math.round(clock.now())].slice(-MAX_CERTIFICATES_A_WEEK);
       return await store(attempt, {
         signed,
+        isRequested: storedOf(attempt).isRequested && storedOf(attempt).revocations.length > 0,
         directory,
         issuedAt,
         window: "",
@@ -100,7 +98,7 @@ export async function obtain(attempt: Attempt): Promise<void> {
       await client.post(account, state.finalize, { csr: await requestFor(host, order.key) });
     else if (state.status !== "processing") await authorize(attempt, account, order, state);
     if (clock.now() > end)
-      throw new Error(`the order is still ${state.status} after ${PATIENCE_MS / 60_000} minutes`);
+      throw new Error(`the order is still ${state.status} after ${ORDER_TIMEOUT_MS / 60_000} minutes`);
     await sleep(clock, Math.min(Math.max(pause, retryAt - clock.now()), MAX_POLL_MS), signal);
   }
 }
@@ -114,18 +112,22 @@ function issuedThisWeek(attempt: Attempt): Millis[] {
 
 async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
   const { host, directory, context, client, accounts } = attempt;
-  const issued = issuedThisWeek(attempt);
+  const { newOrder, renewalInfo } = await client.directory();
+  const { signed, directory: previous } = storedOf(attempt);
+  const isRenewal = signed !== undefined && previous === directory;
+  const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
+  // Let's Encrypt does not count a renewal that it has asked for, and says so itself if it counts another
   const waitUntil =
-    issued.length >= MAX_CERTIFICATES_A_WEEK
-      ? issued[0]! + WEEK_MS
-      : await accounts.countOrder(context, directory);
+    isRenewal || !hasKnownLimits(directory)
+      ? undefined
+      : weekBegins
+        ? weekBegins + WEEK_MS
+        : await accounts.countOrder(context, directory);
   if (waitUntil !== undefined) {
     const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
     throw Object.assign(error, { message: "the order waits, to keep to the authority's limits" });
   }
-  const { newOrder, renewalInfo } = await client.directory();
-  const { signed, directory: previous } = storedOf(attempt);
-  const replaces = signed && renewalInfo && previous === directory ? certificateId(signed.chain) : undefined;
+  const replaces = isRenewal && renewalInfo ? certificateId(signed.chain) : undefined;
   const identifiers = [{ type: "dns", value: host }];
   const { location } = await client
     .post(account, newOrder, { identifiers, replaces })
@@ -170,17 +172,23 @@ async function authorize(
   });
 }
 
-async function awaitAnswer(
+/** Waits for a while until all addresses of the name answer the challenge, and returns how they answer then. */
+export async function awaitAnswer(
   { host, settings, context, web }: Attempt,
   challenge: ProxyChallenge,
-): Promise<void> {
+): Promise<NameCheck> {
+  if (settings.acmeSkipCheck) return { answered: "all", problem: "" };
   const { clock, signal } = context;
   const end = clock.now() + SPREAD_MS;
-  for (let pause = 200; !settings.acmeSkipCheck; pause *= 2) {
-    const problem = await checkName(web, host, challenge);
-    if (problem === "") return;
-    if (clock.now() + pause > end || signal.aborted || problem.startsWith("the DNS"))
-      throw new NameError(problem);
+  for (let pause = 200; ; pause *= 2) {
+    const check = await checkName(web, host, challenge);
+    if (
+      check.answered === "all" ||
+      check.answered === "no-address" ||
+      clock.now() + pause > end ||
+      signal.aborted
+    )
+      return check;
     await sleep(clock, pause, signal);
   }
 }

@@ -25,6 +25,7 @@ import {
 import { LogsRequest } from "../../engine/v1/container.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
+import { RenewCertificate } from "./routes.ts";
 import { Deploy, StackValue } from "./stacks.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -70,6 +71,7 @@ export interface ControlRequest {
     /** id */
     { $case: "removeConfig"; value: string }
     | { $case: "rotateConfig"; value: Rotate }
+    | { $case: "renewCertificate"; value: RenewCertificate }
     | { $case: "rebalance"; value: StartRebalance }
     | { $case: "adoptVolume"; value: AdoptVolume }
     | { $case: "writeObjects"; value: WriteObjects }
@@ -302,6 +304,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "rotateConfig":
         Rotate.encode(message.kind.value, writer.uint32(130).fork()).join();
         break;
+      case "renewCertificate":
+        RenewCertificate.encode(message.kind.value, writer.uint32(698).fork()).join();
+        break;
       case "rebalance":
         StartRebalance.encode(message.kind.value, writer.uint32(138).fork()).join();
         break;
@@ -496,6 +501,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             message.kind = { $case: "rotateConfig", value: Rotate.decode(reader, reader.uint32()) };
             continue;
           }
+          case 87: {
+            if (tag !== 698) {
+              break;
+            }
+
+            message.kind = { $case: "renewCertificate", value: RenewCertificate.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 17: {
             if (tag !== 138) {
               break;
@@ -616,6 +629,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "rotateConfig", value: Rotate.fromJSON(object.rotateConfig) }
         : isSet(object.rotate_config)
         ? { $case: "rotateConfig", value: Rotate.fromJSON(object.rotate_config) }
+        : isSet(object.renewCertificate)
+        ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renewCertificate) }
+        : isSet(object.renew_certificate)
+        ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renew_certificate) }
         : isSet(object.rebalance)
         ? { $case: "rebalance", value: StartRebalance.fromJSON(object.rebalance) }
         : isSet(object.adoptVolume)
@@ -674,6 +691,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.removeConfig = message.kind.value;
     } else if (message.kind?.$case === "rotateConfig") {
       obj.rotateConfig = Rotate.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "renewCertificate") {
+      obj.renewCertificate = RenewCertificate.toJSON(message.kind.value);
     } else if (message.kind?.$case === "rebalance") {
       obj.rebalance = StartRebalance.toJSON(message.kind.value);
     } else if (message.kind?.$case === "adoptVolume") {
@@ -813,6 +832,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "rotateConfig": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "rotateConfig", value: Rotate.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "renewCertificate": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "renewCertificate", value: RenewCertificate.fromPartial(object.kind.value) };
         }
         break;
       }

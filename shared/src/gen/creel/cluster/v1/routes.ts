@@ -41,6 +41,12 @@ export interface HttpSettings {
   acmeSkipCheck: boolean;
   /** CIDRs */
   trustedProxies: string[];
+  /** external account binding: what the authority has given the user */
+  acmeEabId?:
+    | string
+    | undefined;
+  /** base64url; never part of an API response */
+  acmeEabKey?: string | undefined;
 }
 
 /** The cluster's CA for sites, which nodes do not trust. Written by sites/cluster-certificates. There is one. */
@@ -113,6 +119,23 @@ export interface AcmeCertificate {
     | undefined;
   /** the certificates of the last week */
   issuedAt: number[];
+  /** control: a user waits for the next attempt */
+  isRequested?:
+    | boolean
+    | undefined;
+  /** control: each is carried out once `signed` is another certificate */
+  revocations: Revocation[];
+}
+
+export interface Revocation {
+  signed: SignedCertificate | undefined;
+  directory: string;
+}
+
+export interface RenewCertificate {
+  host: string;
+  /** the present one, afterwards */
+  revoke: boolean;
 }
 
 export interface AcmeOrder {
@@ -135,6 +158,8 @@ export interface AcmeFailure {
   settingsVersion: number;
   /** attempts that the authority counts */
   refusals: number;
+  /** from then on the authority is asked, also if the name does not seem to lead to the cluster */
+  askAt?: number | undefined;
 }
 
 /** With `full`: all entries. Without: changes only. */
@@ -276,6 +301,8 @@ function createBaseHttpSettings(): HttpSettings {
     acmeCa: "",
     acmeSkipCheck: false,
     trustedProxies: [],
+    acmeEabId: undefined,
+    acmeEabKey: undefined,
   };
 }
 
@@ -301,6 +328,12 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     }
     for (const v of message.trustedProxies) {
       writer.uint32(58).string(v!);
+    }
+    if (message.acmeEabId !== undefined) {
+      writer.uint32(66).string(message.acmeEabId);
+    }
+    if (message.acmeEabKey !== undefined) {
+      writer.uint32(74).string(message.acmeEabKey);
     }
     return writer;
   },
@@ -374,6 +407,22 @@ export const HttpSettings: MessageFns<HttpSettings> = {
             message.trustedProxies.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.acmeEabId = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.acmeEabKey = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -415,6 +464,16 @@ export const HttpSettings: MessageFns<HttpSettings> = {
         : globalThis.Array.isArray(object?.trusted_proxies)
         ? object.trusted_proxies.map((e: any) => globalThis.String(e))
         : [],
+      acmeEabId: isSet(object.acmeEabId)
+        ? globalThis.String(object.acmeEabId)
+        : isSet(object.acme_eab_id)
+        ? globalThis.String(object.acme_eab_id)
+        : undefined,
+      acmeEabKey: isSet(object.acmeEabKey)
+        ? globalThis.String(object.acmeEabKey)
+        : isSet(object.acme_eab_key)
+        ? globalThis.String(object.acme_eab_key)
+        : undefined,
     };
   },
 
@@ -441,6 +500,12 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     if (message.trustedProxies?.length) {
       obj.trustedProxies = message.trustedProxies;
     }
+    if (message.acmeEabId !== undefined) {
+      obj.acmeEabId = message.acmeEabId;
+    }
+    if (message.acmeEabKey !== undefined) {
+      obj.acmeEabKey = message.acmeEabKey;
+    }
     return obj;
   },
 
@@ -456,6 +521,8 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     message.acmeCa = object.acmeCa ?? "";
     message.acmeSkipCheck = object.acmeSkipCheck ?? false;
     message.trustedProxies = object.trustedProxies?.map((e) => e) || [];
+    message.acmeEabId = object.acmeEabId ?? undefined;
+    message.acmeEabKey = object.acmeEabKey ?? undefined;
     return message;
   },
 };
@@ -1018,6 +1085,8 @@ function createBaseAcmeCertificate(): AcmeCertificate {
     order: undefined,
     failure: undefined,
     issuedAt: [],
+    isRequested: undefined,
+    revocations: [],
   };
 }
 
@@ -1050,6 +1119,12 @@ export const AcmeCertificate: MessageFns<AcmeCertificate> = {
         writer.int64(v);
       }
       writer.join();
+    }
+    if (message.isRequested !== undefined) {
+      writer.uint32(72).bool(message.isRequested);
+    }
+    for (const v of message.revocations) {
+      Revocation.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -1141,6 +1216,22 @@ export const AcmeCertificate: MessageFns<AcmeCertificate> = {
 
             break;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.isRequested = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.revocations.push(Revocation.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1166,6 +1257,14 @@ export const AcmeCertificate: MessageFns<AcmeCertificate> = {
         ? object.issuedAt.map((e: any) => globalThis.Number(e))
         : globalThis.Array.isArray(object?.issued_at)
         ? object.issued_at.map((e: any) => globalThis.Number(e))
+        : [],
+      isRequested: isSet(object.isRequested)
+        ? globalThis.Boolean(object.isRequested)
+        : isSet(object.is_requested)
+        ? globalThis.Boolean(object.is_requested)
+        : undefined,
+      revocations: globalThis.Array.isArray(object?.revocations)
+        ? object.revocations.map((e: any) => Revocation.fromJSON(e))
         : [],
     };
   },
@@ -1196,6 +1295,12 @@ export const AcmeCertificate: MessageFns<AcmeCertificate> = {
     if (message.issuedAt?.length) {
       obj.issuedAt = message.issuedAt.map((e) => Math.round(e));
     }
+    if (message.isRequested !== undefined) {
+      obj.isRequested = message.isRequested;
+    }
+    if (message.revocations?.length) {
+      obj.revocations = message.revocations.map((e) => Revocation.toJSON(e));
+    }
     return obj;
   },
 
@@ -1218,6 +1323,180 @@ export const AcmeCertificate: MessageFns<AcmeCertificate> = {
       ? AcmeFailure.fromPartial(object.failure)
       : undefined;
     message.issuedAt = object.issuedAt?.map((e) => e) || [];
+    message.isRequested = object.isRequested ?? undefined;
+    message.revocations = object.revocations?.map((e) => Revocation.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseRevocation(): Revocation {
+  return { signed: undefined, directory: "" };
+}
+
+export const Revocation: MessageFns<Revocation> = {
+  encode(message: Revocation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.signed !== undefined) {
+      SignedCertificate.encode(message.signed, writer.uint32(10).fork()).join();
+    }
+    if (message.directory !== "") {
+      writer.uint32(18).string(message.directory);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Revocation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevocation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.signed = SignedCertificate.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.directory = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Revocation {
+    return {
+      signed: isSet(object.signed) ? SignedCertificate.fromJSON(object.signed) : undefined,
+      directory: isSet(object.directory) ? globalThis.String(object.directory) : "",
+    };
+  },
+
+  toJSON(message: Revocation): unknown {
+    const obj: any = {};
+    if (message.signed !== undefined) {
+      obj.signed = SignedCertificate.toJSON(message.signed);
+    }
+    if (message.directory !== "") {
+      obj.directory = message.directory;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Revocation>): Revocation {
+    return Revocation.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Revocation>): Revocation {
+    const message = createBaseRevocation();
+    message.signed = (object.signed !== undefined && object.signed !== null)
+      ? SignedCertificate.fromPartial(object.signed)
+      : undefined;
+    message.directory = object.directory ?? "";
+    return message;
+  },
+};
+
+function createBaseRenewCertificate(): RenewCertificate {
+  return { host: "", revoke: false };
+}
+
+export const RenewCertificate: MessageFns<RenewCertificate> = {
+  encode(message: RenewCertificate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    if (message.revoke !== false) {
+      writer.uint32(16).bool(message.revoke);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RenewCertificate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRenewCertificate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revoke = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): RenewCertificate {
+    return {
+      host: isSet(object.host) ? globalThis.String(object.host) : "",
+      revoke: isSet(object.revoke) ? globalThis.Boolean(object.revoke) : false,
+    };
+  },
+
+  toJSON(message: RenewCertificate): unknown {
+    const obj: any = {};
+    if (message.host !== "") {
+      obj.host = message.host;
+    }
+    if (message.revoke !== false) {
+      obj.revoke = message.revoke;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<RenewCertificate>): RenewCertificate {
+    return RenewCertificate.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RenewCertificate>): RenewCertificate {
+    const message = createBaseRenewCertificate();
+    message.host = object.host ?? "";
+    message.revoke = object.revoke ?? false;
     return message;
   },
 };
@@ -1356,7 +1635,16 @@ export const AcmeOrder: MessageFns<AcmeOrder> = {
 };
 
 function createBaseAcmeFailure(): AcmeFailure {
-  return { message: "", since: 0, attempts: 0, retryAt: 0, directory: "", settingsVersion: 0, refusals: 0 };
+  return {
+    message: "",
+    since: 0,
+    attempts: 0,
+    retryAt: 0,
+    directory: "",
+    settingsVersion: 0,
+    refusals: 0,
+    askAt: undefined,
+  };
 }
 
 export const AcmeFailure: MessageFns<AcmeFailure> = {
@@ -1381,6 +1669,9 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
     }
     if (message.refusals !== 0) {
       writer.uint32(56).uint32(message.refusals);
+    }
+    if (message.askAt !== undefined) {
+      writer.uint32(64).int64(message.askAt);
     }
     return writer;
   },
@@ -1454,6 +1745,14 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
             message.refusals = reader.uint32();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.askAt = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1483,6 +1782,11 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
         ? globalThis.Number(object.settings_version)
         : 0,
       refusals: isSet(object.refusals) ? globalThis.Number(object.refusals) : 0,
+      askAt: isSet(object.askAt)
+        ? globalThis.Number(object.askAt)
+        : isSet(object.ask_at)
+        ? globalThis.Number(object.ask_at)
+        : undefined,
     };
   },
 
@@ -1509,6 +1813,9 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
     if (message.refusals !== 0) {
       obj.refusals = Math.round(message.refusals);
     }
+    if (message.askAt !== undefined) {
+      obj.askAt = Math.round(message.askAt);
+    }
     return obj;
   },
 
@@ -1524,6 +1831,7 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
     message.directory = object.directory ?? "";
     message.settingsVersion = object.settingsVersion ?? 0;
     message.refusals = object.refusals ?? 0;
+    message.askAt = object.askAt ?? undefined;
     return message;
   },
 };

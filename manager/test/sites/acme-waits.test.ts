@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { AcmeCertificate, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { AcmeError } from "../../src/sites/acme/client.ts";
+import { failureOf, mayAskAnyway } from "../../src/sites/acme/failure.ts";
+import { checkName } from "../../src/sites/name-check.ts";
+import type { Web } from "../../src/sites/web.ts";
+
+const [MINUTE, HOUR, NOW] = [60_000, 3_600_000, 1_800_000_000_000];
+const directory = "https://ca.internal/dir";
+const settings = HttpSettings.fromPartial({ acmeDirectory: directory, meta: { version: 7 } });
+const fresh = AcmeCertificate.fromPartial({});
+const issued = (left: number) => AcmeCertificate.fromPartial({ directory, signed: { notAfter: NOW + left } });
+const refusal = new AcmeError({ type: "connection" });
+
+describe("the next order of a certificate", () => {
+  it("comes when the authority says, also if that is soon", () => {
+    const limited = new AcmeError({ type: "rateLimited" }, 429, NOW + 5_000);
+    assert.equal(failureOf(limited, "", fresh, settings, NOW).retryAt, NOW + 5_000);
+    assert.equal(failureOf(refusal, "", fresh, settings, NOW).retryAt, NOW + 15 * MINUTE);
+  });
+
+  it("comes several times before a short-lived certificate ends", () => {
+    let [stored, now, attempts] = [issued(12 * HOUR), NOW, 0];
+    for (; now < NOW + 12 * HOUR - 2 * MINUTE; attempts++) {
+      stored = { ...stored, failure: failureOf(refusal, "", stored, settings, now) };
+      now = stored.failure!.retryAt;
+    }
+    assert.ok(attempts > 15 && attempts < 30 && now < NOW + 12 * HOUR, `${attempts} attempts`);
+  });
+
+  it("is held back by a failing check for an hour, and not at all if it is a renewal", () => {
+    assert.ok(mayAskAnyway(issued(HOUR), directory, NOW));
+    assert.ok(!mayAskAnyway(fresh, directory, NOW));
+    let [stored, now] = [fresh, NOW];
+    while (!mayAskAnyway(stored, directory, now)) {
+      stored = { ...stored, failure: failureOf(undefined, "no answer", stored, settings, now) };
+      now = stored.failure!.retryAt;
+    }
+    assert.equal(now, NOW + HOUR);
+    const { retryAt, askAt, message } = failureOf(refusal, "no answer", stored, settings, now);
+    assert.deepEqual([retryAt, askAt], [now + 5 * MINUTE, now + 15 * MINUTE]);
+    assert.match(message, /^no answer; the authority answers/);
+  });
+});
+
+describe("the check of a name", () => {
+  const path = "/.well-known/acme-challenge/t";
+  const check = (location: string) => {
+    const asked: string[] = [];
+    const web: Web = {
+      resolve: async () => ["192.0.2.1"],
+      async request({ url }) {
+        asked.push(url);
+        return { status: 301, headers: { location }, body: "" };
+      },
+    };
+    return checkName(web, "a.example", { token: "t", answer: "a" }).then(({ answered }) => [
+      answered,
+      asked.length,
+    ]);
+  };
+
+  it("follows no redirect to another port, path or an address, and none for ever", async () => {
+    for (const to of [`http://a.example:2375${path}`, "http://a.example/admin", `http://192.0.2.9${path}`])
+      assert.deepEqual(await check(to), ["none", 1]);
+    assert.deepEqual(await check(`https://a.example${path}`), ["none", 11]);
+  });
+});
