@@ -219,7 +219,7 @@ describe("creel on one node", function () {
     assert.equal(failed.code, 1);
     assert.match(
       failed.stderr,
-      /never did not converge[\s\S]*0 of 1 task[\s\S]*no suitable node \(insufficient resources/,
+      /never did not converge: .*no suitable node \(insufficient resources.*\nnever: 0 of 1 task/,
     );
     const update = await cli.fails("service", "update", "--image", "no-such-image:1", "fits");
     assert.match(update.stderr, /service update paused[\s\S]*No such image: no-such-image:1/);
