@@ -55,7 +55,7 @@ export function stackDomain(stack: string): string {
 /** The credentials of a service that also count for this image. They are never sent to another registry. */
 export function credentialsFor(
   image: string,
-  service: ServiceSpec | undefined,
+  service: { task?: { container?: ContainerSpec | undefined } | undefined } | undefined,
 ): ContainerSpec["registryAuth"] {
   const container = service?.task?.container;
   const registryOf = (ref: string) => fullName(ref).split("/")[0];

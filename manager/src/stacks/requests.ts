@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, messageOf } from "@creel/shared";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deploy,
@@ -33,6 +33,7 @@ import { checkSpecLimits } from "../control/spec-limits.ts";
 import { invalid } from "../control/validation.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { filesOf, workOf } from "./changes.ts";
+import { checkNetworks } from "./networks.ts";
 
 const MAX_SERVICES = 500;
 /** Deployments of one stack that have not ended. */
@@ -73,14 +74,17 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
       ? request.commit
       : history.find((each) => each.number === scope.rollbackTo)?.commit,
     ...scope,
+    recreate: request.recreate,
     content: stored.id,
     state: "queued",
   });
   const { changes, steps, warnings } = workOf(view, deployment, content, readValue);
+  append(warnings, checkNetworks(view, request.content?.networks ?? [], history));
   const isSame = last !== undefined && haveSameMeaning(contentOf(view, last.content), content);
   if (
     isSame &&
     !hasEnded(last) &&
+    request.recreate.length === 0 &&
     isDeepStrictEqual([last.untouched, last.remove], [scope.untouched, scope.remove])
   )
     return { actions: [], id: last.id, warnings };
@@ -146,7 +150,7 @@ const nameOf = ({ spec }: { spec?: { name: string } | undefined }) => spec?.name
 
 /** With only some services, the deployment also records the others as they were last deployed, so that it can be restored as a whole. */
 function scopeOfFiles(
-  { stack, partial, prune }: Deploy,
+  { stack, partial, prune, remove }: Deploy,
   given: StackContent,
   history: Deployment[],
   view: StoreView,
@@ -174,13 +178,17 @@ function scopeOfFiles(
   const isHookOfGiven = ({ spec }: Service | StackService) =>
     names.includes(spec!.labels[PRE_START_LABEL] ?? "");
   const others = before.services.filter(
-    (each) => !names.includes(nameOf(each)) && !isHookOfGiven(each) && view.serviceByName(nameOf(each)),
+    (each) =>
+      !names.includes(nameOf(each)) &&
+      !isHookOfGiven(each) &&
+      !remove.includes(nameOf(each)) &&
+      view.serviceByName(nameOf(each)),
   );
   const isObsolete = (service: Service) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
     service.spec!.labels[RUN_LABEL] === undefined &&
-    ((prune && !partial) || isHookOfGiven(service));
+    ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>
     before[kind].filter((file) => !given[kind].some((each) => nameOf(each) === nameOf(file)));

@@ -1,6 +1,6 @@
 import { CreelError, inOneSlice, isCreelError, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { joinedServices } from "@creel/shared/stack";
+import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
 import type { RunnerEnvironment } from "./environment.ts";
 import { withHostPaths } from "./host-paths.ts";
@@ -46,6 +46,10 @@ export class Preparation {
     if (container === undefined)
       throw new CreelError("invalid_parameter", { message: "the task has no container" });
     if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container))) return undefined;
+    for (const { source } of container.mounts.filter(({ type }) => type === "image")) {
+      const registryAuth = credentialsFor(source, { task: { container } });
+      if (!(await this.#fetchImage({ ...container, image: source, registryAuth }))) return undefined;
+    }
     await calls.retry(() => checkVolumes(engine, this.#run.task()));
     const neighbours = await this.#waitForNeighbours(container);
     return neighbours && (await this.#createContainer(neighbours));

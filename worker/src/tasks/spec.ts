@@ -10,6 +10,7 @@ import {
   type TemplateContext,
   taskName,
 } from "@creel/shared/task-template";
+import { ownHostEntries } from "./health.ts";
 import type { NetworkKinds } from "./networks.ts";
 
 /** The bridge that connects tasks on overlay networks to the outside. The engine creates it. */
@@ -141,7 +142,7 @@ export function containerSpec(
         protocol: port.protocol,
       })),
     dns: container.dns,
-    extraHosts: container.hosts.flatMap(hostEntries),
+    extraHosts: [...container.hosts.flatMap(hostEntries), ...ownHostEntries(task)],
     log: { driver: task.spec?.logDriver?.name ?? "", options: task.spec?.logDriver?.options ?? {} },
     init: container.init,
     sysctls: container.sysctls,

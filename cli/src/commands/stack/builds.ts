@@ -21,8 +21,6 @@ export interface BuildOptions extends ImageOptions {
   /** Undefined: those that have no other source. */
   build?: boolean;
   quiet?: boolean;
-  /** The images get no tag, so that none changes its meaning. */
-  isPlan?: boolean;
 }
 
 /** An image that was built: its id, and the digest of what went into it, if that is known. */
@@ -134,7 +132,7 @@ async function needsBuild(
   if (!image || o.build || pull_policy === "build") return true;
   // A registry that does not answer is no reason to replace its image.
   if (o.resolveImage === "never" || image.includes("@") || lookups.isPinned(service, image)) return false;
-  return "error" in (await lookups.resolve(withDefaultTag(image)));
+  return "error" in (await lookups.resolve(withDefaultTag(image), pull_policy));
 }
 
 function attachablesOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Attachables {

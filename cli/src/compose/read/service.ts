@@ -135,6 +135,12 @@ const link = checked(text, (value) =>
   /^[\w.-]+(:[\w.-]+)?$/.test(value) ? undefined : `"${value}" is not NAME or NAME:ALIAS`,
 );
 
+const pullPolicy = checked(text, (value) =>
+  /^(always|never|missing|if_not_present|build|refresh|daily|weekly|every_\w+)$/.test(value)
+    ? undefined
+    : `"${value}" is not always, missing, never or build`,
+);
+
 const networkMode = checked(text, (value) =>
   /^(host|none|bridge|default|(service|container):.+)$/.test(value)
     ? undefined
@@ -184,7 +190,7 @@ const KEYS: Keys = {
     post_start: list(hook),
     pre_start: list(preStartHook),
     pre_stop: list(hook),
-    pull_policy: optional(text),
+    pull_policy: optional(pullPolicy),
     runtime: optional(text),
     use_api_socket: bool,
     userns_mode: optional(text),
