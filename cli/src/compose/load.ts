@@ -32,6 +32,8 @@ export interface LoadOptions {
 export interface LoadedStack extends Pick<Sources, "localPaths"> {
   model: Model;
   contents: Contents;
+  /** The compose files, as the user names them. */
+  files: string[];
   /** The folder of the first file. */
   folder: string;
   /** COMPOSE_PROJECT_NAME, if `.env` has it. */
@@ -90,6 +92,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   return {
     model,
     contents,
+    files: paths,
     folder: project.folder,
     nameInEnvFile,
     lookup: project.lookup,

@@ -4,9 +4,11 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { deployedServices } from "../../src/compose/convert/deployment.ts";
 import { Values } from "../../src/compose/convert/places.ts";
+import type { MountSpec } from "../../src/compose/convert/specs.ts";
 import { stackSpecs } from "../../src/compose/convert/stack.ts";
 import { loadStack } from "../../src/compose/load.ts";
-import { type ClusterPaths, placePaths } from "../../src/compose/paths.ts";
+import type { ClusterPaths } from "../../src/compose/paths/known.ts";
+import { placePaths } from "../../src/compose/paths/places.ts";
 
 interface Cluster {
   nodes?: (string[] | undefined)[];
@@ -35,7 +37,12 @@ describe("a compose file for one machine", () => {
       Hostname: `node${i}`,
       Paths: paths?.map((path) => join(dir, path)),
     }));
-    const places = placePaths("s", stack, { Nodes, Volumes, mountsOf: () => mounts });
+    const places = placePaths("s", stack, {
+      Nodes,
+      Volumes,
+      mountsOf: () => mounts,
+      partsOf: () => undefined,
+    });
     const all = deployedServices(
       stackSpecs("s", stack),
       stack,
@@ -87,9 +94,22 @@ describe("a compose file for one machine", () => {
   });
 
   it("shows a service the folders below its own that others write to", () => {
-    const { b } = deployed("a: {image: a, volumes: [./data/db:/d]}, b: {image: b, volumes: [./data:/all]}");
+    const { a, b } = deployed(
+      "a: {image: a, volumes: [./data/db:/d]}, b: {image: b, volumes: [./data:/all]}",
+    );
+    const [[part], [whole]] = [a, b].map((each) => each!.Spec.TaskTemplate.ContainerSpec.Mounts!) as [
+      MountSpec[],
+      MountSpec[],
+    ];
     assert.deepEqual(
-      b!.Spec.TaskTemplate.ContainerSpec.Mounts!.map(({ Target }) => Target),
+      [part!.Source, (part!.VolumeOptions as { Subpath: string }).Subpath],
+      [whole!.Source, "db"],
+    );
+    const reader = deployed(
+      "a: {image: a, volumes: [./data/db:/d]}, b: {image: b, volumes: [./data:/all:ro]}",
+    ).b;
+    assert.deepEqual(
+      reader!.Spec.TaskTemplate.ContainerSpec.Mounts!.map(({ Target }) => Target),
       ["/all", "/all/db"],
     );
   });

@@ -3,8 +3,10 @@ import { Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
+import type { PlaceOptions } from "../../compose/paths/places.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
+import { collect } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";
 import type { BuildOptions } from "./builds.ts";
@@ -23,10 +25,11 @@ import { follow } from "./follow.ts";
 import { stackFilter } from "./objects.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
+import { announce, headingOf, recordOf, sourceOf, summaryLines, summaryOf } from "./summary.ts";
 
 type UpOptions = FileOptions &
   WaitOptions &
-  BuildOptions & {
+  PlaceOptions & { yes?: boolean } & BuildOptions & {
     prune?: boolean;
     removeOrphans?: boolean;
     deps?: boolean;
@@ -46,6 +49,13 @@ function deployOptions(command: Command): Command {
     .option("--no-build", "build nothing")
     .option("--with-registry-auth", "send your registry credentials to the nodes that run the services")
     .addOption(when.choices(["always", "changed", "never"]))
+    .option("-y, --yes", "do not ask before something that is hard to undo")
+    .option(
+      "--overwrite <path>",
+      "let your files of this sent folder replace and delete the cluster's",
+      collect,
+    )
+    .option("--reset-path <path>", "forget what and where this path is; its data is left behind", collect)
     .option("--prune", "remove services that are no longer in the files")
     .addOption(new Option("--remove-orphans").hideHelp());
   return command;
@@ -114,6 +124,10 @@ async function run(
   const prune = Boolean(o.prune || o.removeOrphans);
   if (prune && named.length > 0) throw invalid("--prune is for the whole stack: name no service with it");
   const paths = await askForPaths(context, name, stack);
+  const source = sourceOf(stack);
+  const heading = await headingOf(context, name, source);
+  const isTold = isPlan ? !o.json : !o.quiet;
+  if (isTold) (isPlan ? context.print : context.warn)(heading);
   if (!paths) {
     const { deployByClient } = await import("./older-managers/deploy.ts");
     const deployIt = (each: Context) => deployByClient(each, name, stack, named, { ...o, prune });
@@ -130,11 +144,14 @@ async function run(
     o.project === undefined &&
     !process.env.COMPOSE_PROJECT_NAME;
   if (keepsName) for (const { Spec } of prepared.services) Spec.Labels[ENV_NAME_LABEL] = stack.nameInEnvFile!;
+  const summary = summaryOf(name, prepared, source, prune);
+  if (!isPlan) await announce(context, isTold ? undefined : heading, summary, o);
   const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);
   const request = {
     params: { name },
     body: {
       ...prepared.body,
+      Record: recordOf(prepared, source),
       Values,
       Prune: prune,
       Timeout: o.timeout,
@@ -146,17 +163,29 @@ async function run(
 
   if (isPlan) {
     const plan = await client.call("POST /creel/stacks/:name/plan", request);
-    const Paths = prepared.places.map(({ shown, kind, note }) => ({ Path: shown, Kind: kind, Note: note }));
+    const Paths = prepared.places.map(({ shown, kind, note, record }) => ({
+      Path: shown,
+      Kind: kind,
+      Is: record.Kind,
+      Note: note,
+    }));
     const section = (heading: string, lines: string[]) =>
       lines.length > 0 ? [heading, ...lines.map((line) => `  ${line}`), ""] : [];
     const before = [
+      ...summaryLines(summary),
+      "",
       ...section(
         "Paths:",
         Paths.map(({ Path, Note }) => `${Path} ${Note}`),
       ),
       ...section("Changes:", plan.Changes.map(plannedLine)),
     ];
-    return showPlan(context, Object.assign(plan, { Paths }), o, { before, changes: plan.Changes.length > 0 });
+    return showPlan(
+      context,
+      Object.assign(plan, { Stack: name, Files: source.Files, Paths, ...summary }),
+      o,
+      { before, changes: plan.Changes.length > 0 },
+    );
   }
   const { Deployment, New, Warnings } = await client.call("POST /creel/stacks/:name/deploy", request);
   const changes = New ? Deployment.Changes : [];
@@ -187,8 +216,8 @@ function tellOrigins(
     if (Image !== now) lookups.tellSource(Image);
   }
   for (const place of places) {
-    const isUsual = place.kind === "nodes" && place.shown.startsWith("/") && !place.note.includes("no node");
-    if (!isUsual && changing.some(({ key }) => place.users.includes(key)))
+    const isUsual = place.shown.startsWith("/") && place.note === "is mounted from the nodes";
+    if (!isUsual && place.notices.length === 0 && changing.some(({ key }) => place.users.includes(key)))
       warn(`${place.shown} ${place.note}`);
   }
 }

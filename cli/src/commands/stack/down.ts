@@ -3,19 +3,28 @@ import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
+import type { LoadedStack } from "../../compose/load.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { confirm } from "../prune.ts";
-import { type FileOptions, loadFiles, projectOptions, stackName, validStackName } from "./files.ts";
+import {
+  type FileOptions,
+  loadFiles,
+  projectOptions,
+  stackName,
+  unlessOlderDaemon,
+  validStackName,
+} from "./files.ts";
 import { findServices } from "./objects.ts";
 import { removeStack } from "./remove.ts";
+import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 
 /** How long the nodes may take to remove the containers that have a volume. */
 const IN_USE_MS = 60_000;
 const POLL_MS = 200;
-/** The rest of the name of a volume that keeps a path of the compose file. */
-const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent)?$/;
+/** The rest of the name of a volume that keeps a path of the compose file, or an anonymous one. */
+const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent|-\d+)?$/;
 
 type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: boolean };
 
@@ -24,7 +33,7 @@ export function down(command: Command, bind: Bind): void {
   projectOptions(command)
     .option("-d, --detach", "do not wait until the tasks have ended")
     .option("-v, --volumes", "also remove the stack's volumes on all nodes, with their data")
-    .option("--force", "do not ask before volumes are removed")
+    .option("--force", "do not ask before volumes, or another project's stack, are removed")
     .addOption(new Option("--remove-orphans").hideHelp())
     .action(bind(run));
   examples(command, "creel down", "creel down --project shop", "creel down -v");
@@ -36,6 +45,7 @@ async function run(context: Context, o: DownOptions): Promise<void> {
   const files =
     o.project === undefined || (o.volumes && o.file) ? loadFiles(context, o, { namesOnly: true }) : undefined;
   const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
+  if (files && o.project === undefined && !o.force) await checkProject(context, name, files);
   const declared = Object.entries(files?.model.volumes ?? {}).flatMap(([key, each]) =>
     each.external ? [] : (each.name ?? `${name}_${key}`),
   );
@@ -56,6 +66,17 @@ async function run(context: Context, o: DownOptions): Promise<void> {
     await removeVolume(context, byLine.get(line)!);
     return undefined;
   });
+}
+
+/** The stack may be that of another project, in a folder of the same name. */
+async function checkProject({ client, warn }: Context, name: string, files: LoadedStack): Promise<void> {
+  const found = await client
+    .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths: [] } })
+    .catch(unlessOlderDaemon);
+  const difference = otherProject(name, found?.Memory?.Source, sourceOf(files));
+  if (!difference) return;
+  warn(`WARNING: ${difference}`);
+  await askOnTerminal(`This removes stack ${name}.`);
 }
 
 /** The stack's own volumes: not external ones, and none that a service of another stack uses. */

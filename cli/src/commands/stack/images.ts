@@ -37,6 +37,7 @@ export class ImageLookups {
   readonly #known = new Map<string, Promise<Resolved>>();
   /** By image with its digest, the line that says where it is from. */
   readonly #sources = new Map<string, string>();
+  readonly #volumes = new Map<string, string[]>();
 
   constructor(context: Context, current: StackObjects["services"], o: ImageOptions) {
     this.#context = context;
@@ -134,6 +135,11 @@ export class ImageLookups {
     return local || isImageId(image) ? image : undefined;
   }
 
+  /** The VOLUME paths of an image that was looked up; undefined for others. */
+  volumesOf(pinned: string): string[] | undefined {
+    return this.#volumes.get(pinned);
+  }
+
   /** Says where an image is from, once. */
   tellSource(pinned: string): void {
     const source = this.#sources.get(pinned);
@@ -151,6 +157,7 @@ export class ImageLookups {
       });
       const pinned = name.includes("@") ? name : `${name}@${found.Descriptor.digest}`;
       for (const warning of found.Warnings ?? []) context.warn(warning);
+      this.#volumes.set(pinned, found.Volumes ?? []);
       this.#sources.set(pinned, found.Source ?? "");
       return { pinned, source: found.Source, volumes: found.Volumes ?? [], taggedAt: found.TaggedAt ?? 0 };
     } catch (error) {

@@ -1,23 +1,27 @@
 import { hostname, userInfo } from "node:os";
+import type { StackMemory } from "@creel/shared/api/stack-records";
 import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
 import { removeHostAccess } from "@creel/shared/host-access";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { checkExternal, type StackObjects } from "../../compose/changes.ts";
+import { handedOnVolume, handOnVolumes } from "../../compose/convert/anonymous-volumes.ts";
 import { type DeployedService, deployBody, deployedServices } from "../../compose/convert/deployment.ts";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
 import { Values } from "../../compose/convert/places.ts";
 import { takePreStartJobs } from "../../compose/convert/pre-start.ts";
-import type { StackSpecs } from "../../compose/convert/specs.ts";
+import type { StackServiceSpec, StackSpecs } from "../../compose/convert/specs.ts";
 import { stackSpecs } from "../../compose/convert/stack.ts";
 import { shareVolumes } from "../../compose/convert/volumes-from.ts";
 import type { LoadedStack } from "../../compose/load.ts";
-import { boundPaths, type Place, placePaths } from "../../compose/paths.ts";
+import { boundPaths } from "../../compose/paths/mounted.ts";
+import { type Place, type PlaceOptions, placePaths } from "../../compose/paths/places.ts";
 import { Credentials } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
 import { registryAuthOf } from "../image/pull.ts";
 import { type BuildOptions, type Built, buildImages, builtAs } from "./builds.ts";
+import { clusterPaths } from "./cluster-paths.ts";
 import { unlessOlderDaemon } from "./files.ts";
 import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
@@ -33,6 +37,8 @@ export interface Prepared {
   services: DeployedService[];
   values: Values;
   places: Place[];
+  /** Undefined if the daemon is of release 0.3.0. */
+  memory: StackMemory | undefined;
   lookups: ImageLookups;
   objects: StackObjects;
 }
@@ -43,7 +49,8 @@ export async function askForPaths(
   name: string,
   stack: LoadedStack,
 ): Promise<StackPaths | undefined> {
-  const Paths = [...boundPaths(stack).keys()].filter((path) => path.startsWith("/"));
+  const bound = [...boundPaths(stack).keys()];
+  const Paths = (bound.length > 0 ? [...bound, stack.folder] : []).filter((path) => path.startsWith("/"));
   try {
     const found = await client
       .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths } })
@@ -73,14 +80,12 @@ export async function prepare(
   stack: LoadedStack,
   keys: string[],
   paths: StackPaths,
-  o: BuildOptions,
+  o: BuildOptions & PlaceOptions,
 ): Promise<Prepared> {
   const { model } = stack;
   const objects = await fetchObjects(context.client, name);
-  const mountsOf = (key: string) =>
-    objects.services.find(({ Spec }) => Spec.Name === clusterName(name, key))?.Spec.TaskTemplate.ContainerSpec
-      .Mounts ?? [];
-  const places = placePaths(name, stack, { ...paths, mountsOf });
+  const cluster = clusterPaths(name, paths, objects.services);
+  const places = placePaths(name, stack, cluster, { ...o, keys });
   checkExternal(stackSpecs(name, stack), objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
@@ -103,13 +108,31 @@ export async function prepare(
     const volumes = new Map<string, string[]>();
     for (const key of Object.keys(model.services))
       volumes.set(key, await imageVolumes(context, lookups, built.get(key)?.id, imageOf(key)));
-    shareVolumes(model, (key) => volumes.get(key)!);
+    shareVolumes(
+      model,
+      (key) => volumes.get(key)!,
+      (key, target) => handedOnVolume(cluster.mountsOf(key), target),
+    );
   }
+  const ofImages = await Promise.all(
+    keys.map((key, i) =>
+      built.has(key) ? imageVolumes(context, lookups, built.get(key)?.id, "") : lookups.volumesOf(images[i]!),
+    ),
+  );
+  const handOn = (spec: StackServiceSpec, key: string) => {
+    const deployed = cluster.mountsOf(key);
+    // an older node would start a service that runs already with empty volumes
+    const mustWait =
+      paths.Memory?.OutdatedNodes.length !== 0 &&
+      objects.services.some(({ Spec }) => Spec.Name === spec.Name) &&
+      !deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
+    if (!mustWait) handOnVolumes(spec, { stack: name, key }, ofImages[keys.indexOf(key)], deployed);
+  };
 
   if (o.withRegistryAuth) shareCredentials(context, stack);
   const specs = stackSpecs(name, stack);
   const values = new Values(name);
-  const services = deployedServices(specs, stack, keys, places, values, foreign);
+  const services = deployedServices(specs, stack, keys, places, values, foreign, handOn);
   const setImage = (service: DeployedService, image: string, build: Built | undefined): void => {
     service.Spec.TaskTemplate.ContainerSpec.Image = image;
     service.ImageID = build?.id;
@@ -139,8 +162,7 @@ export async function prepare(
     }
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
   const body = deployBody(specs, services, values, keys.length < specs.services.length);
-  const used = [...places.values()].filter(({ users }) => users.some((key) => keys.includes(key)));
-  return { body, services, values, places: used, lookups, objects };
+  return { body, services, values, places: [...places.values()], memory: paths.Memory, lookups, objects };
 }
 
 /** Gives the services with `use_api_socket` the user's credentials for registries, where docker compose puts them. */

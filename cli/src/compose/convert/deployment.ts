@@ -3,7 +3,7 @@ import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { dependenciesOf } from "../dependencies.ts";
 import type { LoadedStack } from "../load.ts";
 import type { Model } from "../model.ts";
-import type { Place } from "../paths.ts";
+import type { Place } from "../paths/places.ts";
 import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
 import { reservedDevices } from "./devices.ts";
@@ -23,7 +23,7 @@ const CONDITIONS = {
 /** A service of a deployment, with its key in the compose file. */
 export type DeployedService = Omit<StackService, "Spec"> & { key: string; Spec: StackServiceSpec };
 
-/** Adds what a compose file means beyond `docker stack` to the specs of these services. */
+/** Adds what a compose file means beyond `docker stack` to the specs of these services. `handOn` names anonymous volumes. */
 export function deployedServices(
   specs: StackSpecs,
   { model, positions }: LoadedStack,
@@ -31,6 +31,7 @@ export function deployedServices(
   places: ReadonlyMap<string, Place>,
   values: Values,
   foreign: ReadonlyMap<string, string> = new Map(),
+  handOn: (spec: StackServiceSpec, key: string) => void = () => {},
 ): DeployedService[] {
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
@@ -39,6 +40,7 @@ export function deployedServices(
     useFixedAddresses(Spec, key, model, specs);
     const isJob = useJobMode(Spec, key, model);
     usePlaces(Spec, places, values);
+    handOn(Spec, key);
     if (isJob === "no" && mayOverlap(Spec, key, model)) {
       Spec.UpdateConfig = { Parallelism: 1, Order: "start-first" };
       Spec.RollbackConfig ??= Spec.UpdateConfig;

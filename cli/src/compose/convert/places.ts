@@ -1,16 +1,14 @@
 import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import type { SentFiles } from "@creel/shared/api/task-options";
-import { SENT_SUBPATH } from "@creel/shared/stack";
-import { type Place, volumeOf } from "../paths.ts";
-import { pathWithin } from "../sent-tree.ts";
+import { isSystemPath } from "@creel/shared/data-files";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import { pathWithin } from "../paths/local.ts";
+import type { Place } from "../paths/places.ts";
 import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
 
 /** Each part is an entry of the managers' log, and a large one holds up their heartbeats. */
 const PART_BYTES = 512 << 10;
-
-/** The label of a volume with the path that it stands for. */
-const PATH_LABEL = "creel.path";
 
 /** The values of a deployment, by their ids. */
 export class Values extends Map<string, Buffer> {
@@ -47,46 +45,55 @@ export function usePlaces(spec: StackServiceSpec, places: ReadonlyMap<string, Pl
   const isPerNode = "Global" in spec.Mode || "GlobalJob" in spec.Mode;
   for (const mount of all) {
     const { Target, ReadOnly = false } = mount;
-    const place = mount.Type === "bind" ? places.get(mount.Source!) : undefined;
-    if (!place) mounts.push(mount);
-    else if (place.kind === "nodes") {
-      mounts.push({ ...mount, Source: place.source });
+    const place = placeOf(mount, places);
+    if (!place) {
+      mounts.push(mount);
+      continue;
+    }
+    const { NodePath, Volume, Subpath } = place.record;
+    if (NodePath) {
+      const created = place.isCreated && {
+        BindOptions: { ...(mount.BindOptions as object), CreateMountpoint: true },
+      };
+      mounts.push({ ...mount, Source: NodePath, ...created });
       if (place.constraints.length > 0 && !isPerNode)
         placement.Constraints = [...new Set([...(placement.Constraints ?? []), ...place.constraints])];
-    } else {
-      const isSent = place.kind === "sent";
-      const Labels = { [NAMESPACE]: values.stack, [PATH_LABEL]: place.shown };
-      const VolumeOptions = { Labels, ...(isSent && { NoCopy: true, Subpath: SENT_SUBPATH }) };
-      if (place.volume)
-        mounts.push({
-          Type: "volume",
-          Source: place.volume,
-          Target,
-          ...(ReadOnly && { ReadOnly }),
-          VolumeOptions,
-        });
-      const Parts = isSent && place.tree ? values.addParts(place.tree) : [];
-      const needsMountPoints = ReadOnly && all.some((other) => other.Target.startsWith(`${Target}/`));
-      if (Parts.length > 0 || needsMountPoints) sent.push({ Source: place.shown, Target, Parts, ReadOnly });
+      continue;
     }
+    const Labels = { [NAMESPACE]: values.stack, [PATH_LABEL]: place.root };
+    const VolumeOptions = { Labels, ...(Subpath && { NoCopy: true, Subpath }) };
+    if (Volume)
+      mounts.push({ Type: "volume", Source: Volume, Target, ...(ReadOnly && { ReadOnly }), VolumeOptions });
+    const Parts = Array.isArray(place.files) ? place.files : values.addParts(place.files);
+    const needsMountPoints = ReadOnly && all.some((other) => other.Target.startsWith(`${Target}/`));
+    if (Parts.length > 0 || needsMountPoints || place.isCreated)
+      sent.push({ Source: place.root, Target, Parts, ReadOnly });
   }
   container.Mounts = mounts;
   if (sent.length > 0) container.SentFiles = sent;
 }
 
-/** Who mounts a folder also sees what is kept in volumes of its own below it. */
+function placeOf({ Type, Source = "" }: MountSpec, places: ReadonlyMap<string, Place>): Place | undefined {
+  return Type === "bind" ? places.get(Source) : undefined;
+}
+
+/** Who mounts a folder also sees the data within it that is kept somewhere else. */
 function withNested(mounts: MountSpec[], places: ReadonlyMap<string, Place>): MountSpec[] {
   const all = mounts.map((mount) =>
-    (places.get(mount.Source ?? "")?.kind ?? "nodes") === "nodes"
+    (placeOf(mount, places)?.kind ?? "nodes") === "nodes"
       ? mount
       : { ...mount, Target: posix.resolve(mount.Target) },
   );
   for (const outer of [...all]) {
-    if (outer.Type !== "bind" || (places.get(outer.Source!)?.kind ?? "nodes") === "nodes") continue;
-    for (const [path, place] of places) {
-      const below = volumeOf(place) && pathWithin(outer.Source!, path);
-      const Target = posix.join(outer.Target, below || "");
-      if (below && !all.some((other) => posix.resolve(other.Target) === Target))
+    const folder = placeOf(outer, places);
+    if (!folder || (folder.shown.startsWith("/") && isSystemPath(folder.shown))) continue;
+    for (const [path, { record, root, shown }] of places) {
+      const below = pathWithin(outer.Source ?? "", path);
+      const isOwn = root === record.Path && record.Kind !== "configuration";
+      if (!below || !isOwn || shown.startsWith("/") !== folder.shown.startsWith("/")) continue;
+      const isThere = folder.record.NodePath && record.NodePath === posix.join(folder.record.NodePath, below);
+      const Target = posix.join(outer.Target, below);
+      if (!isThere && !all.some((other) => posix.resolve(other.Target) === Target))
         all.push({ ...outer, Source: path, Target });
     }
   }

@@ -1,12 +1,19 @@
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 import { volumesSource } from "../dependencies.ts";
 import type { Model, Mount } from "../model.ts";
 import { hasOneTask } from "../replicas.ts";
+import { sharedVolumeKey } from "./anonymous-volumes.ts";
 
 /**
  * Gives services the mounts of those in their `volumes_from`. Volumes without a name get one, so that they are shared, also with
- * `pre_start`, and their users run on one node. `imageVolumes`: the VOLUME paths of a service's image.
+ * `pre_start`, and their users run on one node. `imageVolumes`: the VOLUME paths of a service's image. `handedOn`: the
+ * volume that has a service's data at a place so far.
  */
-export function shareVolumes(model: Model, imageVolumes: (service: string) => string[]): void {
+export function shareVolumes(
+  model: Model,
+  imageVolumes: (service: string) => string[],
+  handedOn: (service: string, target: string) => string | undefined,
+): void {
   const { services } = model;
   const done = new Set<string>();
   const take = (key: string) => {
@@ -29,8 +36,9 @@ export function shareVolumes(model: Model, imageVolumes: (service: string) => st
     services[key]!.volumes = [...own, ...ofImage.map((target): Mount => ({ type: "volume", target }))].map(
       (mount) => {
         if (mount.type !== "volume" || mount.source !== undefined) return mount;
-        const source = `${key}${mount.target.replace(/[^a-zA-Z0-9.]+/g, "-")}`;
-        model.volumes[source] ??= {};
+        const source = sharedVolumeKey(key, mount.target);
+        const name = handedOn(key, mount.target);
+        model.volumes[source] ??= name ? { name, labels: { [ANONYMOUS_LABEL]: mount.target } } : {};
         return { ...mount, source };
       },
     );

@@ -1,0 +1,24 @@
+import type { StackPaths } from "@creel/shared/api/stacks";
+import type { StackObjects } from "../../compose/changes.ts";
+import { clusterName } from "../../compose/convert/names.ts";
+import type { ClusterPaths } from "../../compose/paths/known.ts";
+
+/** The answer of the managers, with what the stack's services have. */
+export function clusterPaths(
+  stack: string,
+  paths: StackPaths,
+  services: StackObjects["services"],
+): ClusterPaths {
+  const containersOf = (key?: string) =>
+    services
+      .filter(({ Spec }) => key === undefined || Spec.Name === clusterName(stack, key))
+      .map(({ Spec }) => Spec.TaskTemplate.ContainerSpec);
+  return {
+    ...paths,
+    mountsOf: (key) => containersOf(key).flatMap(({ Mounts }) => Mounts ?? []),
+    partsOf: (shown) =>
+      containersOf()
+        .flatMap(({ SentFiles }) => SentFiles ?? [])
+        .find(({ Source, Parts }) => Source === shown && Parts.length > 0)?.Parts,
+  };
+}

@@ -1,0 +1,173 @@
+// What `creel up` and `creel plan up` say before anything changes, and when they ask.
+import { hostname } from "node:os";
+import { relative, resolve, sep } from "node:path";
+import type { StackSource } from "@creel/shared/api/stack-records";
+import type { DeployBody } from "@creel/shared/api/stacks";
+import { RUN_LABEL } from "@creel/shared/stack";
+import type { LoadedStack } from "../../compose/load.ts";
+import { repositoryOf } from "../../compose/paths/git.ts";
+import type { DeployedMount } from "../../compose/paths/known.ts";
+import type { DataNotice } from "../../compose/paths/send.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { addressOf } from "../../rest/address.ts";
+import { confirm } from "../prune.ts";
+import type { Prepared } from "./prepare.ts";
+
+/** What a deployment does that its user may not expect. */
+export interface Summary {
+  /** How its files or its project differ from those of the last one. */
+  Differences: string[];
+  /** The ports that it opens. */
+  Ports: string[];
+  Data: DataNotice[];
+  /** Whether `up` asks before it goes on. */
+  NeedsConsent: boolean;
+}
+
+interface Port {
+  Protocol?: string | null;
+  TargetPort?: number | null;
+  PublishedPort?: number | null;
+  PublishMode?: string | null;
+  HostIP?: string | null;
+}
+
+/** The parts of a service's spec that a summary is made of. */
+interface Spec {
+  Name: string;
+  Labels?: Record<string, string> | null;
+  EndpointSpec?: { Ports?: Port[] | null } | null;
+  TaskTemplate: { ContainerSpec: { Mounts?: DeployedMount[] | null } };
+}
+
+/** The files and the project of a deployment. */
+export function sourceOf({ files, folder }: Pick<LoadedStack, "files" | "folder">): StackSource {
+  const inProject = (path: string) => relative(folder, resolve(path)).split(sep).join("/");
+  return {
+    Files: files.map((path) => (path === "-" ? "standard input" : inProject(path))),
+    Folder: `${hostname()}:${folder}`,
+    Repository: repositoryOf(folder),
+  };
+}
+
+/** `Stack shop on cluster prod (ssh://root@a), from compose.yaml, compose.override.yaml` */
+export async function headingOf({ client }: Context, stack: string, { Files }: StackSource): Promise<string> {
+  const { Name: node, Swarm } = await client.call("GET /info");
+  const { Name, Labels } = Swarm.Cluster?.Spec ?? {};
+  const name = Name === "default" ? Labels?.["creel.cluster"] : Name;
+  const cluster = name ? `cluster ${name}` : `the cluster of ${node}`;
+  return `Stack ${stack} on ${cluster} (${addressOf(client.host)}), from ${Files.join(", ")}`;
+}
+
+/** A sentence if the stack was last deployed from what may be another project. Checkouts of one repository are the same. */
+export function otherProject(
+  stack: string,
+  last: StackSource | undefined,
+  own: StackSource,
+): string | undefined {
+  if (!last) return undefined;
+  const key = last.Repository && own.Repository ? "Repository" : "Folder";
+  return last[key] === own[key]
+    ? undefined
+    : `stack ${stack} was last deployed from ${last[key]}, and this is ${own[key]}: if it is another project, give it a stack of its own with --project NAME`;
+}
+
+/** Compares a deployment with what the stack has. `removes`: it removes the services that it does not have. */
+export function summaryOf(stack: string, prepared: Prepared, source: StackSource, removes: boolean): Summary {
+  const last = prepared.memory?.Source;
+  const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
+  const current = prepared.objects.services
+    .map(({ Spec: spec }) => spec as Spec)
+    .filter(({ Labels }) => Labels?.[RUN_LABEL] === undefined);
+  const staying = current.filter(({ Name }) => !coming.some((each) => each.Name === Name));
+  const isUnrelated =
+    !last && !prepared.body.Partial && current.length > 0 && staying.length === current.length;
+  const Differences = [
+    otherProject(stack, last, source),
+    isUnrelated &&
+      `stack ${stack} has none of these services, but ${current.map(({ Name }) => Name).join(", ")}: if this is another project, give it a stack of its own with --project NAME`,
+    last &&
+      last.Files.join() !== source.Files.join() &&
+      `the last deployment was from ${last.Files.join(", ")}, and this one is from ${source.Files.join(", ")}`,
+  ].filter((line) => typeof line === "string");
+  const Ports = openedPorts(current, coming);
+  const Data = [
+    ...prepared.places.flatMap(({ notices }) => notices),
+    ...leftBehind(current, removes ? coming : [...coming, ...staying], prepared),
+  ];
+  const isHardToUndo =
+    Data.some(({ Kind }) => Kind !== "not sent") || (current.length > 0 && Ports.length > 0);
+  return { Differences, Ports, Data, NeedsConsent: Differences.length > 0 || isHardToUndo };
+}
+
+function openedPorts(current: Spec[], coming: Spec[]): string[] {
+  const textsOf = ({ Name, EndpointSpec }: Spec) =>
+    (EndpointSpec?.Ports ?? []).map(({ PublishedPort, TargetPort, Protocol, PublishMode, HostIP }) => {
+      const port = PublishedPort
+        ? `port ${PublishedPort}/${Protocol || "tcp"}`
+        : `a free ${Protocol || "tcp"} port`;
+      const nodes = PublishMode === "host" ? "the nodes of its tasks" : "every node";
+      return `${port} opens on ${HostIP ? `${HostIP} of ` : ""}${nodes}, for port ${TargetPort} of ${Name}`;
+    });
+  const open = new Set(current.flatMap(textsOf));
+  return coming.flatMap(textsOf).filter((text) => !open.has(text));
+}
+
+/** The volumes and the stack's folders that services write to now, and that none will mount. */
+function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared): DataNotice[] {
+  const mountsOf = ({ TaskTemplate }: Spec) => TaskTemplate.ContainerSpec.Mounts ?? [];
+  const sources = after.flatMap(mountsOf).map(({ Source }) => Source ?? "");
+  const isMounted = (source: string) =>
+    sources.some((each) => each === source || (each.length > 1 && source.startsWith(`${each}/`)));
+  const recorded = (memory?.Paths ?? []).filter(({ Kind }) => Kind !== "configuration");
+  const texts = current.flatMap((spec) =>
+    mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
+      const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
+      if (!Source || isMounted(Source) || (!path && (Type !== "volume" || ReadOnly))) return [];
+      const what = `${Type === "volume" ? "volume " : ""}${Source}${path && path !== Source ? ` (${path})` : ""}`;
+      return `${what} is left behind with its data: ${spec.Name} does not mount it any more`;
+    }),
+  );
+  const forgotten = places
+    .filter(({ isReset, record }) => isReset && record.NodePath)
+    .map(
+      ({ shown }) =>
+        `${shown} may be taken from another node than before: the data of that one is left behind`,
+    );
+  return [...new Set([...texts, ...forgotten])].map((Text) => ({ Kind: "left behind", Text }));
+}
+
+/** What a deployment adds to its stack's record; undefined if the managers keep none. */
+export function recordOf({ memory, places }: Prepared, Source: StackSource): DeployBody["Record"] {
+  if (!memory?.Recording) return undefined;
+  return {
+    Source,
+    Paths: places.filter(({ isRecorded }) => isRecorded).map(({ record }) => record),
+    Reset: places.filter(({ isReset }) => isReset).map(({ record }) => record.Path),
+  };
+}
+
+/** The lines below the heading. */
+export function summaryLines({ Differences, Ports, Data }: Summary): string[] {
+  return [...Differences.map((line) => `WARNING: ${line}`), ...Ports, ...Data.map(({ Text }) => Text)].map(
+    (line) => `  ${line}`,
+  );
+}
+
+/** Says what a deployment does, and asks if it has to. `heading`: if that was left out, as then is all that needs no consent. */
+export async function announce(
+  { warn }: Context,
+  heading: string | undefined,
+  summary: Summary,
+  { yes }: { yes?: boolean },
+): Promise<void> {
+  if (heading !== undefined && !summary.NeedsConsent && summary.Data.length === 0) return;
+  for (const line of [...(heading === undefined ? [] : [heading]), ...summaryLines(summary)]) warn(line);
+  if (summary.NeedsConsent && !yes) await askOnTerminal("Nothing has changed yet.");
+}
+
+/** Asks on a terminal, and ends the command unless the user agrees. Elsewhere it goes on. */
+export async function askOnTerminal(question: string): Promise<void> {
+  if (process.stdin.isTTY && process.stderr.isTTY && !(await confirm(question, "--yes"))) throw new Exit(1);
+}

@@ -1,0 +1,64 @@
+// Volumes without a name get one for each replica, so that a new task has the data of the one before it.
+import { posix } from "node:path";
+import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import { type DeployedMount, volumeName } from "../paths/known.ts";
+import { type MountSpec, NAMESPACE, type StackServiceSpec } from "./specs.ts";
+
+/** What belongs to one run or one image: handed on, it would hide the new version's. */
+const NOT_HANDED_ON =
+  /^\/(tmp|run|var\/(tmp|run|cache))(\/|$)|\/(node_modules|vendor|\.venv|\.next|__pycache__)$/;
+const SLOT = "-{{.Task.Slot}}";
+
+/** The name of the volume that `volumes_from` and `pre_start` share, within its stack. */
+export function sharedVolumeKey(service: string, target: string): string {
+  return `${service}${target.replace(/[^a-zA-Z0-9.]+/g, "-")}`;
+}
+
+/** The volume of the first replica, if a deployment has named the anonymous one at this place. */
+export function handedOnVolume(deployed: DeployedMount[], target: string): string | undefined {
+  const mount = deployed.find(
+    ({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === posix.resolve(target),
+  );
+  return mount?.Source?.replace(SLOT, "-1");
+}
+
+/**
+ * Names the service's anonymous volumes, and those of its image. `ofImage`: the VOLUME paths; undefined if they are not known, and
+ * then those stay that it has. `deployed`: its mounts until now.
+ */
+export function handOnVolumes(
+  spec: StackServiceSpec,
+  { stack, key }: { stack: string; key: string },
+  ofImage: string[] | undefined,
+  deployed: DeployedMount[],
+): void {
+  const container = spec.TaskTemplate.ContainerSpec;
+  if ("ReplicatedJob" in spec.Mode || "GlobalJob" in spec.Mode || spec.Labels["creel.volumes"] === "anywhere")
+    return;
+  const mounts = container.Mounts ?? [];
+  const targets = [...mounts, ...(container.SentFiles ?? [])].map(({ Target }) => posix.resolve(Target));
+  const earlier = deployed.flatMap(({ VolumeOptions }) => VolumeOptions?.Labels?.[ANONYMOUS_LABEL] ?? []);
+  const added = [...new Set((ofImage ?? earlier).map((path) => posix.resolve("/", path)))]
+    .filter((path) => !targets.includes(path) && !NOT_HANDED_ON.test(path))
+    .sort()
+    .map((Target): MountSpec => ({ Type: "volume", Target }));
+  const named = [...mounts, ...added].map((mount) => {
+    const Target = posix.resolve(mount.Target);
+    if (mount.Type !== "volume" || mount.Source || NOT_HANDED_ON.test(Target)) return mount;
+    const isOurs = ({ Source, VolumeOptions }: DeployedMount) =>
+      VolumeOptions?.Labels?.[ANONYMOUS_LABEL] === Target ||
+      Source === `${stack}_${sharedVolumeKey(key, mount.Target)}`;
+    const Source =
+      deployed.find(isOurs)?.Source ??
+      volumeName(stack, `${key}:${Target}`) + ("Global" in spec.Mode ? "" : SLOT);
+    // so that the node looks for an anonymous volume of the previous task
+    container.SentFiles = [...(container.SentFiles ?? []), { Source: `${key}:${Target}`, Target, Parts: [] }];
+    return {
+      ...mount,
+      Source,
+      Target,
+      VolumeOptions: { Labels: { [NAMESPACE]: stack, [ANONYMOUS_LABEL]: Target } },
+    };
+  });
+  if (named.length > 0) container.Mounts = named;
+}

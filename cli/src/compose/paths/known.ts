@@ -1,0 +1,135 @@
+// The data that a stack has already: by its record, or else by the names and mounts that earlier releases have given it.
+import { createHash } from "node:crypto";
+import { homedir } from "node:os";
+import { basename, dirname, posix, resolve } from "node:path";
+import type { RecordedPath } from "@creel/shared/api/stack-records";
+import type { StackPaths } from "@creel/shared/api/stacks";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import { PATH_LABEL } from "@creel/shared/volume-mounts";
+import type { LoadedStack } from "../load.ts";
+import { pathWithin } from "./local.ts";
+import { MountedPath } from "./mounted.ts";
+
+/** A mount of a service that is deployed. */
+export interface DeployedMount {
+  Type?: string | null;
+  Source?: string | null;
+  Target?: string | null;
+  ReadOnly?: boolean | null;
+  BindOptions?: { CreateMountpoint?: boolean | null } | null;
+  VolumeOptions?: { Labels?: Record<string, string> | null } | null;
+}
+
+/** What the cluster has, and what the stack's services mount now. */
+export interface ClusterPaths extends Pick<StackPaths, "Nodes" | "Volumes" | "Memory"> {
+  /** The user is told only of the paths that were granted to them. */
+  Limited?: boolean;
+  /** Of a service by its key, or of all. */
+  mountsOf(service?: string): DeployedMount[];
+  /** The values with the files that a service has of a path. */
+  partsOf(shown: string): string[] | undefined;
+}
+
+/** The name of the volume for a path. That of one with sent files has them in {@link SENT_SUBPATH}. */
+export function volumeName(stack: string, shown: string, isSent = false): string {
+  const slug =
+    shown
+      .replace(/[^a-zA-Z0-9]+/g, "-")
+      .slice(-40)
+      .replace(/^-|-$/g, "") || "project";
+  const hash = createHash("sha256").update(shown).digest("hex").slice(0, 6);
+  return `${stack}_${slug}-${hash}${isSent ? "-sent" : ""}`;
+}
+
+/** Finds the places of a stack's data. */
+export class KnownData {
+  readonly #name: string;
+  readonly #stack: LoadedStack;
+  readonly #cluster: ClusterPaths;
+  readonly #records: RecordedPath[];
+
+  constructor(name: string, stack: LoadedStack, cluster: ClusterPaths) {
+    this.#name = name;
+    this.#stack = stack;
+    this.#cluster = cluster;
+    this.#records = cluster.Memory?.Paths ?? [];
+  }
+
+  /** The paths that may have data although the files do not mount them: earlier ones, and the folders above those that they do. */
+  otherPaths(mounted: MountedPath[]): MountedPath[] {
+    const { folder } = this.#stack;
+    const labelled = this.#cluster
+      .mountsOf()
+      .flatMap(({ VolumeOptions: o }) => o?.Labels?.[PATH_LABEL] ?? []);
+    const taken = new Set(mounted.flatMap((each) => [each.shown, this.recordOf(each)?.Path]));
+    const earlier = [...this.#records.map(({ Path }) => Path), ...labelled]
+      .filter((shown) => !taken.has(shown))
+      .map(
+        (shown) => new MountedPath(this.#stack, resolve(folder, shown.replace(/^~/, homedir())), [], shown),
+      );
+    const above = (path: string): string[] =>
+      dirname(path) === path ? [] : [dirname(path), ...above(dirname(path))];
+    const parents = mounted.flatMap(({ path, isLocal }) =>
+      above(path)
+        .filter((each) => !isLocal || pathWithin(folder, each) !== undefined)
+        .map((each) => new MountedPath(this.#stack, each, [])),
+    );
+    const byPath = new Map([...parents, ...earlier].map((each) => [each.path, each]));
+    return [...byPath.values()].filter(({ path }) => !mounted.some((each) => each.path === path));
+  }
+
+  /** The entry of the stack's record, whatever its kind. */
+  recordOf({ shown, path, isAbsolute }: MountedPath): RecordedPath | undefined {
+    const isSame = ({ Path, Absolute, NodePath }: RecordedPath) => [Path, Absolute, NodePath].includes(path);
+    return (
+      this.#records.find(({ Path }) => Path === shown) ??
+      (isAbsolute ? this.#records.find(isSame) : undefined)
+    );
+  }
+
+  /** Where the cluster has data under this path; undefined if it has none. */
+  find(mounted: MountedPath): RecordedPath | undefined {
+    const record = this.recordOf(mounted);
+    if (record && record.Kind !== "configuration") return record;
+    if (record && (mounted.declared === "configuration" || (!mounted.isWritten && !mounted.declared)))
+      return undefined;
+    return this.#inVolume(mounted);
+  }
+
+  /** The folder of the nodes that a deployment from another copy of the project has mounted in this one's place. */
+  ofOtherCopy(mounted: MountedPath): string | undefined {
+    const { uses, path, isLocal } = mounted;
+    const record = this.recordOf(mounted);
+    if (record || !isLocal) return record?.NodePath === path ? undefined : (record?.NodePath ?? undefined);
+    const isFree = (source: string) => !this.#records.some(({ NodePath }) => NodePath === source);
+    return uses
+      .flatMap(({ service, mount }) =>
+        this.#cluster
+          .mountsOf(service)
+          .filter(({ Type, Target }) => Type === "bind" && Target === mount.target),
+      )
+      .map(({ Source }) => Source ?? "")
+      .find((source) => source !== path && posix.basename(source) === basename(path) && isFree(source));
+  }
+
+  #inVolume(mounted: MountedPath): RecordedPath | undefined {
+    const { shown: Path, isWritten, uses } = mounted;
+    const { Volumes, Memory, mountsOf } = this.#cluster;
+    const [sent, created] = [volumeName(this.#name, Path, true), volumeName(this.#name, Path)];
+    const mountsOfVolume = (volume: string) => mountsOf().filter(({ Source }) => Source === volume);
+    const isUsed = (volume: string) => mountsOfVolume(volume).length > 0;
+    if (isUsed(sent) || (Volumes.includes(sent) && !isUsed(created))) {
+      const listing = Memory?.Sent.find(({ Source }) => Source === Path);
+      const isFile = listing
+        ? listing.Entries[0]?.Digest !== "folder"
+        : mounted.hasContent && mounted.isLocalFile;
+      return { Path, Kind: isFile ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
+    }
+    // one that was only ever read is empty
+    const mayHaveData =
+      isWritten || uses.length === 0 || mountsOfVolume(created).some(({ ReadOnly }) => !ReadOnly);
+    return (isUsed(created) || Volumes.includes(created)) && mayHaveData
+      ? { Path, Kind: "data", Volume: created }
+      : undefined;
+  }
+}

@@ -1,0 +1,148 @@
+// What the client has at a path.
+import {
+  closeSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  readSync,
+  type Stats,
+  statSync,
+} from "node:fs";
+import { basename, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
+import { DATA_START_BYTES, isDatabaseFolder, isDataFile } from "@creel/shared/data-files";
+import type { TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { MAX_SENT_BYTES, MAX_SENT_FILES } from "@creel/shared/stack";
+import { invalid } from "../../invalid.ts";
+
+const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);
+
+/** Whether a file only makes git keep its folder. */
+export const isPlaceholder = (path: string): boolean => PLACEHOLDERS.has(basename(path));
+
+/** What the client has at a path. An `empty folder` has at most placeholders. */
+export type LocalKind = "nothing" | "file" | "empty file" | "folder" | "empty folder" | "other";
+
+/** What is left of the limits for the files of one stack. */
+export interface Budget {
+  bytes: number;
+  files: number;
+}
+
+/** The limits for the files of one stack. */
+export const newBudget = (): Budget => ({ bytes: MAX_SENT_BYTES, files: MAX_SENT_FILES });
+
+/** What this machine has at a path, or at the end of a link there. */
+export function localKind(path: string): LocalKind {
+  let stats: Stats;
+  try {
+    stats = statSync(path);
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "")) return "nothing";
+    throw error;
+  }
+  if (stats.isFile()) return stats.size === 0 ? "empty file" : "file";
+  if (!stats.isDirectory()) return "other";
+  return readdirSync(path).every((name) => PLACEHOLDERS.has(name)) ? "empty folder" : "folder";
+}
+
+/** A relative path with slashes; undefined unless `path` is within `folder`, or is it. */
+export function pathWithin(folder: string, path: string): string | undefined {
+  const found = relative(folder, path);
+  return found === ".." || found.startsWith(`..${sep}`) || isAbsolute(found)
+    ? undefined
+    : found.split(sep).join("/");
+}
+
+/** Whether a file is a database or the like. Only its start is read. */
+export function isLocalData(path: string): boolean {
+  if (isDataFile(path, undefined)) return true;
+  const start = Buffer.alloc(DATA_START_BYTES);
+  const file = openSync(path, "r");
+  try {
+    readSync(file, start);
+  } finally {
+    closeSync(file);
+  }
+  return isDataFile(path, start);
+}
+
+/** What {@link walk} does with a path within its root: goes on, or leaves it out with all that is in it. */
+type Visit = (name: string, path: string, stats: Stats) => boolean;
+
+/** Visits a file or folder and what is in it, parents first, without `.git`. */
+function walk(root: string, visit: Visit, path = root, stats = statSync(root)): void {
+  if (!visit(pathWithin(root, path) ?? "", path, stats) || !stats.isDirectory()) return;
+  for (const child of readdirSync(path).sort())
+    if (child !== ".git") walk(root, visit, join(path, child), lstatSync(join(path, child)));
+}
+
+/** The databases and the like in a folder, and whether it has other files than these and placeholders. */
+export function findData(
+  root: string,
+  isSkipped: (name: string) => boolean,
+): { data: string[]; hasMore: boolean } {
+  const found = { data: [] as string[], hasMore: false };
+  let count = 0;
+  walk(root, (name, path, stats) => {
+    // more cannot be sent
+    if (isSkipped(name) || ++count > 2 * MAX_SENT_FILES) return false;
+    const isData = stats.isDirectory()
+      ? isDatabaseFolder(readdirSync(path))
+      : stats.isFile() && isLocalData(path);
+    if (isData) found.data.push(name);
+    else found.hasMore ||= !stats.isDirectory() && !isPlaceholder(name);
+    return !isData;
+  });
+  return found;
+}
+
+/**
+ * Reads a file or folder, without `.git` and the paths that are skipped. The result depends only on names, contents and the modes
+ * that matter, so it is the same for every copy of the project.
+ */
+export function readTree(root: string, isSkipped: (name: string) => boolean, budget: Budget): TreeEntry[] {
+  const entries: TreeEntry[] = [];
+  const left = { ...budget };
+  walk(root, (name, path, stats) => {
+    if (isSkipped(name)) return false;
+    left.bytes -= stats.isFile() ? stats.size : 0;
+    if (left.bytes < 0 || --left.files < 0)
+      throw invalid(
+        `it is too large to send: the files of a stack may have ${MAX_SENT_BYTES >> 20} MiB, and be ${MAX_SENT_FILES}`,
+      );
+    const add = (type: string, mode: number, data: Buffer) =>
+      entries.push({ path: name, type, mode, data, tracked: false });
+    if (stats.isSymbolicLink()) add("link", 0o777, Buffer.from(linkWithin(root, path)));
+    else if (stats.isDirectory()) add("folder", isOpen(stats) ? 0o777 : 0o755, Buffer.alloc(0));
+    else if (stats.isFile()) {
+      const data = readFileSync(path);
+      add("file", modeOf(path, stats, data), data);
+    }
+    return true;
+  });
+  Object.assign(budget, left);
+  return entries;
+}
+
+const HAS_MODES = process.platform !== "win32";
+const isOpen = ({ mode }: Stats) => HAS_MODES && (mode & 0o002) !== 0;
+
+/** Readable for any user, since many programs give up the container's; but programs refuse keys that others can read. */
+function modeOf(path: string, stats: Stats, data: Buffer): number {
+  const isPrivate = HAS_MODES && (stats.mode & 0o077) === 0;
+  if (isPrivate && (data.length === 0 || data.includes("PRIVATE KEY") || /(acme\.json|pgpass)$/.test(path)))
+    return 0o600;
+  const isProgram = HAS_MODES ? (stats.mode & 0o100) !== 0 : data.subarray(0, 2).toString() === "#!";
+  return (isProgram ? 0o755 : 0o644) | (isOpen(stats) ? 0o022 : 0);
+}
+
+/** The target of a link, as a relative path. */
+function linkWithin(root: string, path: string): string {
+  const target = readlinkSync(path);
+  const end = resolve(dirname(path), target);
+  if (pathWithin(root, end) === undefined)
+    throw invalid(`the link ${pathWithin(root, path)} leaves it, for ${target}`);
+  return relative(dirname(path), end).split(sep).join("/") || ".";
+}

@@ -1,0 +1,186 @@
+import { posix, resolve } from "node:path";
+import type { RecordedPath } from "@creel/shared/api/stack-records";
+import { invalid } from "../../invalid.ts";
+import { fileErrorText } from "../environment.ts";
+import type { LoadedStack } from "../load.ts";
+import { didYouMean, Problems, positionOf } from "../problems.ts";
+import { type Decision, decide } from "./decide.ts";
+import { type ClusterPaths, KnownData } from "./known.ts";
+import { newBudget } from "./local.ts";
+import { boundPaths, MountedPath, SEND_KEY } from "./mounted.ts";
+import { type DataNotice, type Sending, type SendOptions, sendingOf, WouldDestroy } from "./send.ts";
+
+const CANNOT_SEND = `put it into the image, or onto the nodes; if it is data, give its mount ${SEND_KEY}: false`;
+
+/** Where the tasks get a path from that the compose file mounts, or that is within one. */
+export interface Place extends Sending {
+  /** The path, the same on every client. */
+  shown: string;
+  record: RecordedPath;
+  /** The keys of the services that mount it. */
+  users: string[];
+  kind: "nodes" | "sent" | "created";
+  /** The path that its volume and its files are for: its own, or that of the folder that it is a part of. */
+  root: string;
+  /** Whether the stack has to remember it. */
+  isRecorded: boolean;
+  /** The record has it as something else, and is to forget that. */
+  isReset: boolean;
+  /** A node creates it as a folder if it is missing. */
+  isCreated: boolean;
+  constraints: string[];
+}
+
+/** What the user has said of paths, and which services are deployed; by default all. */
+export interface PlaceOptions {
+  overwrite?: string[] | undefined;
+  resetPath?: string[] | undefined;
+  keys?: string[];
+}
+
+/** Decides for each path what it is and where, and reads what has to be sent. Throws one error with all problems. */
+export function placePaths(
+  name: string,
+  stack: LoadedStack,
+  cluster: ClusterPaths,
+  { keys = Object.keys(stack.model.services), ...o }: PlaceOptions = {},
+): Map<string, Place> {
+  const problems = new Problems();
+  const isDeployed = ({ uses }: MountedPath) => uses.some(({ service }) => keys.includes(service));
+  const report = ({ shown, uses }: MountedPath, error: unknown, hint = "") => {
+    const key = uses[0]?.key ?? "";
+    problems.add(positionOf(key, stack.positions), key, `${shown}: ${fileErrorText(error)}`, hint);
+  };
+  const known = new KnownData(name, stack, cluster);
+  const mounted = [...boundPaths(stack)].map(([path, uses]) => new MountedPath(stack, path, uses));
+  // folders before what is in them
+  const all = [...mounted, ...known.otherPaths(mounted)].sort(
+    (a, b) => a.path.length - b.path.length || (a.path < b.path ? -1 : 1),
+  );
+  const [reset = [], overwrite = []] = [o.resetPath, o.overwrite].map((given = []) =>
+    given.map((text) => pathNamed(text, stack, all)),
+  );
+
+  const decisions: Decision[] = [];
+  for (const each of all) {
+    try {
+      const decision = decide({ name, stack, cluster, known, reset }, each, decisions);
+      if (decision) decisions.push(decision);
+    } catch (error) {
+      if (isDeployed(each)) report(each, error, (error as NodeJS.ErrnoException).code ? CANNOT_SEND : "");
+    }
+  }
+
+  const options: SendOptions = { cluster, budget: newBudget(), decisions, overwrite };
+  const needed = neededBy(decisions, isDeployed);
+  const sendings = new Map<Decision, Sending>();
+  for (const root of decisions.filter((each) => needed.has(each) && !each.outer && !each.record.NodePath)) {
+    try {
+      sendings.set(root, sendingOf(root, options));
+    } catch (error) {
+      const having = cluster.Nodes.filter(({ Paths }) => Paths?.includes(root.mounted.path));
+      // configuration that cannot be sent, but that nodes have
+      if (!root.record.Volume && having.length > 0)
+        root.record = { ...root.record, NodePath: root.mounted.path, NodeIDs: having.map(({ ID }) => ID) };
+      else report(root.mounted, error, error instanceof WouldDestroy ? "" : CANNOT_SEND);
+    }
+  }
+  problems.throwIfAny();
+  const isReset = ({ mounted: each, isNew }: Decision) =>
+    reset.includes(each.shown) ||
+    (isNew && (known.recordOf(each)?.Kind ?? "configuration") !== "configuration");
+  return new Map(
+    [...needed].map((each) => [
+      each.mounted.path,
+      { ...placeOf(each, sendings, cluster), isReset: isReset(each) },
+    ]),
+  );
+}
+
+/** The paths that the deployed services mount, the folders that these are parts of, and the data within them. */
+function neededBy(decisions: Decision[], isDeployed: (mounted: MountedPath) => boolean): Set<Decision> {
+  const used = decisions.filter(({ mounted }) => isDeployed(mounted));
+  const inner = decisions.filter(
+    ({ mounted, record, outer }) =>
+      !outer &&
+      record.Kind !== "configuration" &&
+      used.some((each) => each.mounted.isLocal === mounted.isLocal && mounted.isWithin(each.mounted)),
+  );
+  return new Set([...used, ...used.flatMap(({ outer }) => outer ?? []), ...inner]);
+}
+
+/** The path that the value of an option means: as the file has it, or from the working directory. */
+function pathNamed(text: string, { folder }: LoadedStack, all: MountedPath[]): string {
+  const at = (path: string) => all.find((each) => each.path === path);
+  const found = all.find(({ shown }) => shown === text) ?? at(resolve(folder, text)) ?? at(resolve(text));
+  if (found) return found.shown;
+  const hint = didYouMean(
+    posix.normalize(text),
+    all.map(({ shown }) => shown),
+  );
+  throw invalid(`the stack does not mount ${text}${hint && `; ${hint}`}`);
+}
+
+function placeOf(
+  decision: Decision,
+  sendings: Map<Decision, Sending>,
+  cluster: ClusterPaths,
+): Omit<Place, "isReset"> {
+  const { mounted, record, outer } = decision;
+  const base = {
+    shown: mounted.shown,
+    record,
+    users: [...new Set(mounted.uses.map(({ service }) => service))],
+    root: (outer ?? decision).record.Path,
+    isRecorded: !outer || record.Kind !== outer.record.Kind,
+    isCreated: outer !== undefined && !(mounted.hasContent && mounted.isLocalFile),
+  };
+  const sending = sendings.get(outer ?? decision);
+  if (!sending) return { ...base, kind: "nodes", files: [], ...onNodes(decision, cluster, base.isCreated) };
+  const kind = record.Volume && !(outer ?? decision).record.Subpath ? "created" : "sent";
+  const part = outer && {
+    note: `is a part of ${outer.mounted.shown}, in volume ${record.Volume}`,
+    notices: [],
+  };
+  return { ...base, kind, constraints: [], ...sending, ...part };
+}
+
+function onNodes(
+  { mounted, record }: Decision,
+  cluster: ClusterPaths,
+  isPart: boolean,
+): Pick<Place, "note" | "notices" | "constraints" | "isCreated"> {
+  const { Nodes, Memory } = cluster;
+  const ids = record.NodeIDs ?? [];
+  const isOwn = record.NodePath === mounted.path;
+  const exists = isOwn && Nodes.some(({ Paths }) => Paths?.includes(mounted.path));
+  const isNowhere =
+    isOwn && !cluster.Limited && Nodes.every(({ Paths }) => Paths && !Paths.includes(mounted.path));
+  const deployed = cluster
+    .mountsOf()
+    .find(({ Type, Source }) => Type === "bind" && Source === record.NodePath);
+  const isCreated = deployed ? Boolean(deployed.BindOptions?.CreateMountpoint) : isPart && !exists;
+  const names = ids
+    .map((id) => Nodes.find(({ ID }) => ID === id)?.Hostname ?? "a node that was removed")
+    .join(", ");
+  const isData = record.Kind === "data";
+  const where = ids.length > 0 ? `the nodes that have it: ${names}` : "the nodes";
+  const note =
+    isNowhere && !isPart
+      ? mounted.uses.some(({ mount }) => mount.bind?.create_host_path)
+        ? `is created on ${names || "its task's node"}, and the task stays there`
+        : "is on no node: its tasks cannot start until it is"
+      : `is mounted from ${where}${isOwn ? "" : `, as ${record.NodePath}`}${isData && ids.length === 0 ? ", and a task stays with the one where it starts" : ""}`;
+  const isUnsent = !isOwn && isData && !mounted.declared && mounted.uses.length > 0 && mounted.hasContent;
+  const notices: DataNotice[] = isUnsent
+    ? [{ Kind: "not sent", Text: `${mounted.shown} ${note}: the files of this machine are not sent` }]
+    : [];
+  // The managers place tasks by the record of data. A node that does not answer may have configuration.
+  const lacking = Nodes.filter(({ ID, Paths }) => !ids.includes(ID) && (Paths || isData));
+  const isFree = ids.length === 0 || (isData && Memory?.Recording);
+  const constraints =
+    lacking.length === Nodes.length - 1 && ids.length === 1
+      ? [`node.id==${ids[0]}`]
+      : lacking.map(({ ID }) => `node.id!=${ID}`);
+  return { note, notices, isCreated, constraints: isFree ? [] : constraints };
+}

@@ -1,0 +1,269 @@
+// What a deployment sends of a path.
+import { randomBytes } from "node:crypto";
+import { posix } from "node:path";
+import type { SentListing } from "@creel/shared/api/stack-records";
+import { entryDigest, isWithin } from "@creel/shared/data-files";
+import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import { plural } from "../../output/format.ts";
+import type { Decision } from "./decide.ts";
+import { ignoredFiles, trackedFiles } from "./git.ts";
+import type { ClusterPaths } from "./known.ts";
+import { type Budget, findData, isPlaceholder, pathWithin, readTree } from "./local.ts";
+import { KIND_KEY } from "./mounted.ts";
+
+const MAX_NAMED = 5;
+
+/** Something that a deployment does to data, or leaves undone, and that its user has to be told. */
+export interface DataNotice {
+  Kind: "sent" | "dropped" | "left behind" | "not sent";
+  Text: string;
+}
+
+/** The files that the tasks get of a path. */
+export interface Sending {
+  /** A new tree, or the ids of the values with the one that is deployed. */
+  files: Buffer | string[];
+  /** What follows the path in a sentence for the user. */
+  note: string;
+  notices: DataNotice[];
+}
+
+/** Why a deployment stops before it destroys something. */
+export class WouldDestroy extends Error {}
+
+/** What is needed to send paths. */
+export interface SendOptions {
+  cluster: ClusterPaths;
+  budget: Budget;
+  /** All paths of the stack. */
+  decisions: Decision[];
+  /** The paths whose files the user lets this machine's replace, as they are shown. */
+  overwrite: string[];
+}
+
+/** What to send of a path that is neither on nodes nor a part of another. */
+export function sendingOf(decision: Decision, o: SendOptions): Sending {
+  return new Sender(decision, o).send();
+}
+
+class Sender {
+  readonly #decision: Decision;
+  readonly #o: SendOptions;
+  readonly #shown: string;
+  readonly #listing: SentListing | undefined;
+  readonly #deployed: string[];
+  readonly #overwrites: boolean;
+
+  constructor(decision: Decision, o: SendOptions) {
+    const { mounted, record, isNew } = decision;
+    this.#decision = decision;
+    this.#o = o;
+    this.#shown = mounted.shown;
+    this.#overwrites = o.overwrite.includes(mounted.shown);
+    // a new volume has nothing of what was sent as a copy
+    const continues = !isNew || !record.Volume;
+    this.#listing = continues
+      ? o.cluster.Memory?.Sent.find(({ Source }) => Source === record.Path)
+      : undefined;
+    this.#deployed = this.#listing?.Parts ?? (continues ? o.cluster.partsOf(record.Path) : undefined) ?? [];
+  }
+
+  send(): Sending {
+    const { Kind, Volume } = this.#decision.record;
+    if (Kind === "data" && this.#overwrites)
+      throw new WouldDestroy(
+        `it is data, which no deployment overwrites: copy files into it with creel volume cp FILE ${Volume}:/`,
+      );
+    if (!Volume) return this.#copy();
+    return Kind === "mixed" ? this.#mixed() : this.#data();
+  }
+
+  /** Configuration, of which each task gets a copy. */
+  #copy(): Sending {
+    const { mounted } = this.#decision;
+    const hadFiles = this.#listing?.Entries.some(
+      ({ Path, Digest }) => Digest !== "folder" && !isPlaceholder(Path),
+    );
+    if (mounted.local === "nothing" || (mounted.local === "empty folder" && hadFiles && !this.#overwrites))
+      return this.#unchanged();
+    const entries = this.#read((name) => this.#isElsewhere(name));
+    const lost = mounted.isWritten ? "; what a task writes to it ends with the task" : "";
+    return { files: encode({ entries }), note: sentText(entries) + lost, notices: [] };
+  }
+
+  #data(): Sending {
+    const { mounted, record, isNew } = this.#decision;
+    const { Volume, Subpath } = record;
+    const exists = this.#o.cluster.Volumes.includes(Volume ?? "");
+    if (
+      Subpath === SENT_SUBPATH &&
+      !exists &&
+      mounted.maySend &&
+      mounted.hasContent &&
+      (isNew || this.#o.cluster.Memory)
+    ) {
+      const entries = this.#read((name) => this.#isElsewhere(name));
+      const note = `${sentText(entries)}, once, into volume ${Volume}: it is data, which later deployments leave alone`;
+      if (!this.#differs(entries, this.#listing?.Entries))
+        return { files: this.#deployed, note, notices: [] };
+      return { files: this.#tree({ entries, once: true }), note, notices: [this.#notice("sent", note)] };
+    }
+    const asFile = /[^/]\.(conf|cnf|ini|json|toml|ya?ml|xml|sql|sh|env|pem|key|crt)$/.test(mounted.path)
+      ? " as a folder, although its name is a file's,"
+      : "";
+    const note = isNew
+      ? `is created${asFile} on its task's node, in volume ${Volume}`
+      : `is data in volume ${Volume}`;
+    const isUnsent = mounted.uses.length > 0 && mounted.maySend && !mounted.declared && mounted.hasContent;
+    const unsent = `${note}: the files of this machine are not sent (creel volume cp does that)`;
+    return {
+      files: Subpath ? this.#deployed : [],
+      note,
+      notices: isUnsent ? [this.#notice("not sent", unsent)] : [],
+    };
+  }
+
+  /** A folder in a volume, whose sent files follow the client's. */
+  #mixed(): Sending {
+    const { mounted, record } = this.#decision;
+    const { Memory, Volumes } = this.#o.cluster;
+    if (mounted.local === "nothing" || (mounted.local === "empty folder" && !this.#overwrites))
+      return this.#unchanged();
+    if (mounted.isLocalFile)
+      throw new WouldDestroy(`it is a file here, but a folder in volume ${record.Volume}`);
+    const isFirst = !Volumes.includes(record.Volume ?? "");
+    const declared = this.#inner().flatMap(({ name, each }) =>
+      each.outer && each.record.Kind === "data" ? name : [],
+    );
+    const isLeftOut = (name: string) => this.#isElsewhere(name) || declared.includes(name);
+    const known = this.#listing?.Kept ?? [];
+    const found = findData(
+      mounted.path,
+      (name) => isLeftOut(name) || (!isFirst && known.includes(name)),
+    ).data;
+    const kept = [...new Set([...known, ...declared, ...found])];
+    const isKept = (name: string) => kept.some((each) => isWithin(each, name));
+    if (!isFirst && isKept("")) return { ...this.#data(), files: this.#deployed };
+    // a daemon of release 0.3.0 cannot say what was sent, and its nodes remove what is missing
+    const entries = this.#read(
+      (name) => isLeftOut(name) || (!isFirst && Memory !== undefined && isKept(name)),
+    );
+    const tracked = new Set(trackedFiles(mounted.path));
+    for (const entry of entries) entry.tracked = tracked.has(entry.path);
+
+    const names = new Set(entries.map(({ path }) => path));
+    const absent = (this.#listing?.Entries ?? []).filter(({ Path }) => !names.has(Path));
+    const gone = absent.filter(({ Path }) => !isKept(Path) && !this.#isElsewhere(Path));
+    const { remove, notices } = this.#removals(gone);
+    if (!isFirst && found.length > 0)
+      notices.push(this.#notice("not sent", `has data, which stays as the cluster has it: ${named(found)}`));
+    const note = `${sentText(entries)}, into volume ${record.Volume}, which keeps what tasks write and ties them to its node (:ro avoids that)`;
+    const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
+    if (remove.length === 0 && !this.#overwrites && !this.#differs(entries, before))
+      return { files: this.#deployed, note, notices };
+    if (absent.some(({ Path }) => !remove.includes(Path)) && Memory?.OutdatedNodes.length)
+      throw new WouldDestroy(
+        `${Memory.OutdatedNodes.join(", ")} would delete data in it: upgrade to this release first`,
+      );
+    const secrets = entries
+      .map(({ path }) => path)
+      .filter((path) => /^(\.env(\..*)?|secrets?|\.ssh)$/.test(path));
+    const among = [...secrets, ...found];
+    if (isFirst)
+      notices.push(this.#notice("sent", note + (among.length > 0 ? `; among them ${named(among)}` : "")));
+    if (this.#overwrites)
+      notices.push(
+        this.#notice("dropped", "loses what tasks have changed in files that you have changed too"),
+      );
+    return { files: this.#tree({ entries, kept, remove, overwrite: this.#overwrites }), note, notices };
+  }
+
+  /** Which of the files that this machine lacks go: those that git had. What git ignores, another checkout does not have. */
+  #removals(gone: SentListing["Entries"]): { remove: string[]; notices: DataNotice[] } {
+    const unsure = gone.filter(
+      ({ Path, Digest, Tracked }) => Digest !== "folder" && !Tracked && !isPlaceholder(Path),
+    );
+    const files = unsure.map(({ Path }) => Path);
+    const staying = this.#overwrites ? [] : ignoredFiles(this.#decision.mounted.path, files);
+    const stays = new Set(staying);
+    const dropped = files.filter((path) => !stays.has(path));
+    if (dropped.length > 0 && !this.#overwrites)
+      throw new WouldDestroy(
+        `this would delete ${named(dropped)} on the cluster, as this machine does not have ${dropped.length > 1 ? "them" : "it"}: to do that, use --overwrite ${this.#shown}; if the folder is data, give its mount ${KIND_KEY}: data`,
+      );
+    const isNeeded = (path: string) => staying.some((each) => isWithin(path, each));
+    return {
+      remove: gone.map(({ Path }) => Path).filter((path) => !isNeeded(path)),
+      notices: [
+        ...(dropped.length > 0 ? [this.#notice("dropped", `loses ${named(dropped)}`)] : []),
+        ...(staying.length > 0
+          ? [this.#notice("not sent", `keeps ${named(staying)}, which only the cluster has`)]
+          : []),
+      ],
+    };
+  }
+
+  #unchanged(): Sending {
+    const { Volume } = this.#decision.record;
+    const state = this.#decision.mounted.local === "nothing" ? "is not" : "is empty";
+    const note = `${state} on this machine, and stays as it ${Volume ? `is in volume ${Volume}` : "was sent"}`;
+    return { files: this.#deployed, note, notices: [this.#notice("not sent", note)] };
+  }
+
+  #differs(entries: TreeEntry[], before: SentListing["Entries"] | undefined): boolean {
+    const was = new Set(before?.map(({ Path, Digest, Mode }) => `${Mode} ${Digest} ${Path}`));
+    return (
+      was.size !== entries.length ||
+      entries.some(({ path, type, data, mode }) => !was.has(`${mode} ${entryDigest(type, data)} ${path}`))
+    );
+  }
+
+  /** The stack's paths within this one. */
+  #inner(): { name: string; each: Decision }[] {
+    return this.#o.decisions.flatMap((each) => {
+      const name = pathWithin(this.#decision.mounted.path, each.mounted.path);
+      return name ? { name, each } : [];
+    });
+  }
+
+  /** Whether no task gets this path within it from here. */
+  #isElsewhere(name: string): boolean {
+    const { mounted } = this.#decision;
+    const inner = this.#inner();
+    const parts = inner.filter(({ each }) => each.outer === this.#decision && each.mounted.uses.length > 0);
+    const hasOwnPlace = ({ outer, record }: Decision) =>
+      outer !== this.#decision && record.Kind !== "configuration";
+    if (inner.some((other) => isWithin(other.name, name) && hasOwnPlace(other.each))) return true;
+    if (parts.some((part) => isWithin(part.name, name) || isWithin(name, part.name))) return false;
+    const isCovered = (path: string): boolean =>
+      path !== "." && (mounted.isCovered(path) || isCovered(posix.dirname(path)));
+    return mounted.uses.length === 0 || (name !== "" && isCovered(name));
+  }
+
+  #read(isSkipped: (name: string) => boolean): TreeEntry[] {
+    return readTree(this.#decision.mounted.path, (name) => name !== "" && isSkipped(name), this.#o.budget);
+  }
+
+  /** For a daemon of release 0.3.0, the same files have to make the same tree. */
+  #tree(tree: Partial<FileTree>): Buffer {
+    const entries = tree.entries?.map((entry) => ({ ...entry, tracked: false }));
+    return encode(this.#o.cluster.Memory ? { ...tree, id: randomBytes(8).toString("hex") } : { entries });
+  }
+
+  #notice(Kind: DataNotice["Kind"], text: string): DataNotice {
+    return { Kind, Text: `${this.#shown} ${text}` };
+  }
+}
+
+const encode = (tree: Partial<FileTree>) => Buffer.from(FileTree.encode(FileTree.fromPartial(tree)).finish());
+
+function sentText(entries: TreeEntry[]): string {
+  const files = entries.filter(({ type }) => type !== "folder").length;
+  return entries[0]?.type === "folder" ? `is sent, with ${plural(files, "file")}` : "is sent";
+}
+
+function named(paths: string[]): string {
+  const more = paths.length > MAX_NAMED ? ` and ${paths.length - MAX_NAMED} more` : "";
+  return paths.slice(0, MAX_NAMED).join(", ") + more;
+}
