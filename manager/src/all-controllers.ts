@@ -6,6 +6,7 @@ import { AcmeController } from "./sites/acme/controller.ts";
 import { clusterCertificates } from "./sites/cluster-certificates.ts";
 import { FailureWatch } from "./sites/failure-watch.ts";
 import { keptImages } from "./stacks/kept-images.ts";
+import { probations } from "./stacks/probation/controller.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import type { Monitor } from "./status/monitor.ts";
 
@@ -19,6 +20,7 @@ export function createControllers(
     { name: "alerts", controller: new Alerts(() => monitor.health(), dependencies.callWebhook) },
     { name: "paths", controller: new PathController(dependencies.peers, raft) },
     { name: "kept images", controller: keptImages(dependencies.peers) },
+    { name: "probations", controller: probations(dependencies.peers) },
     { name: "volume operations", controller: new VolumeController(dependencies.peers) },
     { name: "cluster certificates", controller: clusterCertificates() },
     { name: "site failures", controller: new FailureWatch(dependencies.peers) },

@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
-import { mayRestart } from "../loops/restart-policy.ts";
+import { endedByItself, mayRestart } from "../loops/restart-policy.ts";
 import {
   failedTaskIdOf,
   hasFailed,
@@ -172,6 +172,11 @@ function failedUpdateState({ updateStatus }: Service, expected?: Expectation): V
 /** Why an update was paused or rolled back. */
 function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
   const task = status && view.record(failedTaskIdOf(status));
+  if (task && status.failure && !endedByItself(task)) {
+    // it was given up while it ran: it had never been ready, or answered badly
+    const code = task.runningSince === 0 ? "unreachable" : "bad-answers";
+    return { code, text: `${taskName(view, task)} ${status.failure}`, task };
+  }
   return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };
 }
 

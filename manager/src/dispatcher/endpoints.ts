@@ -7,14 +7,17 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Backend, Balancer, PublishedPort } from "@creel/shared/gen/engine/v1/network.ts";
 import { driverOptionsOf, MAC_ADDRESS } from "@creel/shared/interface-options";
+import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { isEncryptionRequested } from "@creel/shared/network-encryption";
 import { STARTING_LABEL, stackDomain } from "@creel/shared/stack";
 import { expandName, taskName } from "@creel/shared/task-template";
 import {
   acceptsTraffic,
   type ChangeSet,
+  changesOf,
   isDown,
   type StoreView,
+  servingTasks,
   stackOf,
   type TaskRecord,
 } from "../store/mod.ts";
@@ -121,6 +124,7 @@ export class Endpoints {
 
   #update(changes: ChangeSet, view: StoreView): void {
     const services = new Set(changes.services.keys());
+    for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
     for (const [id, { after }] of changes.networks) {
       if (!after) this.#tables.delete(id);
       else if (!this.#tables.has(id)) this.#add(id);
@@ -229,7 +233,7 @@ export class Endpoints {
   #setService(service: Service, view: StoreView): void {
     const networks = networksOf(service);
     if (networks.size === 0) return;
-    const serving = view.recordsOfService(service.id).filter(acceptsTraffic);
+    const serving = servingTasks(view, service);
     for (const networkId of networks) {
       const table = this.#tables.get(networkId);
       if (!table) continue;

@@ -9,7 +9,7 @@ import { byAge, type SlotFinder } from "./slots.ts";
 /** A task keeps running for at most this long while its replacement starts on another node. */
 const HANDOVER_TIMEOUT = 120_000;
 /** Label of services that must never run two tasks of a slot at the same time. */
-const ORDER_LABEL = "creel.drain";
+export const ORDER_LABEL = "creel.drain";
 
 /** The progress of replacing a task by one on another node. */
 export interface Handover {

@@ -6,6 +6,7 @@ import type {
   RoutingEntry,
   RoutingUpdate,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { PROBATIONS } from "@creel/shared/kinds/probation";
 import {
   ACME_CERTIFICATES,
   CLUSTER_CERTIFICATES,
@@ -13,10 +14,27 @@ import {
   httpSettings,
   proxyPort,
 } from "@creel/shared/kinds/routes";
+import { validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { acceptsTraffic, type ChangeSet, isWanted, type StoreView } from "../store/mod.ts";
+import {
+  type ChangeSet,
+  changesOf,
+  isWanted,
+  probationOf,
+  type StoreView,
+  servingTasks,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
-import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged } from "./claims.ts";
+import {
+  type Claim,
+  claimsOf,
+  HTTP_PORT,
+  HTTPS_PORT,
+  publisherOf,
+  routesChanged,
+  routesOfService,
+} from "./claims.ts";
 import { probeOf } from "./name-check.ts";
 import { secretsOf } from "./secrets.ts";
 
@@ -44,6 +62,7 @@ export class RoutingTable {
     if (this.entries.size === 0) return this.version !== before;
     const services = new Set<string>();
     for (const { before, after } of changes.tasks.values()) services.add((after ?? before)!.serviceId);
+    for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
       if (service) this.#set(`backends/${id}`, { $case: "backends", value: backendsOf(service, view) });
@@ -144,17 +163,35 @@ function routeOf({ route, service }: Claim): Omit<ProxyRoute, "users"> {
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
   const records = view.recordsOfService(service.id);
-  const tasks = records
-    .filter(acceptsTraffic)
-    .map(({ id, nodeId }) => ({ id, nodeId, onProbation: false, ports: {} }));
+  const serving = servingTasks(view, service);
+  const probation = probationOf(view, service);
+  const watched = probation?.passed ? undefined : probation;
+  const isNew = ({ specVersion }: TaskRecord) => specVersion === service.specVersion;
+  const ports = serving.every(isNew) ? {} : earlierPorts(service);
+  const tasks = serving.map((task) => ({
+    id: task.id,
+    nodeId: task.nodeId,
+    onProbation: watched !== undefined && isNew(task),
+    ports: isNew(task) ? {} : ports,
+  }));
   const mode = service.spec?.mode;
   const awaited = mode?.$case !== "replicated" || mode.value.replicas > 0 || records.some(isWanted);
   return {
     serviceId: service.id,
     tasks: tasks.sort((a, b) => (a.id < b.id ? -1 : 1)),
-    probation: 0,
+    // the versions are compared from the moment at which both serve
+    probation: watched ? (watched.meta?.createdAt ?? 0) + Number(serving.some(isNew)) : 0,
     holdSeconds: awaited ? holdSeconds(service) : 0,
   };
+}
+
+/** The ports to which the routes led in the previous spec, where they differ. Its tasks still listen there. */
+function earlierPorts(service: Service): Record<string, number> {
+  const current = new Map(routesOfService(service).map(({ id, port }) => [id, port]));
+  const moved = validRoutesOf(service.previousSpec).filter(
+    ({ id, port, redirect }) => !redirect && current.has(id) && current.get(id) !== port,
+  );
+  return Object.fromEntries(moved.map(({ id, port }) => [id, port]));
 }
 
 /** Time for a task's requests to end, for its process to exit, and for the next one to start. */

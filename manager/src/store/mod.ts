@@ -22,6 +22,14 @@ export {
   isUnavailable,
   LEFT,
 } from "./node-state.ts";
+export {
+  baselineTasks,
+  canAskTasks,
+  keepsOld,
+  probationOf,
+  servingTasks,
+  startsBeside,
+} from "./probation-state.ts";
 export { findPortClash, isIngress, taskPorts, withRequestedPorts } from "./published-ports.ts";
 export {
   isGlobal,

@@ -100,13 +100,14 @@ function pickSurplus(filled: Map<number, TaskRecord[]>, count: number): number[]
   return ranked.slice(0, count).map(({ slot }) => slot);
 }
 
-/** Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. */
+/** Redundant running tasks of a slot, left when a drain is cancelled after the replacement has started. Those of other versions are the updater's. */
 function duplicates(view: StoreView, filled: Map<number, TaskRecord[]>): string[] {
   const ids: string[] = [];
   for (const tasks of filled.values()) {
     if (tasks.length < 2) continue;
     const running = tasks.filter((t) => isRunning(t) && !isUnavailable(view.node(t.nodeId)));
-    for (const task of running.slice(0, -1)) ids.push(task.id);
+    for (const same of Map.groupBy(running, ({ specVersion }) => specVersion).values())
+      for (const task of same.slice(0, -1)) ids.push(task.id);
   }
   return ids;
 }

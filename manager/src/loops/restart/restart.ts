@@ -12,6 +12,7 @@ import {
   isPerNode,
   isUnavailable,
   isWanted,
+  probationOf,
   type StoreView,
   type TaskRecord,
 } from "../../store/mod.ts";
@@ -125,7 +126,7 @@ export function startTimeOf(view: StoreView, finder: SlotFinder, task: TaskRecor
   const older = finder.slotOf(service, task).filter((t) => byAge(t, task) < 0);
   let at = task.createdAt + restartDelay(service, task);
   if (isFinished(task)) return at;
-  const { startFirst } = updateSettings(service);
+  const { startFirst } = updateSettings(service, probationOf(view, service));
   for (const other of older) {
     if (isLive(other) && other.specVersion === task.specVersion) return Number.POSITIVE_INFINITY;
     if (isFinished(other) || other.state < TaskState.TASK_STATE_ASSIGNED || isDown(view.node(other.nodeId)))

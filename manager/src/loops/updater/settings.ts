@@ -1,4 +1,6 @@
 import type { Service, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { keepsOld, startsBeside } from "../../store/mod.ts";
 
 /** Update settings with defaults applied. */
 export interface UpdateSettings {
@@ -9,6 +11,8 @@ export interface UpdateSettings {
   failureAction: "pause" | "continue" | "rollback";
   maxFailureRatio: number;
   startFirst: boolean;
+  /** Old tasks stay beside their replacements for now. */
+  keepsOld: boolean;
 }
 
 const DEFAULTS: UpdateConfig = {
@@ -21,7 +25,7 @@ const DEFAULTS: UpdateConfig = {
 };
 
 /** The service's settings for updates, or for rollbacks while one is in progress. */
-export function updateSettings(service: Service): UpdateSettings {
+export function updateSettings(service: Service, probation?: Probation): UpdateSettings {
   const config = (isRollback(service) ? service.spec?.rollback : service.spec?.update) ?? DEFAULTS;
   const action = config.failureAction;
   return {
@@ -31,7 +35,8 @@ export function updateSettings(service: Service): UpdateSettings {
     failureAction:
       action === "continue" || (action === "rollback" && !isRollback(service)) ? action : "pause",
     maxFailureRatio: config.maxFailureRatio,
-    startFirst: config.order === "start-first",
+    startFirst: config.order === "start-first" || (probation !== undefined && startsBeside(probation)),
+    keepsOld: keepsOld(probation),
   };
 }
 

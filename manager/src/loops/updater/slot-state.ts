@@ -11,7 +11,8 @@ import {
 } from "../../store/mod.ts";
 import { endedByItself, endedWithin } from "../restart-policy.ts";
 import type { SlotKey } from "../slots.ts";
-import { updateSettings } from "./settings.ts";
+import { unreachableAt } from "./failures.ts";
+import type { UpdateSettings } from "./settings.ts";
 
 /** The update goes on with other slots after a new task has had no suitable node for so long. */
 const UNPLACED_TIMEOUT = 5_000;
@@ -23,19 +24,31 @@ export interface SlotState {
   old: TaskRecord[];
   /** The wanted task of the current spec version. */
   replacement: TaskRecord | undefined;
+  /** Whether that runs, and has passed the comparison with the old version if there is one. */
+  isReplaced: boolean;
   /** The first task created since the start of the update that ended without being stopped. */
   ended: TaskRecord | undefined;
   /** Until when the update waits for a new task that no node can run; infinite unless that is the case. */
   unplacedUntil: Millis;
+  /** The same for one that the proxy cannot reach. On probation, the deployment has the timeout. */
+  unreachableUntil: Millis;
+}
+
+/** What the slots of an update have in common. */
+export interface Update {
+  service: Service;
+  since: Millis;
+  settings: UpdateSettings;
+  /** On probation: the tasks that get traffic. */
+  serving: ReadonlySet<TaskRecord> | undefined;
 }
 
 /** Evaluates a slot's tasks (oldest first); undefined if none is wanted. */
 export function readSlot(
   view: StoreView,
-  service: Service,
+  { service, since, settings, serving }: Update,
   key: SlotKey,
   tasks: TaskRecord[],
-  since: Millis,
 ): SlotState | undefined {
   if (!tasks.some(isWanted)) return undefined;
   const current = tasks.filter((t) => t.specVersion === service.specVersion);
@@ -44,21 +57,22 @@ export function readSlot(
     key,
     old: tasks.filter((t) => t.specVersion !== service.specVersion && isLive(t)),
     replacement,
+    isReplaced: replacement?.state === TaskState.TASK_STATE_RUNNING && (serving?.has(replacement) ?? true),
     ended: current.find((t) => isFinished(t) && endedByItself(t) && t.createdAt >= since),
-    unplacedUntil: unplacedUntil(view, service, tasks, replacement),
+    unplacedUntil: unplacedUntil(view, settings, tasks, replacement),
+    unreachableUntil: unreachableAt(service, serving ? undefined : replacement, settings.monitor),
   };
 }
 
 function unplacedUntil(
   view: StoreView,
-  service: Service,
+  { startFirst }: UpdateSettings,
   tasks: TaskRecord[],
   replacement: TaskRecord | undefined,
 ): Millis {
   if (!replacement || replacement.state > TaskState.TASK_STATE_PENDING || replacement.err === "")
     return Number.POSITIVE_INFINITY;
   // The resources of a task that still has to stop may be what the new one needs.
-  const { startFirst } = updateSettings(service);
   const mustStop = (t: TaskRecord) =>
     occupiesNode(t) && !isDown(view.node(t.nodeId)) && !(startFirst && isWanted(t));
   if (tasks.some(mustStop)) return Number.POSITIVE_INFINITY;
@@ -82,13 +96,12 @@ export function isIncomplete(slot: SlotState): boolean {
 
 /**
  * Until when the slot counts towards the update's parallelism: until `delay` after the new task started running, or
- * until it has failed once, or no node can run it.
+ * until it has failed once, or no node can run it, or it stays out of reach.
  */
-export function busyUntil(slot: SlotState, delay: Millis): Millis {
+export function busyUntil(slot: SlotState, delay: Millis, keepsOld = false): Millis {
   if (!slot.replacement) return 0;
-  if (slot.old.length === 0 && slot.replacement.state === TaskState.TASK_STATE_RUNNING)
-    return slot.replacement.runningSince + delay;
-  return slot.ended ? 0 : slot.unplacedUntil;
+  if ((slot.old.length === 0 || keepsOld) && slot.isReplaced) return slot.replacement.runningSince + delay;
+  return slot.ended ? 0 : Math.min(slot.unplacedUntil, slot.unreachableUntil);
 }
 
 /** Whether the slot's new task ended within the update's monitoring period. */
@@ -100,9 +113,9 @@ export function hasFailedUpdate({ ended }: SlotState, monitor: Millis): boolean 
  * Whether the old tasks can be stopped: when the new task's image is pulled (stop-first) or when it runs (start-first).
  * With stop-first they also stop if no node has room for the new task beside them.
  */
-export function mayStopOld(slot: SlotState, startFirst: boolean): boolean {
+export function mayStopOld(slot: SlotState, { startFirst, keepsOld }: UpdateSettings): boolean {
   const replacement = slot.replacement;
-  if (!replacement || isFinished(replacement)) return false;
+  if (!replacement || isFinished(replacement) || keepsOld) return false;
   if (replacement.state <= TaskState.TASK_STATE_PENDING) return !startFirst && replacement.err !== "";
-  return replacement.state >= (startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY);
+  return startFirst ? slot.isReplaced : replacement.state >= TaskState.TASK_STATE_READY;
 }

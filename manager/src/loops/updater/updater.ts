@@ -7,11 +7,22 @@ import {
   TaskState,
   type UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { isGlobal, isReplicated, isUpdating, type StoreView, type TaskRecord } from "../../store/mod.ts";
+import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import {
+  baselineTasks,
+  isGlobal,
+  isReplicated,
+  isUpdating,
+  probationOf,
+  type StoreView,
+  servingTasks,
+  startsBeside,
+} from "../../store/mod.ts";
 import { adoptTasks, createTasks, newCause, rollBack, setDesiredState } from "../actions.ts";
 import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { slotsOf } from "../slots.ts";
+import { type Failure, faultOf, isBadEnd, withdraw } from "./failures.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
 import {
   busyUntil,
@@ -47,22 +58,51 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   if (unaffected.length > 0) return { actions: adoptTasks(service.id, unaffected) };
   const updating = isUpdating(service);
   const since = updating ? status!.startedAt : context.now;
+  const probation = probationOf(view, service);
+  const settings = updateSettings(service, probation);
+  const serving = probation && new Set(servingTasks(view, service));
   const slots = [...slotsOf(view, service)].flatMap(
-    ([key, tasks]) => readSlot(view, service, key, tasks, since) ?? [],
+    ([key, tasks]) => readSlot(view, { service, since, settings, serving }, key, tasks) ?? [],
   );
   if (!updating) {
     // The status is set first: tasks created later are recognized as part of the update by their time.
     return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
   }
-  const outdated = slots.filter(needsUpdate);
-  const settings = updateSettings(service);
-  const failed = slots.filter((s) => hasFailedUpdate(s, settings.monitor));
-  if (settings.failureAction !== "continue" && failed.length / slots.length > settings.maxFailureRatio) {
-    return { actions: pauseOrRollBack(view, service, settings, failed[0]!.ended!) };
+  const failure =
+    faultOf(view, probation) ?? failureOfSlots(service, settings, slots, probation, context.now);
+  if (failure && settings.failureAction !== "continue") {
+    const withdrawal = probation ? withdraw(view, service, "all") : [];
+    return { actions: [...withdrawal, ...pauseOrRollBack(view, service, settings, failure)] };
   }
-  if (outdated.length === 0 && slots.every((s) => s.old.length === 0))
-    return finish(service, settings, slots, context.now);
+  const outdated = slots.filter(needsUpdate);
+  if (outdated.length === 0 && slots.every((s) => s.old.length === 0)) {
+    if (probation && !probation.passed) return { actions: [] };
+    const isWatched = settings.failureAction !== "continue" && !probation;
+    return finish(service, isWatched ? settings.monitor : 0, slots, context.now);
+  }
+  // the earlier tasks are asked how they answer before any of them is stopped
+  if (probation && !startsBeside(probation) && baselineTasks(view, service, probation).length > 0)
+    return { actions: [] };
   return updateSlots(service, settings, slots, outdated, context);
+}
+
+/** The first failure of a new task, if more slots have one than the settings allow. */
+function failureOfSlots(
+  service: Service,
+  { monitor, maxFailureRatio }: UpdateSettings,
+  slots: SlotState[],
+  probation: Probation | undefined,
+  now: Millis,
+): Failure | undefined {
+  const failures = slots.flatMap((slot): Failure[] => {
+    const { ended, replacement } = slot;
+    if (ended && (probation ? isBadEnd(service, ended) : hasFailedUpdate(slot, monitor)))
+      return [{ task: ended }];
+    return replacement && now >= slot.unreachableUntil
+      ? [{ task: replacement, text: `cannot be reached: ${replacement.err}` }]
+      : [];
+  });
+  return failures.length / slots.length > maxFailureRatio ? failures[0] : undefined;
 }
 
 function start(service: Service, now: Millis): Action {
@@ -82,7 +122,9 @@ function updateSlots(
   outdated: SlotState[],
   { now, newId }: LoopContext,
 ): LoopResult {
-  const busy = slots.map((s) => busyUntil(s, settings.delay)).filter((until) => until > now);
+  const busy = slots
+    .map((s) => busyUntil(s, settings.delay, settings.keepsOld))
+    .filter((until) => until > now);
   const free = Math.max(0, settings.parallelism - busy.length);
   const replacement: NewTask[] = outdated.slice(0, free).map(({ key }) => ({
     id: newId(),
@@ -90,26 +132,25 @@ function updateSlots(
     nodeId: typeof key === "string" ? key : "",
     desiredState: settings.startFirst ? TaskState.TASK_STATE_RUNNING : TaskState.TASK_STATE_READY,
   }));
-  const stop = slots.filter((s) => mayStopOld(s, settings.startFirst)).flatMap((s) => s.old.map((t) => t.id));
+  const stop = slots.filter((s) => mayStopOld(s, settings)).flatMap((s) => s.old.map((t) => t.id));
   const cause = newCause(isRollback(service) ? CauseKind.CAUSE_ROLLBACK : CauseKind.CAUSE_UPDATE);
   const actions = [
     ...createTasks(service.id, replacement, cause),
     ...setDesiredState(stop, TaskState.TASK_STATE_SHUTDOWN, cause),
   ];
-  const next = minOf(busy);
-  return outdated.length > replacement.length && Number.isFinite(next)
-    ? { actions, wakeAt: next }
-    : { actions };
+  const timeouts = slots.map((s) => s.unreachableUntil).filter((until) => until > now);
+  const next = minOf([...(outdated.length > replacement.length ? busy : []), ...timeouts]);
+  return Number.isFinite(next) ? { actions, wakeAt: next } : { actions };
 }
 
 /** All slots are updated: completes the update after the monitoring period of the last new task. */
-function finish(service: Service, settings: UpdateSettings, slots: SlotState[], now: Millis): LoopResult {
-  const watch = settings.failureAction === "continue" ? 0 : settings.monitor;
+function finish(service: Service, watch: Millis, slots: SlotState[], now: Millis): LoopResult {
   const until = maxOf(
     slots.map((s) => busyUntil(s, watch)),
     0,
   );
-  if (until > now) return Number.isFinite(until) ? { actions: [], wakeAt: until } : { actions: [] };
+  const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
+  if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
   const rollback = isRollback(service);
   return {
     actions: [
@@ -127,10 +168,12 @@ function pauseOrRollBack(
   view: StoreView,
   service: Service,
   settings: UpdateSettings,
-  failed: TaskRecord,
+  { task: failed, text }: Failure,
 ): Action[] {
-  const reason = `due to failure or early termination of task ${failed.id}`;
-  const status = { ...service.updateStatus!, taskId: failed.id };
+  const reason = text
+    ? `as a new task ${text}; see task ${failed.id}`
+    : `due to failure or early termination of task ${failed.id}`;
+  const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
   if (settings.failureAction !== "rollback" || !service.previousSpec || status.restart) {
     const rollback = isRollback(service);
     return [
@@ -144,7 +187,9 @@ function pauseOrRollBack(
   const started = { ...status, state: "rollback_started", message: `update rolled back ${reason}` };
   // an older manager would drop the field
   const isKept = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
-  return [rollBack(service, isKept ? { ...started, failure: failed.err || "its task ended" } : started)];
+  return [
+    rollBack(service, isKept ? { ...started, failure: text ?? (failed.err || "its task ended") } : started),
+  ];
 }
 
 function setStatus(service: Service, status: UpdateStatus): Action {

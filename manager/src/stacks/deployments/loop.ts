@@ -1,10 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, type Millis, messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { Loop } from "../../loops/mod.ts";
 import { begin, prepare, spreadValues } from "./prepare.ts";
+import { abortProbations, passProbations, removeEndedProbations } from "./probation.ts";
 import { type Round, requestContext, serviceIn } from "./round.ts";
 import { advanceSteps, stopsAll } from "./steps.ts";
 import { undo } from "./undo.ts";
@@ -13,13 +14,15 @@ const MAX_WARNINGS = 100;
 
 /** Carries the deployments of each stack through, one after the other. */
 export function deployments(planning: boolean): Loop {
+  let leadsSince: Millis | undefined;
   return (view, _changed, context) => {
+    leadsSince ??= context.now;
     const open = view
       .of(DEPLOYMENTS)
       .list()
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
-    const actions: Action[] = [];
+    const actions: Action[] = removeEndedProbations(view);
     let wakeAt = Number.POSITIVE_INFINITY;
     for (const [stored, next] of Map.groupBy(open, ({ stack }) => stack).values()) {
       const round: Round = {
@@ -34,7 +37,7 @@ export function deployments(planning: boolean): Loop {
         warnings: [],
         wakeAt,
       };
-      advance(round);
+      advance(round, leadsSince);
       const { deployment } = round;
       deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
       append(actions, round.actions);
@@ -46,7 +49,7 @@ export function deployments(planning: boolean): Loop {
   };
 }
 
-function advance(round: Round): void {
+function advance(round: Round, leadsSince: Millis): void {
   const { deployment } = round;
   try {
     if (deployment.state === "queued") begin(round);
@@ -56,11 +59,14 @@ function advance(round: Round): void {
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     deployment.refused = true;
+    abortProbations(round);
     undo(round);
     end(round, messageOf(error));
     return;
   }
   const mustStop = deployment.steps.some((step) => stopsAll(round, step));
+  if (mustStop) abortProbations(round);
+  else passProbations(round, leadsSince);
   if (!mustStop && !deployment.steps.every(({ state }) => ["done", "failed", "skipped"].includes(state)))
     return;
   const errors = deployment.steps
@@ -80,6 +86,7 @@ function end({ deployment, now }: Round, error: string): void {
     state: error === "" ? "completed" : "failed",
     error,
     endedAt: now,
+    probationUntil: 0,
     before: "",
   });
 }

@@ -1,10 +1,30 @@
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hasSchedule } from "@creel/shared/schedule";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { type Verdict, verdictOf } from "../../causes/verdict.ts";
-import { errorCodeOf, hasFailed, isJob, isLive, isUpdating } from "../../store/mod.ts";
+import {
+  errorCodeOf,
+  hasFailed,
+  isJob,
+  isLive,
+  isUpdating,
+  startsBeside,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import { probationIn } from "./probation.ts";
+import type { Room } from "./room.ts";
 import { type Round, serviceIn } from "./round.ts";
+import {
+  isInTrouble,
+  isNeedless,
+  lackingSlots,
+  objectionCause,
+  passedNote,
+  probationFailure,
+  servingNote,
+} from "./standing.ts";
 
 /** How long a job that may be a server is waited for. */
 const MAY_KEEP_RUNNING_MS = 60_000;
@@ -26,17 +46,22 @@ export interface Progress {
 const DONE: Progress = { started: true, healthy: true, completed: true, done: true };
 
 /** What the verdict on a service that has got its spec means for the deployment. */
-export function progressOf(round: Round, step: DeploymentStep, service: Service): Progress {
+export function progressOf(round: Round, step: DeploymentStep, service: Service, room: Room): Progress {
   const { view, now, planning, deployment } = round;
   if (hasSchedule(service.spec)) return DONE;
-  const verdict = verdictOf(view, service, now, {
-    since: step.appliedAt,
+  const probation = probationIn(round, service);
+  const judged = verdictOf(view, service, now, {
+    since: Math.max(step.appliedAt, probation?.passed ? deployment.probationUntil : 0),
     timeoutMs: deployment.timeout,
     completes: dependentsOf(round, step).includes("completed"),
     failsWithRollback: step.changes ? "begun" : undefined,
     mayGetPorts: deployment.steps.some(({ state }) => state === "waiting" || state === "due"),
-    ...(planning && { steadyMs: 0 }),
+    ...((planning || probation?.passed) && { steadyMs: 0 }),
   });
+  const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
+  const awaitsRoom =
+    judged.state === "stuck" && judged.cause?.code === "no-place" && (room.isComing || deferred.length > 0);
+  const verdict: Verdict = awaitsRoom ? { ...judged, state: "converging" } : judged;
   const slots = verdict.progress;
   const isReplaced = slots.outdated.length === 0;
   const progress: Progress = {
@@ -45,7 +70,10 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service)
     completed: slots.completed >= slots.wanted,
     done: verdict.state === "converged",
   };
-  if (progress.done) return planning ? DONE : progress;
+  if (probation && !probation.passed && !(progress.done && isNeedless(service, probation, slots)))
+    return onProbation(round, step, { service, probation, verdict, deferred }, progress.completed);
+  if (progress.done)
+    return planning ? DONE : { ...progress, note: probation && passedNote(view, service, probation) };
   const limit = Math.min(deployment.timeout > 0 ? deployment.timeout / 2 : Infinity, MAY_KEEP_RUNNING_MS);
   if (serviceIn(round, step.service).mayKeepRunning && slots.readyFor(limit) >= slots.wanted)
     return {
@@ -62,6 +90,57 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service)
   }
   round.wakeAt = Math.min(round.wakeAt, now + TICK_MS);
   return { ...progress, failure: earlyFailure(round, step, service, verdict) ?? failureOf(service, verdict) };
+}
+
+/** A service on probation, with the tasks that have to wait for room until it has passed. */
+interface Standing {
+  service: Service;
+  probation: Probation;
+  verdict: Verdict;
+  deferred: TaskRecord[];
+}
+
+/** Notes in the step since when the new version serves. Dependents wait for that alone. */
+function onProbation(round: Round, step: DeploymentStep, standing: Standing, completed: boolean): Progress {
+  const { service, probation, verdict, deferred } = standing;
+  const slots = verdict.progress;
+  const isBeside = startsBeside(probation) || slots.outdated.length === 0;
+  const isServing = isBeside && lackingSlots(round, service, slots, deferred) === 0;
+  const isReady = isServing && !probation.waiting;
+  const wasReady = step.servingSince > 0;
+  step.servingSince = isReady ? step.servingSince || round.now : 0;
+  round.wakeAt = Math.min(round.wakeAt, round.now + TICK_MS);
+  const waiting = probation.waiting && objectionCause(round.view, probation.waiting);
+  return {
+    started: isServing || (slots.outdated.length === 0 && slots.started >= slots.wanted),
+    healthy: isServing,
+    completed,
+    done: false,
+    note: isReady ? servingNote(round, service, probation, slots, deferred.length) : waiting?.text,
+    failure: failureOnProbation(round, step, standing, isReady || wasReady),
+  };
+}
+
+/** `isReady`: it waits for the probation's end or for others, so that its time does not run out. */
+function failureOnProbation(
+  round: Round,
+  step: DeploymentStep,
+  { service, probation, verdict }: Standing,
+  isReady: boolean,
+): VerdictCause | undefined {
+  if (verdict.state === "paused" || verdict.state === "rolled-back") return failureOf(service, verdict);
+  const isLeftToUpdater = isUpdating(service) && service.spec?.update?.failureAction !== "continue";
+  const failure = isLeftToUpdater
+    ? undefined
+    : probationFailure(round, step, service, probation, verdict.progress);
+  if (failure) return headed("has failed its probation", failure);
+  if (isReady) return undefined;
+  const waiting = probation.waiting && objectionCause(round.view, probation.waiting);
+  if (waiting && round.now >= verdict.deadline) return headed("did not become ready in time", waiting);
+  const cause = waiting ?? verdict.cause;
+  if (cause && round.isAwaited && isInTrouble(round, step, probation, verdict.progress))
+    return headed("gives way to the next deployment", cause);
+  return earlyFailure(round, step, service, verdict) ?? failureOf(service, verdict);
 }
 
 /** The conditions with which other services of the deployment depend on this one. */

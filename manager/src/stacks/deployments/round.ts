@@ -33,12 +33,13 @@ export function requestContext(view: StoreView, { now, newSecret }: LoopContext)
   return { view, clock, random } as RequestContext;
 }
 
-/** Adds the actions of a request; throws if the managers refuse it. */
-export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>): void {
+/** Adds the actions of a request; throws if the managers refuse it. Returns the id of its object. */
+export function request(round: Round, kind: NonNullable<ControlRequest["kind"]>): string {
   checkFeatures({ kind }, round.requests.view);
-  const { actions, warnings } = coreProposalFor({ kind }, round.requests);
+  const { id, actions, warnings } = coreProposalFor({ kind }, round.requests);
   for (const action of actions) round.actions.push(action);
   for (const warning of warnings) round.warnings.push(warning);
+  return id;
 }
 
 const byName = new WeakMap<StackContent, Map<string, StackService>>();

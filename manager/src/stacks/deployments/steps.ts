@@ -8,7 +8,9 @@ import { invalid } from "../../control/validation.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";
+import { beginAfterFailure, beginForNew, beginForUpdate } from "./probation.ts";
 import { type Progress, progressOf } from "./progress.ts";
+import { makeRoom, type Room } from "./room.ts";
 import { type Round, request, serviceIn } from "./round.ts";
 
 /** A spec is not stored if somebody else changes the service at that moment. */
@@ -19,10 +21,11 @@ export function advanceSteps(round: Round): void {
   const { steps } = round.deployment;
   const progress = new Map<string, Progress>();
   const byService = new Map(steps.map((step) => [step.service, step]));
+  const room = makeRoom(round);
   for (const step of steps) {
     if (step.state === "waiting") awaitDependencies(round, step, byService, progress);
-    if (step.state === "applied") confirm(round, step);
-    if (step.state === "running") watch(round, step, progress);
+    else if (step.state === "applied") confirm(round, step);
+    if (step.state === "running") watch(round, step, progress, room);
   }
   // one at a time, so that each is checked against those before it
   const next = steps.some(({ state }) => state === "applied")
@@ -57,7 +60,12 @@ function awaitDependencies(
     }
     isDue &&= !other || other.state === "done" || progress.get(service)?.[condition as "started"] === true;
   }
-  if (isDue) Object.assign(step, { state: step.changes ? "due" : "running", appliedAt: round.now });
+  if (!isDue) return;
+  const unchanged = step.changes ? undefined : round.view.serviceByName(step.service);
+  if (unchanged?.spec) beginAfterFailure(round, unchanged, unchanged.spec);
+  // it is judged when its probation is stored
+  const state = step.changes ? "due" : step.wasOnProbation ? "applied" : "running";
+  Object.assign(step, { state, appliedAt: round.now });
 }
 
 function targetFor(round: Round, step: DeploymentStep): Target {
@@ -72,18 +80,19 @@ function apply(round: Round, step: DeploymentStep): void {
   const { origin } = serviceIn(round, step.service);
   try {
     if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("others keep changing it");
-    if (!current)
-      request(round, {
-        $case: "createService",
-        value: { spec: withAwaitedPorts("", spec, round.view).spec },
-      });
-    else if (step.becomesJob && isJob(current) !== isJob({ spec }))
+    if (!current) {
+      const value = { spec: withAwaitedPorts("", spec, round.view).spec };
+      beginForNew(round, request(round, { $case: "createService", value }), spec);
+    } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
-    else
+    else {
+      // first, so that no new task is ever without it
+      beginForUpdate(round, current, spec);
       request(round, {
         $case: "updateService",
         value: { id: current.id, version: current.meta!.version, spec, rollback: false },
       });
+    }
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     throw invalid(
@@ -100,19 +109,28 @@ function confirm(round: Round, step: DeploymentStep): void {
   const hasGoneBack =
     service?.updateStatus?.state.startsWith("rollback") && service.updateStatus.startedAt >= step.appliedAt;
   step.state =
-    service && (hasGoneBack || targetFor(round, step).differences.length === 0) ? "running" : "due";
+    service && (!step.changes || hasGoneBack || targetFor(round, step).differences.length === 0)
+      ? "running"
+      : "due";
 }
 
-function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>): void {
+function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>, room: Room): void {
   const service = round.view.serviceByName(step.service);
-  const progress = service && progressOf(round, step, service);
+  const progress = service && progressOf(round, step, service, room);
   const failure = progress
     ? progress.failure
     : { text: "was removed during the deployment", task: undefined };
-  if (failure) Object.assign(step, { state: "failed", error: failure.text, taskId: failure.task?.id ?? "" });
+  if (failure)
+    Object.assign(step, { state: "failed", error: failure.text, note: "", taskId: failure.task?.id ?? "" });
   else if (progress!.done)
-    Object.assign(step, { state: "done", note: progress!.note ?? addressNote(round, service!) });
-  else all.set(step.service, progress!);
+    Object.assign(step, {
+      state: "done",
+      note: [progress!.note, addressNote(round, service!)].filter(Boolean).join("; "),
+    });
+  else {
+    step.note = progress!.note ?? "";
+    all.set(step.service, progress!);
+  }
 }
 
 /** Which of the addresses that it asks for a service does not have. */

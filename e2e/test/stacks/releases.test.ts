@@ -1,0 +1,430 @@
+import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
+import { creel, docker, type Result } from "../../src/cli.ts";
+import { killProgram, leader } from "../../src/faults.ts";
+import { useLab } from "../../src/fixture.ts";
+import { Project } from "../../src/project.ts";
+import { ask, MOUNTS, prepareSites } from "../../src/sites/sites.ts";
+import { until } from "../../src/wait.ts";
+
+const PROGRAM = ["/node", "/creel/e2e/src/sites/release.ts"];
+const PAUSE_MS = 100;
+const DATABASE_PORT = 5500;
+/** Longer than the 30 s after which a silent task once counted as ready. */
+const SLOW_MS = process.env.CREEL_TEST_LONG ? 50_000 : 33_000;
+const HEALTHY = { test: ["CMD", "/node", "--version"], interval: "2s", timeout: "60s" };
+
+type Keys = Record<string, unknown>;
+type AccessLogEntry = { Path: string; Status: number; Cause?: string; Task?: string };
+type Deployment = { Stack: string; Number: number; ProbationUntil?: string; EndedAt?: string };
+
+/** A release of a site, and what must come of it. */
+interface Release {
+  title: string;
+  /** The name of its stack. */
+  name: string;
+  /** The variables of the new version. */
+  environment?: Record<string, string | number>;
+  /** Keys of the site in both versions. */
+  keys?: Keys;
+  /** The port of the new version's route. */
+  routePort?: number;
+  /** Further services, by the version. */
+  others?: (version: number) => Keys;
+  /** Visitors use this published port instead of a route. */
+  published?: number;
+  replicas?: number;
+  needsDatabase?: boolean;
+  options?: string[];
+  /** Of `creel up`. */
+  status: 0 | 1;
+  says: RegExp;
+  /** How many requests may fail. */
+  failures: 0 | 20;
+}
+
+function program(environment: Keys, keys: Keys = {}): Keys {
+  const volumes = MOUNTS.map(([from, to]) => `${from}:${to}:ro`);
+  return { image: "site", entrypoint: PROGRAM, volumes, environment, ...keys };
+}
+
+const SHORT_TIMEOUT = ["--timeout", "20s"];
+const RELEASES: Release[] = [
+  {
+    title: "opens its port and dies 8 s later",
+    name: "dies",
+    environment: { FAULT: "dies" },
+    replicas: 2,
+    status: 1,
+    says: /dies_web\.\d failed on node\d: exit 1[\s\S]*ImportError/,
+    failures: 20,
+  },
+  {
+    title: "listens on another port",
+    name: "port",
+    environment: { PORT: 8001 },
+    options: SHORT_TIMEOUT,
+    status: 1,
+    says: /listens on port 8001, but its route leads to port 8000/,
+    failures: 0,
+  },
+  {
+    title: "listens on 127.0.0.1 and passes its health check",
+    name: "loopback",
+    environment: { FAULT: "loopback" },
+    keys: { healthcheck: HEALTHY },
+    options: SHORT_TIMEOUT,
+    status: 1,
+    says: /listens only on 127\.0\.0\.1:8000/,
+    failures: 0,
+  },
+  {
+    title: "needs long to listen, and has no health check",
+    name: "slow",
+    environment: { DELAY_MS: SLOW_MS },
+    options: ["--probation", "3s"],
+    status: 0,
+    says: /the new version serves beside the old one/,
+    failures: 0,
+  },
+  {
+    title: "answers its health check, and 500 to all else",
+    name: "errors",
+    environment: { FAULT: "errors" },
+    keys: { healthcheck: HEALTHY },
+    status: 1,
+    says: /answers GET \/ with 500 .*the old version: 0 of[\s\S]*Internal Server Error/,
+    failures: 0,
+  },
+  {
+    title: "answers 500 on a published port",
+    name: "published",
+    environment: { FAULT: "errors" },
+    published: 8090,
+    status: 1,
+    says: /answers GET \/ with 500/,
+    failures: 0,
+  },
+  {
+    title: "has a worker that dies",
+    name: "worker",
+    others: (version) => ({ jobs: program({ FAULT: version === 2 ? "dies" : "" }) }),
+    status: 1,
+    says: /worker_jobs\.1 failed on node\d: exit 1[\s\S]*ImportError/,
+    failures: 0,
+  },
+  {
+    title: "runs out of memory",
+    name: "memory",
+    environment: { FAULT: "grows" },
+    keys: { mem_limit: "200m", memswap_limit: "200m" },
+    status: 1,
+    says: /out of memory/,
+    failures: 20,
+  },
+  {
+    title: "hangs after accepting",
+    name: "hangs",
+    environment: { FAULT: "hangs" },
+    options: SHORT_TIMEOUT,
+    status: 1,
+    says: /accepts connections on port 8000, but does not answer GET \//,
+    failures: 0,
+  },
+  {
+    title: "hangs once it has visitors",
+    name: "later",
+    environment: { FAULT: "hangs-later" },
+    keys: { stop_grace_period: "1s" },
+    status: 1,
+    says: /does not answer GET \//,
+    failures: 20,
+  },
+  {
+    title: "fails a third of its requests",
+    name: "third",
+    environment: { FAULT: "third" },
+    status: 1,
+    says: /answers GET \/ with 500/,
+    failures: 0,
+  },
+  {
+    title: "fails a third of what only visitors ask",
+    name: "posts",
+    environment: { FAULT: "third-of-posts" },
+    options: ["--probation", "60s"],
+    status: 1,
+    says: /answers visitors with errors/,
+    failures: 20,
+  },
+  {
+    title: "has a migration that fails",
+    name: "migration",
+    keys: { depends_on: { migrate: { condition: "service_completed_successfully" } } },
+    others: (version) => ({
+      migrate:
+        version === 2
+          ? program({ FAULT: "dies-at-once" })
+          : program({}, { entrypoint: ["/node", "--version"] }),
+    }),
+    status: 1,
+    says: /migration_migrate failed on node\d: exit 1[\s\S]*ImportError/,
+    failures: 0,
+  },
+  {
+    title: "is good, while the database is away",
+    name: "away",
+    needsDatabase: true,
+    options: ["--probation", "8s"],
+    status: 0,
+    says: /answers GET \/ with 500, like the version before/,
+    failures: 0,
+  },
+  {
+    title: "is good, and moves to another port with its route",
+    name: "moves",
+    environment: { PORT: 8001, DELAY_MS: 2000 },
+    routePort: 8001,
+    options: ["--probation", "3s"],
+    status: 0,
+    says: /is complete/,
+    failures: 0,
+  },
+];
+
+const WITHOUT_LEADER: Release[] = [
+  {
+    title: "is good",
+    name: "kept",
+    status: 0,
+    says: /is complete/,
+    failures: 0,
+    options: ["--probation", "12s"],
+  },
+  {
+    title: "dies",
+    name: "lost",
+    environment: { FAULT: "dies" },
+    status: 1,
+    says: /exit 1[\s\S]*ImportError/,
+    failures: 20,
+  },
+];
+
+describe("a release", function () {
+  this.timeout(600_000);
+  const fixture = useLab({ nodes: 3 });
+  before(() => prepareSites(fixture.lab));
+  const addresses = () => fixture.lab.nodes.map(({ address }) => address);
+
+  function composeFile(
+    { name, published, keys, others, replicas = 1, ...release }: Release,
+    version: number,
+  ): string {
+    const port = (version === 2 && release.routePort) || 8000;
+    const route = {
+      "creel.http.hosts": `${name}.internal`,
+      "creel.http.https": "off",
+      "creel.http.port": `${port}`,
+    };
+    const environment = {
+      VERSION: `v${version}`,
+      ...(release.needsDatabase && { DATABASE: `${addresses()[0]}:${DATABASE_PORT}` }),
+      ...(version === 2 && release.environment),
+    };
+    const reached = published
+      ? { ports: [`${published}:8000`], deploy: { replicas } }
+      : { deploy: { replicas, labels: route } };
+    return JSON.stringify({
+      services: { web: program(environment, { ...reached, ...keys }), ...others?.(version) },
+    });
+  }
+
+  /** Resolves with the version that has answered; rejects unless one has. */
+  async function visit({ name, published }: Release, count: number, path = "/page"): Promise<string> {
+    const address = addresses()[count % 3]!;
+    // the proxy repeats no POST, so half of the requests show every fault
+    const method = count % 2 === 0 ? "GET" : "POST";
+    const { status, body } = published
+      ? await fetch(`http://${address}:${published}${path}`, {
+          method,
+          headers: { connection: "close" },
+        }).then(async (answer) => ({ status: answer.status, body: await answer.text() }))
+      : await ask(address, `http://${name}.internal${path}`, { method });
+    assert.equal(status, 200, `${method}: ${status} ${body}`);
+    return body;
+  }
+
+  async function deployFirst(release: Release): Promise<Project> {
+    const project = new Project(fixture.lab, release.name).write({ "compose.yaml": composeFile(release, 1) });
+    await project.ok("up", "-q");
+    await until(`every node serves ${release.name}`, () =>
+      Promise.all([0, 1, 2].map((count) => visit(release, count))),
+    );
+    return project;
+  }
+
+  /** Deploys the second version under steady requests, and checks all that the row says. */
+  async function deploySecond(release: Release, project: Project): Promise<void> {
+    const failures: string[] = [];
+    const visits: Promise<unknown>[] = [];
+    const timer = setInterval(() => {
+      const count = visits.length;
+      visits.push(visit(release, count).catch((error) => failures.push(`${error}`)));
+      // both versions fail at these
+      if (release.needsDatabase) void visit(release, count, "/").catch(() => {});
+    }, PAUSE_MS);
+    let result: Result;
+    try {
+      project.write({ "compose.yaml": composeFile(release, 2) });
+      result = await project.run(["up", "--probation", "20s", ...(release.options ?? [])]);
+      await delay(10 * PAUSE_MS);
+    } finally {
+      clearInterval(timer);
+      await Promise.all(visits);
+    }
+    const output = result.stdout + result.stderr;
+    assert.equal(result.code, release.status, output);
+    assert.match(output, release.says);
+    assert.ok(
+      failures.length <= release.failures,
+      `${failures.length} of ${visits.length} requests failed: ${failures.slice(0, 3)}\n${output}`,
+    );
+    const versions = await Promise.all(Array.from({ length: 12 }, (_, count) => visit(release, count)));
+    assert.deepEqual([...new Set(versions)], [release.status === 0 ? "v2" : "v1"]);
+    if (process.env.CREEL_TEST_LOG)
+      console.log(`${release.name}: ${failures.length} of ${visits.length} failed\n${output}`);
+  }
+
+  /** Runs cases side by side, as soon as the first of their tests begins. */
+  function sideBySide(cases: Record<string, () => Promise<void>>): void {
+    const running = new Map<string, Promise<void>>();
+    before(async () => {
+      for (const [title, run] of Object.entries(cases)) running.set(title, run());
+      await Promise.allSettled(running.values());
+    });
+    for (const title of Object.keys(cases)) it(title, () => running.get(title));
+  }
+
+  async function withoutDatabase(release: Release): Promise<void> {
+    const services = { db: program({}, { ports: [`${DATABASE_PORT}:8000`] }) };
+    const database = new Project(fixture.lab, "database").write({
+      "compose.yaml": JSON.stringify({ services }),
+    });
+    const [project] = await Promise.all([deployFirst(release), database.ok("up", "-q")]);
+    await until("the site has its database", () => visit(release, 0, "/"));
+    await database.ok("down");
+    await deploySecond(release, project);
+  }
+
+  const site = (name: string, more: Partial<Release> = {}): Release => ({
+    title: "",
+    name,
+    status: 0,
+    says: /./,
+    failures: 0,
+    ...more,
+  });
+
+  describe("that", () => {
+    sideBySide({
+      ...Object.fromEntries(
+        RELEASES.map((release) => [
+          `${release.title} ${release.status === 0 ? "is deployed" : "goes back"}`,
+          async () =>
+            release.needsDatabase
+              ? withoutDatabase(release)
+              : deploySecond(release, await deployFirst(release)),
+        ]),
+      ),
+      "is the first of a site and answers only 500 is no success, nor when it is deployed again":
+        async () => {
+          const file = composeFile(site("first", { environment: { FAULT: "errors" } }), 2);
+          const project = new Project(fixture.lab, "first").write({ "compose.yaml": file });
+          for (let i = 0; i < 2; i++)
+            assert.match(
+              await project.fails("up", "-q"),
+              /failed its probation: first_web\.1 answers GET \/ with 500/,
+            );
+        },
+      "has no visitors is said to be tried by Creel alone, and the proxy logs the causes of its own errors":
+        async () => {
+          const project = await deployFirst(site("quiet"));
+          project.write({ "compose.yaml": composeFile(site("quiet"), 2) });
+          assert.match(
+            await project.ok("up"),
+            /only Creel's own request has tried the new version, as no visitor has come/,
+          );
+          const task = await docker(fixture.lab).ok(
+            "service",
+            "ps",
+            "-q",
+            "--no-trunc",
+            "-f",
+            "desired-state=running",
+            "quiet_web",
+          );
+          for (const address of addresses())
+            assert.equal((await ask(address, "http://quiet.internal/hangup")).status, 502);
+          await project.ok("service", "scale", "quiet_web=0");
+          assert.equal((await ask(addresses()[0]!, "http://quiet.internal/")).status, 503);
+          const errors = await until("the errors are logged", async () => {
+            const lines = (await project.ok("route", "logs", "--json", "quiet.internal")).split("\n");
+            const found = lines
+              .map((line): AccessLogEntry => JSON.parse(line))
+              .filter(({ Path, Status }) => Path !== "/page" && Status >= 500);
+            return found.length === 4 && found;
+          });
+          assert.deepEqual(
+            errors.map(({ Status, Cause, Task }) => [Status, Cause, Task]),
+            [...addresses().map(() => [502, "unanswered", task]), [503, "no-task", undefined]],
+          );
+        },
+      "cannot be reached is rolled back by docker service update": async () => {
+        await deployFirst(site("swarm"));
+        const options = [
+          "--update-failure-action",
+          "rollback",
+          "--update-order",
+          "start-first",
+          "--env-add",
+          "PORT=8001",
+        ];
+        const { stdout } = await docker(fixture.lab).run(["service", "update", ...options, "swarm_web"], {
+          timeout: 300_000,
+        });
+        assert.match(stdout, /rolled back as a new task cannot be reached: it listens on port 8001/);
+        assert.equal(await visit(site("swarm"), 0), "v1");
+      },
+    });
+  });
+
+  it("keeps its probation through the loss of the leader", async () => {
+    const { lab } = fixture;
+    const lost = await until("a leader", () => leader(lab, "node1"));
+    const via = lost === "node1" ? "node2" : "node1";
+    const projects = await Promise.all(WITHOUT_LEADER.map(deployFirst));
+    for (const project of projects) project.node = via;
+    const loseLeader = async () => {
+      await until(
+        "both are on probation",
+        async () => {
+          const all = await lab.rest(via).get<Deployment[]>("/creel/deployments");
+          return WITHOUT_LEADER.every(({ name }) =>
+            all.some(
+              ({ Stack, Number: number, ProbationUntil, EndedAt }) =>
+                Stack === name && number === 2 && (ProbationUntil ?? EndedAt),
+            ),
+          );
+        },
+        120_000,
+      );
+      await killProgram(lab, lost, "creeld");
+      await until("a leader", () => creel(lab, via).ok("node", "update", "--label-add", "led=yes", via));
+    };
+    await Promise.all([
+      loseLeader(),
+      ...WITHOUT_LEADER.map((release, i) => deploySecond(release, projects[i]!)),
+    ]);
+  });
+});

@@ -1,0 +1,184 @@
+// The deployment's part in probations: it begins them, lets them pass together, and ends them.
+import { isDeepStrictEqual } from "node:util";
+import { append, type Millis, maxOf } from "@creel/shared";
+import { CHECK_LABEL, hasWrongCheckLabel } from "@creel/shared/checks";
+import { nodesWithout, PROBATION } from "@creel/shared/features";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Overlap, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { hostnameOf } from "@creel/shared/node-name";
+import { withdraw } from "../../loops/updater/failures.ts";
+import {
+  canAskTasks,
+  isJob,
+  isLive,
+  probationOf,
+  type StoreView,
+  servingTasks,
+  taskPorts,
+} from "../../store/mod.ts";
+import { checksOfService } from "../probation/judgement.ts";
+import { overlapOf } from "./overlap.ts";
+import type { Round } from "./round.ts";
+
+const DEFAULT_MS = 20_000;
+/** A new leader watches for so long itself: nodes could not report while there was none. */
+const NEW_LEADER_MS = 10_000;
+/** A task that is restarted only after such a pause is meant to end. */
+const PERIODIC_MS = 30_000;
+
+/** How long a service's new tasks have to prove themselves. */
+export function durationOf({ deployment }: Round, { spec }: Service): Millis {
+  return spec?.update?.monitor || (deployment.probation ?? DEFAULT_MS);
+}
+
+/** The probation of a step's service in this deployment. */
+export function probationIn(
+  { view, deployment }: Round,
+  service: Service | undefined,
+): Probation | undefined {
+  const probation = view.of(PROBATIONS).get(service?.id ?? "");
+  return probation?.deployment === deployment.id ? probation : undefined;
+}
+
+/** Whether the requests that try a service differ between two of its specs in more than their hosts. */
+export function changesChecks(before: ServiceSpec | undefined, after: ServiceSpec | undefined): boolean {
+  const ways = (spec: ServiceSpec | undefined) =>
+    checksOfService(spec).map(({ port, path, h2c }) => `${port} ${path} ${h2c}`);
+  return ways(after).some((way) => !ways(before).includes(way));
+}
+
+/** Puts a service on probation that is about to get this spec, if that replaces its tasks or changes the way to them. */
+export function beginForUpdate(round: Round, service: Service, next: ServiceSpec): void {
+  const current = service.spec;
+  const whatRuns = (spec: ServiceSpec) => [spec.task, taskPorts(spec.endpoint?.ports ?? [])];
+  if (!current) return;
+  if (isDeepStrictEqual(whatRuns(current), whatRuns(next)) && !changesChecks(current, next)) {
+    beginAfterFailure(round, service, next);
+    return;
+  }
+  const earlier = round.view.recordsOfService(service.id).filter(isLive);
+  begin(round, service.id, next, {
+    earlier: earlier.map(({ id }) => id),
+    overlap: overlapOf(round.view, current, next),
+    // what is rolled back is not to serve any longer than it must
+    releasesOld: round.deployment.rollbackTo > 0,
+  });
+}
+
+/** Puts a service on probation that has just been created. */
+export function beginForNew(round: Round, serviceId: string, spec: ServiceSpec): void {
+  begin(round, serviceId, spec, {});
+}
+
+/** A service that has kept the version with which it has failed has to prove itself again, though it does not change. */
+export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSpec): void {
+  const { stack, number } = round.deployment;
+  const before = deploymentsOf(round.view, stack)
+    .filter((each) => each.number < number)
+    .flatMap(({ steps }) =>
+      steps.filter(({ service, state }) => service === spec.name && state !== "skipped"),
+    );
+  if (
+    before.length > 0 &&
+    !["done", "undone"].includes(before.at(-1)?.state ?? "") &&
+    before.at(-1)?.wasOnProbation
+  )
+    begin(round, id, spec, {});
+}
+
+function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probation>): void {
+  const { view, deployment } = round;
+  const { condition = "", delay = 0 } = spec.task?.restart ?? {};
+  const hasChecks = checksOfService(spec).length > 0;
+  const isPeriodic = !hasChecks && (condition || "any") === "any" && delay >= PERIODIC_MS;
+  if (round.planning || isJob({ spec }) || isPeriodic) return;
+  const outdated = nodesWithout(PROBATION, view.nodes()).map(hostnameOf);
+  if (outdated.length > 0) {
+    round.warnings.push(
+      `new versions get no probation until these managers are upgraded: ${outdated.sort().join(", ")}`,
+    );
+    return;
+  }
+  if (hasWrongCheckLabel(spec))
+    round.warnings.push(
+      `service ${spec.name}: the label ${CHECK_LABEL} is ignored: give it a path such as /shop, or none`,
+    );
+  const step = deployment.steps.find(({ service }) => service === spec.name);
+  if (step) step.wasOnProbation = true;
+  if (view.of(PROBATIONS).get(id)?.deployment === deployment.id) return;
+  const probation = Probation.fromPartial({
+    id,
+    deployment: deployment.id,
+    overlap: Overlap.OVERLAP_NEVER,
+    hasChecks,
+    ...more,
+  });
+  round.actions.push(write([PROBATIONS.put(probation)]));
+}
+
+/** Lets all probations pass when the last is over, and nothing else is left that could fail. `leadsSince`: this leader. */
+export function passProbations(round: Round, leadsSince: Millis): void {
+  const { view, deployment, now } = round;
+  const open = deployment.steps.flatMap((step) => {
+    const service = step.state === "running" ? view.serviceByName(step.service) : undefined;
+    const probation = probationIn(round, service);
+    return service && probation && !probation.passed ? [{ step, service, probation }] : [];
+  });
+  if (open.length === 0) return;
+  const isSettled = (step: DeploymentStep) =>
+    open.some((each) => each.step === step)
+      ? step.servingSince > 0
+      : !step.changes || ["done", "failed", "skipped"].includes(step.state);
+  const endOf = ({ step, service }: (typeof open)[number]) => {
+    const duration = durationOf(round, service);
+    return Math.max(step.servingSince + duration, leadsSince + Math.min(duration, NEW_LEADER_MS));
+  };
+  const until = deployment.steps.every(isSettled)
+    ? Math.max(maxOf(open.map(endOf), 0), deployment.probationUntil || now)
+    : 0;
+  deployment.probationUntil = until;
+  if (until === 0) return;
+  // Missing numbers are no good numbers.
+  const isUnseen = ({ service, probation }: (typeof open)[number]) =>
+    probation.hasChecks &&
+    probation.lookedAt < until &&
+    servingTasks(view, service).some(({ nodeId }) => canAskTasks(view.node(nodeId)));
+  if (now < until) round.wakeAt = Math.min(round.wakeAt, until);
+  else if (!open.some(isUnseen) && open.every(({ probation }) => !probation.fault))
+    round.actions.push(
+      write(
+        open.map(({ probation }) => PROBATIONS.put({ ...probation, passed: true }, probation.meta?.version)),
+      ),
+    );
+}
+
+/** Keeps visitors from what a deployment that has failed leaves behind. To be called before its services go back. */
+export function abortProbations(round: Round): void {
+  const { view, deployment } = round;
+  for (const step of deployment.steps) {
+    if (step.state === "running") step.note = "";
+    const service = view.serviceByName(step.service);
+    if (!service || !probationOf(view, service) || service.spec?.update?.failureAction === "continue")
+      continue;
+    append(round.actions, withdraw(view, service, step.state === "failed" ? "all" : "withheld"));
+  }
+}
+
+/** Removes the probations whose steps have ended. */
+export function removeEndedProbations(view: StoreView): Action[] {
+  const ended = view
+    .of(PROBATIONS)
+    .list()
+    .filter((probation) => {
+      const deployment = view.of(DEPLOYMENTS).get(probation.deployment);
+      const name = view.service(probation.id)?.spec?.name;
+      const state = deployment?.steps.find(({ service }) => service === name)?.state;
+      return !deployment || hasEnded(deployment) || state === "done" || state === "failed";
+    });
+  return ended.length > 0 ? [write(ended.map(({ id, meta }) => PROBATIONS.remove(id, meta?.version)))] : [];
+}

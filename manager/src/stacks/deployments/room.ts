@@ -1,0 +1,106 @@
+// Both versions need room. Where there is none, old tasks give way to new ones, but the last of a service only if it must.
+import { append } from "@creel/shared";
+import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { newCause, setDesiredState } from "../../loops/actions.ts";
+import { fitsSpec } from "../../scheduler/mod.ts";
+import {
+  acceptsTasks,
+  errorCodeOf,
+  isDown,
+  isLive,
+  isWanted,
+  keepsOld,
+  occupiesNode,
+  probationOf,
+  type StoreView,
+  startsBeside,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import type { Round } from "./round.ts";
+
+/** For the scheduler to use the room that a task has left. */
+const PLACING_MS = 2_000;
+
+/** What the lack of room means for the deployment's services. */
+export interface Room {
+  /** A task without a node may get one soon. */
+  isComing: boolean;
+  /** New tasks that get their node when the probation is over. */
+  deferred: TaskRecord[];
+}
+
+/** Stops at most one old task, for a new one that has no node. */
+export function makeRoom(round: Round): Room {
+  const { view, now, deployment } = round;
+  const services = deployment.steps.flatMap(({ service, state }) =>
+    state === "running" ? (view.serviceByName(service) ?? []) : [],
+  );
+  const tasksOf = (service: Service) => view.recordsOfService(service.id);
+  const doubled = services.filter((service) => {
+    const probation = probationOf(view, service);
+    return probation && startsBeside(probation);
+  });
+  if (doubled.length === 0) return { isComing: false, deferred: [] };
+  const isLeaving = (task: TaskRecord) =>
+    !isWanted(task) &&
+    !isDown(view.node(task.nodeId)) &&
+    (occupiesNode(task) || now < task.updatedAt + PLACING_MS);
+  const room: Room = { isComing: doubled.some((service) => tasksOf(service).some(isLeaving)), deferred: [] };
+  const oldOf = (service: Service) =>
+    tasksOf(service).filter((task) => isLive(task) && task.specVersion !== service.specVersion);
+  const old = doubled.flatMap(oldOf);
+  const last = doubled
+    .filter((service) => keepsOld(probationOf(view, service)))
+    .map(oldOf)
+    .flatMap((tasks) => (tasks.length === 1 ? tasks : []));
+
+  for (const service of services) {
+    const current = tasksOf(service).filter(
+      (task) => isLive(task) && task.specVersion === service.specVersion,
+    );
+    const isTried = current.some(occupiesNode);
+    for (const task of current.filter((each) => errorCodeOf(each) === "no-place")) {
+      const candidates = inTheWay(view, task, old);
+      const chosen = candidates.find((each) => !last.includes(each)) ?? (isTried ? undefined : candidates[0]);
+      if (!chosen && candidates.length > 0) room.deferred.push(task);
+      if (!chosen || room.isComing) continue;
+      append(
+        round.actions,
+        setDesiredState([chosen.id], TaskState.TASK_STATE_SHUTDOWN, newCause(CauseKind.CAUSE_UPDATE)),
+      );
+      room.isComing = true;
+    }
+  }
+  return room;
+}
+
+/** The old tasks without which a node could run the task: that of its slot first, then those of its service. */
+function inTheWay(view: StoreView, task: TaskRecord, old: TaskRecord[]): TaskRecord[] {
+  const isOwn = (other: TaskRecord) => other.serviceId === task.serviceId;
+  const limit = task.spec.placement?.maxReplicas ?? 0;
+  const found = [...Map.groupBy(old.filter(occupiesNode), ({ nodeId }) => nodeId)].flatMap(
+    ([nodeId, here]) => {
+      const node = view.node(nodeId);
+      if (!node || !acceptsTasks(node) || !fitsSpec(task.spec, node) || ![nodeId, ""].includes(task.nodeId))
+        return [];
+      const present = view.recordsOnNode(nodeId).filter(occupiesNode);
+      const staying = present.filter((each) => !here.includes(each));
+      const isFull = (tasks: TaskRecord[]) => limit > 0 && tasks.filter(isOwn).length >= limit;
+      if (!hasResources(node, [task, ...staying]) || isFull(staying)) return [];
+      if (isFull(present)) return here.filter(isOwn);
+      return hasResources(node, [task, ...present])
+        ? []
+        : here.filter(({ spec }) => spec.reservations?.nanoCpus || spec.reservations?.memoryBytes);
+    },
+  );
+  const rank = (other: TaskRecord) => Number(isOwn(other)) + Number(isOwn(other) && other.slot === task.slot);
+  return found.sort((a, b) => rank(b) - rank(a));
+}
+
+function hasResources({ description }: Node, tasks: TaskRecord[]): boolean {
+  return (["nanoCpus", "memoryBytes"] as const).every(
+    (kind) =>
+      tasks.reduce((sum, { spec }) => sum + (spec.reservations?.[kind] ?? 0), 0) <=
+      (description?.resources?.[kind] ?? 0),
+  );
+}

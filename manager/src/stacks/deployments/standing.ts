@@ -1,0 +1,133 @@
+// How a service on probation stands, and what the user is told about that.
+import { plural } from "@creel/shared/amounts";
+import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Objection, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { endCause, type VerdictCause } from "../../causes/cause.ts";
+import { taskName } from "../../causes/format.ts";
+import { type Progress, STARTED_MS } from "../../causes/progress.ts";
+import { endedWithin } from "../../loops/restart-policy.ts";
+import { isBadEnd } from "../../loops/updater/failures.ts";
+import {
+  errorCodeOf,
+  isLive,
+  type StoreView,
+  servingTasks,
+  startsBeside,
+  type TaskRecord,
+} from "../../store/mod.ts";
+import { checksOfService } from "../probation/judgement.ts";
+import { changesChecks, durationOf } from "./probation.ts";
+import type { Round } from "./round.ts";
+
+/** After so long out of reach, a service gives way to the next deployment. */
+const IN_TROUBLE_MS = 60_000;
+
+/** Whether the change has turned out to leave nothing to prove: all tasks stay, and are reached as before. */
+export function isNeedless(service: Service, { earlier }: Probation, slots: Progress): boolean {
+  if (slots.wanted === 0) return true;
+  const known = new Set(earlier);
+  const staysAsItIs =
+    slots.outdated.length === 0 &&
+    slots.readyFor(0) >= slots.wanted &&
+    slots.tasks.every(({ id }) => known.has(id));
+  return staysAsItIs && !changesChecks(service.previousSpec, service.spec);
+}
+
+/** How many slots lack a new task that gets traffic, or has completed. Those that wait for room do not count. */
+export function lackingSlots(
+  round: Round,
+  service: Service,
+  slots: Progress,
+  deferred: TaskRecord[],
+): number {
+  const serving = servingTasks(round.view, service).filter(
+    ({ specVersion }) => specVersion === service.specVersion,
+  );
+  const filled = new Set([...serving, ...deferred].map((task) => slots.slotOf(task)));
+  return Math.max(0, slots.wanted - slots.completed - filled.size);
+}
+
+/** An objection as a cause. */
+export function objectionCause(view: StoreView, { taskId, text }: Objection): VerdictCause {
+  const task = view.record(taskId);
+  return { code: "bad-answers", text: `${task ? taskName(view, task) : "a new task"} ${text}`, task };
+}
+
+/** Why the service has failed its probation, if it has. While an update goes on, the updater acts on the same first. */
+export function probationFailure(
+  round: Round,
+  step: DeploymentStep,
+  service: Service,
+  probation: Probation,
+  slots: Progress,
+): VerdictCause | undefined {
+  if (probation.fault) return objectionCause(round.view, probation.fault);
+  // The first tasks of a service may end because others are not there yet. They are restarted as often as any others.
+  const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
+  const isExcused = (task: TaskRecord) =>
+    probation.earlier.length === 0 &&
+    endedWithin(task, STARTED_MS) &&
+    (hasCompany || task.runningSince === 0 || task.state === TaskState.TASK_STATE_COMPLETE);
+  const ended = slots.tasks.filter(
+    (task) => task.updatedAt >= step.appliedAt && isBadEnd(service, task) && !isExcused(task),
+  );
+  const share = new Set(ended.map((task) => slots.slotOf(task))).size / slots.wanted;
+  return ended[0] && share > (service.spec?.update?.maxFailureRatio ?? 0)
+    ? endCause(round.view, ended[0])
+    : undefined;
+}
+
+/** Whether waiting for the service is probably of no use. */
+export function isInTrouble(
+  { now }: Round,
+  step: DeploymentStep,
+  probation: Probation,
+  slots: Progress,
+): boolean {
+  const unreachable = slots.tasks.filter((task) => isLive(task) && errorCodeOf(task) === "unreachable");
+  if (unreachable.some(({ errCode }) => errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE)) return true;
+  return (unreachable.length > 0 || probation.waiting !== undefined) && now >= step.appliedAt + IN_TROUBLE_MS;
+}
+
+/** What a service waits for whose new tasks are all ready. */
+export function servingNote(
+  round: Round,
+  service: Service,
+  probation: Probation,
+  slots: Progress,
+  deferred: number,
+): string {
+  const { steps, probationUntil } = round.deployment;
+  const beside = startsBeside(probation) && slots.outdated.length > 0 ? " beside the old one" : "";
+  const others = steps.filter(
+    ({ changes, state, servingSince }) => changes && state !== "done" && servingSince === 0,
+  );
+  return [
+    `the new version ${probation.hasChecks ? "serves" : "runs"}${beside}, on probation for ${durationOf(round, service) / 1000} s`,
+    ...(deferred > 0 ? [`no room for ${plural(deferred, "task")} until then`] : []),
+    ...(probationUntil === 0 && others[0] ? [`waits for ${others[0].service}`] : []),
+  ].join("; ");
+}
+
+/** What a probation that has passed could not show; empty if nothing. */
+export function passedNote(
+  view: StoreView,
+  service: Service,
+  { visits, wasAsked, silentNodes, shared }: Probation,
+): string {
+  const names = silentNodes.flatMap((id) => view.node(id) ?? []).map(hostnameOf);
+  const hasRoute = checksOfService(service.spec).some(({ isRoute }) => isRoute);
+  return [
+    ...(wasAsked && visits === 0
+      ? [
+          `only Creel's own request has tried the new version, as ${hasRoute ? "no visitor has come" : "Creel does not see what goes through a published port"}`,
+        ]
+      : []),
+    ...(shared ? [`${objectionCause(view, shared).text}, like the version before`] : []),
+    ...(names.length > 0
+      ? [`its tasks on ${names.join(", ")} could not be asked, so their answers were not compared`]
+      : []),
+  ].join("; ");
+}

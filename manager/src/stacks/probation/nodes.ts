@@ -1,0 +1,73 @@
+import { type Logger, messageOf } from "@creel/shared";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Answer,
+  type Check,
+  type NodeChecksServer,
+  NodeChecksService,
+  type Visits,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
+import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
+import { nodeAddress } from "../../grpc/addresses.ts";
+import { canAskTasks, isDown } from "../../store/mod.ts";
+
+/** A series takes a second, and its last request may time out by each of two protocols. */
+const ASK_TIMEOUT_MS = 15_000;
+const COUNT_TIMEOUT_MS = 3_000;
+
+/** What a probation asks nodes. One that does not answer has nothing to say. */
+export interface Nodes {
+  ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]>;
+  countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined>;
+}
+
+/** Keeps a connection to each node that it has asked, until it is closed. */
+export class NodeConnections implements Nodes {
+  readonly #peers: NodeConnector;
+  readonly #logger: Logger;
+  readonly #open = new Map<string, NodeConnection<NodeChecksServer>>();
+
+  constructor(peers: NodeConnector, logger: Logger) {
+    this.#peers = peers;
+    this.#logger = logger;
+  }
+
+  async ask(node: Node | undefined, taskId: string, check: Check, count: number): Promise<Answer[]> {
+    return (await this.#call(node, (calls) => calls.ask({ taskId, check, count })))?.answers ?? [];
+  }
+
+  async countVisits(node: Node | undefined): Promise<Record<string, Visits> | undefined> {
+    return (await this.#call(node, (calls) => calls.countVisits({}, { timeoutMs: COUNT_TIMEOUT_MS })))?.tasks;
+  }
+
+  close(): void {
+    for (const connection of this.#open.values()) connection.close();
+    this.#open.clear();
+  }
+
+  async #call<T>(
+    node: Node | undefined,
+    call: (calls: NodeConnection<NodeChecksServer>["calls"]) => Promise<T>,
+  ): Promise<T | undefined> {
+    if (!node || !canAskTasks(node) || isDown(node) || nodeAddress(node) === "") return undefined;
+    try {
+      const key = `${node.id} ${nodeAddress(node)}`;
+      const connection =
+        this.#open.get(key) ??
+        this.#peers.open<NodeChecksServer>(
+          NodeChecksService,
+          nodeAddress(node),
+          { nodeId: node.id },
+          ASK_TIMEOUT_MS,
+        );
+      this.#open.set(key, connection);
+      return await call(connection.calls);
+    } catch (error) {
+      this.#logger.debug(
+        { node: node.id, error: messageOf(error) },
+        "could not ask a node about a task on probation",
+      );
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,118 @@
+import assert from "node:assert/strict";
+import { seededRandom } from "@creel/shared";
+import { type Answer, Check, Outcome, type Visits } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { type Ask, compare, SERIES, type Trial } from "../../src/stacks/probation/comparison.ts";
+import { NO_VISITS, sum, VisitCounts } from "../../src/stacks/probation/judgement.ts";
+
+const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
+const status = (code: number): Answer => ({ outcome: Outcome.OUTCOME_ANSWERED, status: code });
+const silence = (outcome: Outcome): Answer => ({ outcome, status: 0 });
+const ROUTE = Check.fromPartial({ path: "/", port: 80, isRoute: true });
+const PORT = { ...ROUTE, isRoute: false };
+
+/** A task that gives these answers in turn. */
+function answering(...answers: Answer[]): Ask {
+  let asked = 0;
+  return async (count) => Array.from({ length: count }, () => answers[asked++ % answers.length]!);
+}
+
+describe("the comparison of a new task with an old one", () => {
+  const ok = status(200);
+  const once = () => answering(status(500), ...Array.from({ length: 999 }, () => ok));
+  const rows: [string, Ask, Partial<Trial>, string][] = [
+    ["both answer", answering(ok), {}, "good"],
+    ["a redirect instead of a page", answering(status(302)), {}, "good"],
+    ["one error", once(), {}, "good"],
+    ["a third of errors", answering(ok, ok, status(500)), {}, "worse"],
+    ["a page that is gone", answering(status(404)), {}, "worse"],
+    [
+      "a page that never was",
+      answering(status(404)),
+      { askOld: answering(status(404)), before: [status(404)] },
+      "good",
+    ],
+    ["no answer", answering(silence(Outcome.OUTCOME_TIMEOUT)), {}, "worse"],
+    ["errors of both", answering(status(500)), { askOld: answering(status(500)) }, "shared"],
+    [
+      "errors that the old one had, and is gone",
+      answering(status(500)),
+      { askOld: undefined, before: [status(500)] },
+      "shared",
+    ],
+    [
+      "errors that the old one did not have, and is gone",
+      answering(status(500)),
+      { askOld: undefined },
+      "worse",
+    ],
+    [
+      "errors of the old one alone",
+      answering(ok),
+      { askOld: answering(status(500)), before: [status(500)] },
+      "better",
+    ],
+    ["503 soon after its start", answering(status(503)), { isYoung: true }, "starting"],
+    ["503 for long", answering(status(503)), {}, "worse"],
+    [
+      "a published port that is not open yet",
+      answering(silence(Outcome.OUTCOME_REFUSED)),
+      { check: PORT },
+      "starting",
+    ],
+    [
+      "a new server that speaks no HTTP",
+      answering(silence(Outcome.OUTCOME_CLOSED)),
+      { check: PORT, askOld: undefined, before: undefined },
+      "good",
+    ],
+    ["a node that does not answer", async () => [], {}, "unasked"],
+  ];
+  for (const [title, askNew, more, kind] of rows) {
+    it(`finds ${title} ${kind}`, async () => {
+      const trial: Trial = {
+        check: ROUTE,
+        askNew,
+        askOld: answering(ok),
+        before: [ok],
+        isYoung: false,
+        ...more,
+      };
+      assert.equal((await compare(trial, SERIES)).kind, kind);
+    });
+  }
+});
+
+describe("the visits of both versions", () => {
+  /** Whether any of a probation's looks blames the new task. `visitsAt` gives what each task gets between two looks. */
+  function isBlamed(visitsAt: (look: number) => [mine: Visits, old: Visits]): boolean {
+    const counts = new VisitCounts();
+    let [mine, old] = [NO_VISITS, NO_VISITS];
+    for (let look = 0; look < 80; look++) {
+      const added = visitsAt(look);
+      [mine, old] = [sum(mine, added[0]), sum(old, added[1])];
+      counts.add(new Map(Object.entries({ mine, old })), (id) => id === "mine");
+      if (counts.isWorseThanOld(look === 79 ? "last" : "early")) return true;
+    }
+    return false;
+  }
+
+  it(`hardly ever blame a version for errors that both have, and always one that fails a third (seed ${SEED})`, () => {
+    const random = seededRandom(SEED);
+    const visits = (requests: number, share: number): Visits => ({
+      requests,
+      errors: Array.from({ length: requests }).filter(() => random.next() < share).length,
+    });
+    const blamed = (mine: number, old: number) =>
+      Array.from({ length: 200 }).filter(() => isBlamed(() => [visits(5, mine), visits(5, old)])).length;
+    for (const share of [0.01, 0.05, 0.3]) assert.ok(blamed(share, share) <= 12, `${share}`);
+    assert.equal(blamed(1 / 3, 0.02), 200);
+  });
+
+  it("do not blame a task that has rested since an outage of both", () => {
+    const [failed, served] = [
+      { requests: 6, errors: 6 },
+      { requests: 50, errors: 0 },
+    ];
+    assert.ok(!isBlamed((look) => (look === 0 ? [failed, failed] : [NO_VISITS, served])));
+  });
+});

@@ -1,0 +1,258 @@
+import assert from "node:assert/strict";
+import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hasEnded } from "@creel/shared/kinds/deployment";
+import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { servingTasks } from "../../src/store/mod.ts";
+import { Cluster, service } from "./cluster.ts";
+
+type Options = NonNullable<Parameters<typeof service>[2]>;
+const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
+const GIB = 2 ** 30;
+const replicas = (count: number): Options => ({ mode: { $case: "replicated", value: { replicas: count } } });
+const web = (version: number, more: Options = {}) =>
+  service("web", `web:${version}`, {
+    labels: { "com.docker.stack.namespace": "s", "creel.http.hosts": "shop.internal" },
+    ...replicas(2),
+    ...more,
+  });
+const reserving = (gib: number): Options => ({ task: { reservations: { memoryBytes: gib * GIB } } });
+
+class Site extends Cluster {
+  /** The images of the tasks that get traffic. */
+  serving(key = "web"): string {
+    const tasks = servingTasks(this.view, this.view.serviceByName(`s_${key}`)!);
+    return tasks
+      .map(({ spec }) => spec.container!.image)
+      .sort()
+      .join(" ");
+  }
+  get last() {
+    return this.history.at(-1)!;
+  }
+  runUntil(isOver: () => boolean): void {
+    for (const end = this.now + 600_000; !isOver(); this.run(250)) assert.ok(this.now < end, "it is over in time");
+  }
+  onProbation(services: Parameters<Cluster["start"]>[0]): void {
+    this.start(services);
+    this.runUntil(() => this.last.probationUntil > 0);
+  }
+  finish(): void {
+    this.runUntil(() => hasEnded(this.last));
+    this.run(20_000);
+    assert.equal(this.view.of(PROBATIONS).size, 0);
+  }
+  failNew(key: string, image: string): void {
+    this.fail(this.running(key).find(({ spec }) => spec.container!.image === image)!.id);
+  }
+}
+
+describe("a probation", function () {
+  this.timeout(120_000);
+
+  it("lasts 20 s once for a whole deployment, beside the old tasks, and dependents do not wait for it", () => {
+    const sim = new Site();
+    const stack = (version: number) => [
+      web(version),
+      service("worker", `worker:${version}`, { after: { web: "healthy" } }),
+    ];
+    sim.up(stack(1));
+    sim.onProbation(stack(2));
+    sim.run(19_000);
+    assert.deepEqual(
+      [sim.serving(), sim.serving("worker"), sim.last.state],
+      ["web:1 web:1 web:2 web:2", "worker:2", "running"],
+    );
+    assert.match(sim.last.steps[0]!.note, /serves beside the old one, on probation for 20 s/);
+    sim.finish();
+    assert.deepEqual([sim.serving(), sim.last.state], ["web:2 web:2", "completed"]);
+    assert.ok(sim.last.endedAt - sim.last.startedAt < 35_000);
+  });
+
+  it("follows update_config.monitor, and is left out if no task is replaced", () => {
+    const sim = new Site();
+    const took = (...services: ReturnType<typeof web>[]) => {
+      const { endedAt, startedAt } = sim.up(services);
+      return endedAt - startedAt;
+    };
+    const slow = { update: { parallelism: 0, monitor: 400_000 } };
+    assert.ok(took(web(1)) >= 20_000);
+    assert.ok(took(web(2, { update: { parallelism: 0, monitor: 2_000 } })) < 10_000);
+    assert.ok(took(web(3, slow)) >= 400_000);
+    assert.equal(sim.last.state, "completed");
+    assert.ok(took(web(3, { ...slow, ...replicas(3) })) < 10_000);
+    assert.ok(
+      took(web(3, { ...slow, ...replicas(3), task: { placement: { constraints: ["node.id!=x"] } } })) <
+        10_000,
+    );
+  });
+
+  for (const failureAction of ["", "pause", "rollback"]) {
+    it(`leaves the very same old tasks serving when a new one ends, with the failure action "${failureAction}"`, () => {
+      for (let seed = SEED; seed < SEED + 5; seed++) {
+        const sim = new Site(seed);
+        const update = { update: { parallelism: 1, failureAction } };
+        sim.up([web(1, update)]);
+        const old = sim.running("web").map(({ id }) => id);
+        sim.lossRate = seed === SEED ? 0 : 0.1;
+        sim.onProbation([web(2, update)]);
+        sim.run(15_000);
+        sim.failNew("web", "web:2");
+        sim.settle();
+        assert.equal(sim.serving(), "web:1 web:1", `seed ${seed}`);
+        sim.finish();
+        assert.match(sim.last.error, /s_web\.\d failed on host-\w: exit 1/, `seed ${seed}`);
+        assert.deepEqual(
+          sim.running("web").map(({ id }) => id),
+          old,
+          `seed ${seed}`,
+        );
+      }
+    });
+  }
+
+  it("takes a site back whose worker dies, and fails a new service that does", () => {
+    const sim = new Site();
+    sim.up([web(1), service("worker", "worker:1")]);
+    sim.onProbation([web(2), service("worker", "worker:2")]);
+    sim.run(15_000);
+    sim.failNew("worker", "worker:2");
+    sim.finish();
+    assert.deepEqual(
+      [sim.last.state, sim.serving(), sim.serving("worker")],
+      ["failed", "web:1 web:1", "worker:1"],
+    );
+
+    const more = [web(1), service("worker", "worker:1"), service("more", "more:1")];
+    for (let i = 0; i < 2; i++) {
+      sim.onProbation(more);
+      sim.run(8_000);
+      sim.failNew("more", "more:1");
+      sim.finish();
+      assert.match(sim.last.error, /s_more has failed its probation: s_more\.1 failed/);
+    }
+    assert.equal(sim.up(more).state, "completed");
+  });
+
+  it("begins again for a new service that ends at once, while its database starts", () => {
+    const sim = new Site();
+    sim.onProbation([service("db", "db:1"), service("app", "app:1", { after: { db: "started" } })]);
+    sim.failNew("app", "app:1");
+    const failedAt = sim.now;
+    sim.finish();
+    assert.equal(sim.last.state, "completed");
+    assert.ok(sim.last.endedAt - failedAt >= 25_000);
+  });
+
+  it("is not blocked where both versions have no room, and keeps the last old task", () => {
+    const sim = new Site();
+    const big = (version: number) => [web(version, { ...replicas(3), ...reserving(5) })];
+    sim.up(big(1));
+    sim.onProbation(big(2));
+    sim.run(15_000);
+    assert.equal(sim.serving(), "web:1 web:2 web:2");
+    assert.match(sim.last.steps[0]!.note, /no room for 1 task/);
+    sim.finish();
+    assert.deepEqual([sim.last.state, sim.serving()], ["completed", "web:2 web:2 web:2"]);
+  });
+
+  it("makes room for a single task and for another service, but not for a task that fits nowhere", () => {
+    const sim = new Site();
+    const onA = (gib: number): Options => ({
+      ...replicas(1),
+      task: { ...reserving(gib).task, placement: { constraints: ["node.id==a"] } },
+    });
+    sim.up([web(1, onA(5))]);
+    assert.equal(sim.up([web(2, onA(5))]).state, "completed");
+    assert.equal(sim.up([web(3, onA(3))]).state, "completed");
+    assert.equal(
+      sim.up([web(4, onA(3)), service("more", "more:1", { ...onA(4), after: { web: "healthy" } })]).state,
+      "completed",
+    );
+    const [old] = sim.running("web");
+    assert.match(sim.up([web(5, onA(9))], { partial: true }).error, /no suitable node/);
+    assert.equal(sim.running("web")[0]!.id, old!.id);
+  });
+
+  it("never lets two tasks at a volume that is the service's alone, or with stop-first", () => {
+    const volume = { container: { mounts: [{ type: "volume", source: "s_data", target: "/data" }] } };
+    for (const more of [volume, { update: { parallelism: 1, order: "stop-first" } }]) {
+      const sim = new Site();
+      sim.up([web(1, { ...replicas(1), ...more })]);
+      sim.onApply = () =>
+        assert.ok(sim.tasks("web").filter(({ state }) => state === TaskState.TASK_STATE_RUNNING).length <= 1);
+      sim.onProbation([web(2, { ...replicas(1), ...more })]);
+      sim.run(15_000);
+      sim.failNew("web", "web:2");
+      sim.finish();
+      assert.deepEqual([sim.last.state, sim.serving()], ["failed", "web:1"]);
+    }
+  });
+
+  it("does not keep the version that a rollback replaces", () => {
+    const sim = new Site();
+    sim.up([web(1)]);
+    sim.up([web(2)]);
+    sim.onProbation(undefined);
+    sim.run(1_000);
+    assert.equal(sim.serving(), "web:1 web:1");
+  });
+
+  it("is left out, with a warning, while a manager has an older release", () => {
+    const sim = new Site();
+    const node = sim.view.node("a")!;
+    const older = {
+      ...node,
+      manager: { raftId: 1, addr: "a:2377" },
+      description: { ...node.description!, featureLevel: 2 },
+    };
+    sim.apply({ kind: { $case: "putNode", value: { node: older, ifVersion: 0 } } });
+    sim.setNode("a", node.status, older.description);
+    const { state, warnings, startedAt, endedAt } = sim.up([web(1)]);
+    assert.deepEqual(
+      [state, warnings],
+      ["completed", ["new versions get no probation until these managers are upgraded: host-a"]],
+    );
+    assert.ok(endedAt - startedAt < 10_000);
+  });
+});
+
+describe("a service update", () => {
+  it("fails for a task that the proxy cannot reach: soon if it listens elsewhere, late if it may be slow", () => {
+    for (const [errCode, seconds] of [
+      [TaskError.TASK_ERROR_LISTENS_ELSEWHERE, 45],
+      [TaskError.TASK_ERROR_UNREACHABLE, 300],
+    ] as const) {
+      const sim = new Site();
+      const spec = (version: number) =>
+        web(version, {
+          ...replicas(1),
+          update: { parallelism: 1, order: "start-first", failureAction: "rollback" },
+        }).spec;
+      sim.service("w", spec(1));
+      sim.run(10_000);
+      sim.service("w", spec(2));
+      const starting = () => sim.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
+      sim.runUntil(() => starting() !== undefined);
+      const task = starting()!;
+      sim.dead.add(task.nodeId);
+      const status = { ...task.toTask().status!, err: "it listens on port 81", errCode };
+      sim.apply({
+        kind: {
+          $case: "statusBatch",
+          value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] },
+        },
+      });
+      sim.run(seconds * 1000 - 1000, 10_000);
+      assert.equal(sim.view.service("w")!.updateStatus!.state, "updating");
+      sim.run(2_000);
+      assert.match(
+        sim.view.service("w")!.updateStatus!.message,
+        /^rollback completed|^update rolled back as a new task cannot be reached: it listens on port 81/,
+      );
+      assert.deepEqual(
+        [sim.view.service("w")!.spec!.task!.container!.image, sim.serving()],
+        ["web:1", "web:1"],
+      );
+    }
+  });
+});
