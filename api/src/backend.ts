@@ -30,6 +30,7 @@ import type {
   Service,
   Task,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { AuditRequest, User } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
@@ -209,6 +210,8 @@ export interface ClusterBackend {
   ): AsyncIterable<ImageDistributionProgress>;
   /** Which of these paths each node that answers has, by its id. */
   findPaths(paths: string[]): Promise<Map<string, string[]>>;
+  /** How each node's volumes of these names differ from them, by the node's id. Nodes that cannot tell are missing. */
+  compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>>;
   routes(): Promise<RoutesBackend>;
   /** Why a service cannot converge without intervention; empty while it can. */
   stuck(serviceId: string): string;

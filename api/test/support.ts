@@ -86,6 +86,7 @@ export const noCluster: ClusterBackend = {
   },
   tryPaths: () => Promise.reject(new Error("no cluster")),
   findPaths: async () => new Map(),
+  compareVolumes: async () => new Map(),
   routes: () => Promise.reject(new Error("no cluster")),
   connectToTask: () => Promise.reject(new Error("no cluster")),
   onEvent: () => () => {},

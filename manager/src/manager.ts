@@ -2,6 +2,7 @@ import type { Duplex } from "node:stream";
 import { CreelError, messageOf, type NodeCheck, type Plan, Semaphore, type Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
 import { DirectAlerts } from "./alerts/direct.ts";
@@ -15,6 +16,7 @@ import { findPaths } from "./grpc/find-paths.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
 import { tryPaths } from "./grpc/node-paths.ts";
 import { addServices } from "./grpc/services.ts";
+import { compareVolumes } from "./grpc/stack-resources.ts";
 import { connectToTask } from "./grpc/task-connection.ts";
 import { taskLogs } from "./grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./membership/leave.ts";
@@ -285,6 +287,11 @@ export class Manager {
   /** Which of these paths each node that answers has, by its id. */
   findPaths(paths: string[]): Promise<Map<string, string[]>> {
     return findPaths(this.view(), dependenciesOf(this.#options).peers, paths);
+  }
+
+  /** How each node's volumes of these names differ from them, by the node's id. */
+  compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>> {
+    return compareVolumes(this.view(), dependenciesOf(this.#options).peers, volumes);
   }
 
   /** Has each node try its paths to the others. */

@@ -5,6 +5,7 @@ import type { NodeCheck, Plan, Why } from "@creel/shared";
 import type { AlertTest } from "@creel/shared/api/alerts";
 import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 
 /** The calls of the API that are only passed on to this node's manager. */
 export abstract class ManagerCalls {
@@ -56,6 +57,10 @@ export abstract class ManagerCalls {
 
   async findPaths(paths: string[]): Promise<Map<string, string[]>> {
     return await (await this.requireManager()).findPaths(paths);
+  }
+
+  async compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>> {
+    return await (await this.requireManager()).compareVolumes(volumes);
   }
 
   async connectToTask(taskId: string): Promise<Duplex> {
