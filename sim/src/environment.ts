@@ -17,5 +17,7 @@ export interface Environment {
   logChecker: LogChecker;
   logger: Logger;
   /** Ends the simulation as failed. */
+  /** Takes the body of a request to a webhook. */
+  onWebhook(body: string): void;
   fail(reason: string): void;
 }

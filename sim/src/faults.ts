@@ -1,3 +1,4 @@
+import { nodeAddress } from "@creel/manager";
 import type { Machine } from "./machine.ts";
 import type { World } from "./world.ts";
 
@@ -65,6 +66,9 @@ export class Faults {
       () => this.#isolate(machine),
       () => this.#isolate(machine),
       () => this.#partition(),
+      () => this.#breakLinkOfLeader(machine),
+      () => this.#closeOverlay(machine),
+      () => this.#changeAddress(machine),
       () => this.#packetLoss(),
       () => this.#impairDisk(machine),
       () => this.#stopEngine(machine),
@@ -101,6 +105,42 @@ export class Faults {
     const names =
       peers.length === others.length ? "all" : peers.map(({ name }) => name).join(", ") || "nobody";
     return this.#block(`${machine.name} ${relation} ${names}`, pairs);
+  }
+
+  /** Drops the packets between the leader and one other machine, in one direction. */
+  #breakLinkOfLeader(machine: Machine): Fault | undefined {
+    const leader = this.#world.machines.find(({ manager }) => manager?.leading);
+    if (!leader || leader === machine) return undefined;
+    const [from, to] = this.#world.chance(0.5) ? [leader.name, machine.name] : [machine.name, leader.name];
+    return this.#block(`${from} cannot send to ${to}`, [[from, to]]);
+  }
+
+  #closeOverlay({ name }: Machine): Fault {
+    const { overlayClosed } = this.#world.network;
+    return {
+      description: `${name}'s firewall drops the packets of overlay networks`,
+      begin: () => overlayClosed.add(name),
+      end: () => overlayClosed.delete(name),
+    };
+  }
+
+  /** Only after all have learnt of the last change: two machines that have both moved cannot find each other. */
+  #changeAddress(machine: Machine): Fault | undefined {
+    const view = this.#world.view();
+    const isKnown = ({ id, addr, connected }: Machine) => {
+      const node = view?.node(id);
+      return connected && node !== undefined && nodeAddress(node) === addr;
+    };
+    if (machine.manager && this.#world.managers().length === 1) return undefined;
+    if (this.#active.size > 0 || !this.#world.machines.every(isKnown)) return undefined;
+    return {
+      description: `${machine.name} boots with another address`,
+      begin: () => {
+        machine.powerOff();
+        machine.changeAddress();
+      },
+      end: () => machine.start(),
+    };
   }
 
   /** Splits the machines into two groups that cannot reach each other. */

@@ -20,6 +20,8 @@ export class LogChecker {
   readonly #actions = new Map<number, Action[]>();
   readonly #roles = new Map<string, string>();
   readonly #slots = new Map<string, string>();
+  /** Called once for each entry, when the first node has it. */
+  onActions: (actions: Action[]) => void = () => {};
 
   constructor(trace: Trace, fail: (what: string) => void) {
     this.#trace = trace;
@@ -80,6 +82,7 @@ export class LogChecker {
       const { actions } = Entry.decode(data);
       this.#entries.set(index, { term, data: Buffer.from(data), machine });
       this.#actions.set(index, actions);
+      this.onActions(actions);
       for (const { kind } of actions) {
         if (kind?.$case !== "createTasks") continue;
         const { serviceId, tasks } = kind.value;

@@ -2,11 +2,13 @@ import { type Manager, type NewCluster, startManager } from "@creel/manager";
 import { CreelError, type Logger, messageOf, type Random, seededRandom } from "@creel/shared";
 import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { type Identity, LiveIdentity } from "@creel/shared/tls";
-import { changeRole, Reconciler, startWorker, type Worker } from "@creel/worker";
+import { changeRole, type Engine, Reconciler, startWorker, type Worker } from "@creel/worker";
 import { MemoryDisk, steppedOpener } from "node-raft-server/simulation";
 import { SimulatedEngine } from "./engine.ts";
 import type { Environment } from "./environment.ts";
+import { servePaths } from "./paths.ts";
 import { SimulatedServer } from "./rpc.ts";
 import { Process } from "./time.ts";
 
@@ -19,7 +21,6 @@ const RAFT_TICK_MS = 250;
  */
 export class Machine {
   readonly name: string;
-  readonly addr: string;
   readonly engine: SimulatedEngine;
   readonly disk = new MemoryDisk();
   readonly #env: Environment;
@@ -28,6 +29,7 @@ export class Machine {
   readonly #files = new Map<string, string>();
   #identity: LiveIdentity | undefined;
   #managers: string[] = [];
+  readonly #formerAddrs = new Set<string>();
   #process: Process | undefined;
   #worker: Worker | undefined;
   #manager: Manager | undefined;
@@ -35,11 +37,15 @@ export class Machine {
 
   constructor(number: number, env: Environment) {
     this.name = `node${number}`;
-    this.addr = `${this.name}:2377`;
+    env.network.lease(this.name);
     this.#env = env;
     this.#random = seededRandom(env.random.next() * 2 ** 32);
     this.engine = new SimulatedEngine(this.name, env.time, this.#random, env.trace);
     this.disk.syncMs = () => 1 + this.#random.next() * 4;
+  }
+
+  get addr(): string {
+    return `${this.#env.network.hostOf(this.name)}:2377`;
   }
 
   get id(): string {
@@ -66,6 +72,9 @@ export class Machine {
 
   /** Error of the machine's clock, in ms. */
   skew = 0;
+
+  /** Called when the worker stops or removes a container that runs. */
+  onStop: (container: Container) => void = () => {};
 
   /** Creates a cluster. */
   async create(cluster: NewCluster): Promise<void> {
@@ -104,6 +113,17 @@ export class Machine {
     this.disk.crash(completedWrites);
   }
 
+  /** Gives a machine that is switched off another address, which its node follows. */
+  changeAddress(): void {
+    this.#formerAddrs.add(this.addr);
+    this.#env.network.lease(this.name);
+    this.#managers = this.#managers.map((addr) => this.#followed(addr));
+  }
+
+  #followed(addr: string): string {
+    return this.#formerAddrs.has(addr) ? this.addr : addr;
+  }
+
   /** Stops the machine at the end of the simulation. */
   end(): void {
     this.#process?.kill();
@@ -131,23 +151,44 @@ export class Machine {
     const requestRole = (role: NodeRole) =>
       reconciler.request("role", () => this.#changeRole(process, server, role));
     this.#requestRole = requestRole;
-    this.#worker = startWorker({
+    const connect = this.#env.rpc.dispatchers(process, () => identity.current());
+    const worker = startWorker({
       nodeId: identity.current().nodeId,
       managers: this.#managers,
-      connect: this.#env.rpc.dispatchers(process, () => identity.current()),
-      engine: this.engine.clientFor(process),
-      dataPathAddr: `192.0.2.${this.name.slice(4)}`,
+      connect: (addr) => connect(this.#followed(addr)),
+      engine: this.#watched(this.engine.clientFor(process)),
+      dataPathAddr: this.#env.network.dataPathOf(this.name),
       clock: process.clock,
       random: seededRandom(this.#random.next() * 2 ** 32),
       logger: this.#logger("worker"),
       onManagers: (addrs) => {
-        this.#managers = addrs;
+        this.#managers = addrs.map((addr) => this.#followed(addr));
       },
       onRole: requestRole,
     });
+    this.#worker = worker;
+    servePaths(server, this.#env);
     if (identity.current().role !== NodeRole.NODE_ROLE_MANAGER) return;
     if (create) await this.#startManager(process, server, create);
     else requestRole(NodeRole.NODE_ROLE_MANAGER);
+  }
+
+  #watched(client: Engine): Engine {
+    const note = (id: string) => {
+      const container = this.engine.containers.get(id);
+      if (container?.state?.status === "running") this.onStop(container);
+    };
+    return {
+      ...client,
+      stopContainer: (id, grace) => {
+        note(id);
+        return client.stopContainer(id, grace);
+      },
+      removeContainer: (id) => {
+        note(id);
+        return client.removeContainer(id);
+      },
+    };
   }
 
   async #startManager(process: Process, server: SimulatedServer, create?: NewCluster): Promise<void> {
@@ -176,6 +217,10 @@ export class Machine {
         files: {
           read: async (path) => this.#files.get(path),
           write: async (path, data) => void this.#files.set(path, data),
+        },
+        callWebhook: async ({ body = "" }) => {
+          this.#env.onWebhook(body);
+          return undefined;
         },
         issueCertificate: async (_root, _csr, subject) => `the certificate of ${subject.nodeId}`,
         raftTransport: (id) => wires.transport(process, this.addr, id),

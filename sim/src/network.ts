@@ -17,6 +17,10 @@ export class Network {
   readonly #random: Random;
   /** Machines that are switched off. */
   readonly poweredOff = new Set<string>();
+  /** Machines whose firewall drops the packets of overlay networks. */
+  readonly overlayClosed = new Set<string>();
+  /** How often each machine has got another address. */
+  readonly #leases = new Map<string, number>();
   /** `a>b`: packets from a to b are dropped. */
   readonly #blocked = new Set<string>();
   /** The fraction of packets that are lost. */
@@ -28,6 +32,47 @@ export class Network {
   constructor(time: VirtualTime, random: Random) {
     this.time = time;
     this.#random = random;
+  }
+
+  get machines(): string[] {
+    return [...this.#leases.keys()];
+  }
+
+  /** Gives the machine its first address, or another one. */
+  lease(machine: string): void {
+    this.#leases.set(machine, (this.#leases.get(machine) ?? -1) + 1);
+  }
+
+  /** The machine's address, which at first is its name. */
+  hostOf(machine: string): string {
+    const lease = this.#leases.get(machine) ?? 0;
+    return lease === 0 ? machine : `${machine}-${lease}`;
+  }
+
+  /** The same address in the form that VXLAN needs. */
+  dataPathOf(machine: string): string {
+    return `192.0.${2 + (this.#leases.get(machine) ?? 0)}.${machine.slice("node".length)}`;
+  }
+
+  /** Whether packets from the machine arrive at this address. */
+  reaches(from: string, host: string): boolean {
+    const to = this.#machineAt(host);
+    return to !== undefined && !this.isBlocked(from, to);
+  }
+
+  /** Whether answers come back, too. */
+  converses(from: string, host: string): boolean {
+    const to = this.#machineAt(host);
+    return to !== undefined && !this.isBlocked(from, to) && !this.isBlocked(to, from);
+  }
+
+  carriesOverlay(a: string, b: string): boolean {
+    return this.converses(a, this.hostOf(b)) && !this.overlayClosed.has(a) && !this.overlayClosed.has(b);
+  }
+
+  #machineAt(host: string): string | undefined {
+    const [machine = ""] = host.split("-");
+    return this.hostOf(machine) === host ? machine : undefined;
   }
 
   block(from: string, to: string): void {
@@ -75,7 +120,7 @@ export class Network {
     for (let copy = 0; copy < copies; copy++) {
       if (this.isLost()) continue;
       this.time.after(this.delay(), () => {
-        if (!this.isBlocked(from.machine, to)) deliver();
+        if (this.reaches(from.machine, to)) deliver();
       });
     }
   }

@@ -135,6 +135,11 @@ export class RpcTransport {
     this.#servers.set(addr, server);
   }
 
+  /** Whether a connection from the machine to `addr` comes about. */
+  accepts(machine: string, addr: string): boolean {
+    return this.network.converses(machine, hostOf(addr)) && this.#find(addr, {}) !== undefined;
+  }
+
   /** Connects the process to other nodes, with the certificate of `identity`. */
   peers(process: Process, identity: () => PeerIdentity | undefined): NodeConnector {
     return {
@@ -158,8 +163,7 @@ export class RpcTransport {
       new Promise((resolve, reject) => {
         const fail = () => reject(new CreelError("remote_unreachable", { addr, message: "no connection" }));
         const { machine, clock } = process;
-        const host = hostOf(addr);
-        if (this.network.isBlocked(machine, host) || this.network.isBlocked(host, machine)) {
+        if (!this.network.converses(machine, hostOf(addr))) {
           clock.after(AGENT_CONNECT_TIMEOUT_MS, fail);
           return;
         }
@@ -195,7 +199,7 @@ export class RpcTransport {
         clock.after(timeoutMs, () => reject(new CreelError("timeout", { what: addr, ms: timeoutMs })));
       const server = this.#find(addr, expected);
       if (!server) {
-        const blocked = this.network.isBlocked(machine, hostOf(addr));
+        const blocked = !this.network.reaches(machine, hostOf(addr));
         clock.after(blocked ? CONNECT_TIMEOUT_MS : this.network.delay(), fail);
         return;
       }
@@ -204,7 +208,7 @@ export class RpcTransport {
       const toClient = this.network.pipe(server.process, process, () => {});
       const bytes = method.requestSerialize(request);
       toServer.send(() => {
-        const call = new ServerCall(caller, machine, method.requestDeserialize(bytes));
+        const call = new ServerCall(caller, this.network.hostOf(machine), method.requestDeserialize(bytes));
         const respondWithError = (error: Status) => toClient.send(() => reject(fromGrpc(error, addr)));
         server.handle(method.path, call, respondWithError, (error, reply) => {
           if (error) return respondWithError(error);
@@ -218,7 +222,7 @@ export class RpcTransport {
   #stream(process: Process, caller: PeerIdentity, server: SimulatedServer, addr: string): DispatcherStream {
     const method = DispatcherService.session;
     const client = new ClientStream(addr);
-    const call = new ServerStreamCall(caller, process.machine);
+    const call = new ServerStreamCall(caller, this.network.hostOf(process.machine));
     const toServer: Pipe = this.network.pipe(process, server.process, () =>
       client.end({ code: status.UNAVAILABLE, details: "the connection was lost" }),
     );
@@ -292,7 +296,7 @@ class ClientStream {
   }
 }
 
-/** The machine's name in an address. */
+/** The host of host:port. */
 export function hostOf(addr: string): string {
   return addr.slice(0, addr.lastIndexOf(":"));
 }

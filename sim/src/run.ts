@@ -2,6 +2,7 @@ import { AcknowledgedChanges } from "./checks/acknowledged-changes.ts";
 import { whyNotConverged } from "./checks/convergence.ts";
 import { DataChecker } from "./checks/data-checker.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
+import { StopChecker } from "./checks/stop-checker.ts";
 import { Faults } from "./faults.ts";
 import { Users } from "./users.ts";
 import { type Size, World } from "./world.ts";
@@ -61,6 +62,7 @@ async function runCommandsAndFaults(
   const data = new DataChecker(world.machines, (reason) => world.fail(reason));
   for (const machine of world.machines)
     machine.engine.onStart = (container) => data.onStart(machine, container);
+  new StopChecker(world);
   const check = () => {
     const view = world.view();
     if (view) data.check(view);

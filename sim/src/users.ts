@@ -239,6 +239,12 @@ export class Users {
     const { NODE_ROLE_MANAGER: manager, NODE_ROLE_WORKER: worker } = NodeRole;
     const managers = view.nodes().filter(({ spec }) => spec?.role === manager);
     const demote = managers.length > 3 && this.#world.chance(0.6);
+    const leader = managers.find(({ id }) => id === this.#world.leader()?.nodeId);
+    if (leader && managers.length > 1 && this.#world.chance(0.4))
+      return {
+        description: `demote the leader, ${leader.description?.hostname}`,
+        kind: nodeChange(leader, { role: worker }),
+      };
     const ready = view.nodes().filter(({ status }) => status?.state === NodeState.NODE_STATE_READY);
     const node = this.#world.pick(demote ? managers : ready.length > 0 ? ready : view.nodes());
     const role = demote || managers.length >= 5 ? worker : manager;

@@ -30,10 +30,14 @@ export class World {
   readonly network: Network;
   readonly logChecker: LogChecker;
   readonly machines: Machine[];
+  /** What the managers have sent to webhooks. */
+  readonly webhookBodies: string[] = [];
   readonly #size: Size;
+  readonly #heartbeatMs: number;
   #failure: string | undefined;
 
-  constructor(seed: number, size: Size) {
+  constructor(seed: number, size: Size, heartbeatMs = 2_000) {
+    this.#heartbeatMs = heartbeatMs;
     this.#size = size;
     this.random = seededRandom(seed);
     const fork = () => seededRandom(this.random.next() * 2 ** 32);
@@ -50,6 +54,7 @@ export class World {
       raft: new RaftTransport(this.network),
       logChecker: this.logChecker,
       logger: pino({ level: "info", base: null, timestamp: false }, logStream),
+      onWebhook: (body) => this.webhookBodies.push(body),
       fail,
     };
     this.machines = Array.from({ length: size.managers + size.workers }, (_, i) => new Machine(i + 1, env));
@@ -119,6 +124,12 @@ export class World {
     return this.leader()?.view();
   }
 
+  machine(name: string): Machine {
+    const found = this.machines.find((machine) => machine.name === name);
+    if (!found) throw new Error(`there is no machine ${name}`);
+    return found;
+  }
+
   /** Machines with a running manager. */
   managers(): Machine[] {
     return this.machines.filter((machine) => machine.manager);
@@ -156,7 +167,7 @@ export class World {
           name: "default",
           taskHistoryLimit: 2,
           snapshotInterval: 100,
-          heartbeatPeriod: 2_000,
+          heartbeatPeriod: this.#heartbeatMs,
         },
         rootCa: {
           certificate: text("root"),

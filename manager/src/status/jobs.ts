@@ -12,6 +12,7 @@ import { scheduleCauses } from "../jobs/describe.ts";
 import { openRun } from "../jobs/runs.ts";
 import type { StoreView } from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
+import { nodeDownId } from "./nodes.ts";
 
 /** A failure lasts until a run succeeds. */
 export function jobFinding(
@@ -45,8 +46,13 @@ export function jobFinding(
     return finding(" has failed", task.updatedAt, () => [`${taskName(view, task)}: ${endText(view, task)}`]);
   }
   // a job's task may wait for its turn, or for its next attempt
-  if (shortfall && now - shortfall.since >= START_MS)
-    return finding(" does not start", shortfall.since, () => causeLines(whyService(view, job, now)));
+  if (shortfall && now - shortfall.since >= START_MS) {
+    const causes = () => causeLines(whyService(view, job, now));
+    const { since } = shortfall;
+    const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
+    if (!lostNodeId) return finding(" does not start", since, causes);
+    return { ...finding(" waits for its node", since, causes), CausedBy: nodeDownId(lostNodeId) };
+  }
   const progress = `: ${completed} of ${plural(desired, "task")} completed`;
   return { ...finding(progress, job.jobStatus?.lastExecution ?? now, () => []), Severity: "pending" };
 }

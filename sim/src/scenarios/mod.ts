@@ -3,9 +3,12 @@ import { eachTimeRunsOnce } from "./each-time-runs-once.ts";
 import { endedTasksDoNotCount } from "./ended-tasks-do-not-count.ts";
 import { firstManagerReturns } from "./first-manager-returns.ts";
 import { followsLabels } from "./follows-labels.ts";
+import { leadersRetire } from "./leaders-retire.ts";
 import { messagesOutOfOrder } from "./messages-out-of-order.ts";
+import { partialFaults } from "./partial-faults.ts";
 import { returnsToItsVolume } from "./returns-to-its-volume.ts";
 import type { Scenario } from "./scenario.ts";
+import { spreadsAfterReboot } from "./spreads-after-reboot.ts";
 
 export const scenarios: Scenario[] = [
   firstManagerReturns,
@@ -15,4 +18,7 @@ export const scenarios: Scenario[] = [
   followsLabels,
   returnsToItsVolume,
   eachTimeRunsOnce,
+  leadersRetire,
+  spreadsAfterReboot,
+  ...partialFaults,
 ];

@@ -1,0 +1,32 @@
+import { type NodePathsServer, NodePathsService } from "@creel/shared/gen/cluster/v1/control.ts";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Environment } from "./environment.ts";
+import type { SimulatedServer } from "./rpc.ts";
+
+const MTU = 1450;
+/** How long a node tries a path that does not answer. */
+const TRY_MS = 3_000;
+
+/** Lets the leader have this machine try its paths to the others, on the simulated network. */
+export function servePaths(server: SimulatedServer, { network, rpc }: Environment): void {
+  const { machine, clock } = server.process;
+  const service: NodePathsServer = {
+    clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
+    try({ request }, done) {
+      const unreachable = request.addrs.filter((addr) => !rpc.accepts(machine, addr));
+      const overlay = network.machines
+        .filter((other) => other !== machine)
+        .map((other) => ({
+          dataPathAddr: network.dataPathOf(other),
+          mtu: MTU,
+          passed: network.carriesOverlay(machine, other) ? MTU : 0,
+        }));
+      const hasFault = unreachable.length > 0 || overlay.some(({ passed }) => passed === 0);
+      clock.after(hasFault ? TRY_MS : network.delay(), () =>
+        done(null, { unreachable, overlay, proxyBlocked: [], behindNat: false }),
+      );
+    },
+  };
+  const managers = [NodeRole.NODE_ROLE_MANAGER];
+  server.add(NodePathsService, service, { clock: managers, try: managers });
+}
