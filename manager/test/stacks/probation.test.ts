@@ -30,7 +30,8 @@ class Site extends Cluster {
     return this.history.at(-1)!;
   }
   runUntil(isOver: () => boolean): void {
-    for (const end = this.now + 600_000; !isOver(); this.run(250)) assert.ok(this.now < end, "it is over in time");
+    for (const end = this.now + 600_000; !isOver(); this.run(250))
+      assert.ok(this.now < end, "it is over in time");
   }
   onProbation(services: Parameters<Cluster["start"]>[0]): void {
     this.start(services);
