@@ -120,7 +120,7 @@ describe("certificates from an authority with lifetimes of a day and external ac
     assert.equal(await renew("--revoke"), "Revoked");
     assert.match(
       (await cli().fails("route", "renew", "other.internal")).stderr,
-      /no such route|No such route/,
+      /no route has the host other/,
     );
   });
 

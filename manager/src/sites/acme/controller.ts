@@ -131,7 +131,7 @@ export class AcmeController implements Controller {
       if (stored.order?.directory !== directory) {
         const { answered, problem } = await awaitAnswer(attempt, probeOf(context.view().cluster().id));
         if (answered !== "all" && answered !== "some") nameProblem = problem;
-        if (nameProblem && !mayAskAnyway(stored, directory, context.clock.now()))
+        if (nameProblem && !mayAskAnyway(storedOf(attempt), directory, context.clock.now()))
           return await fail(undefined, false);
       }
       await obtain(attempt);
