@@ -1,5 +1,7 @@
 import type { CreelError } from "@creel/shared";
+import type { DeployResponse } from "@creel/shared/api/stacks";
 import type { AuditEntry } from "@creel/shared/api/users";
+import { commitText } from "@creel/shared/commit";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
 import type { Call, Guard, ObjectKind, Route } from "./access.ts";
@@ -8,6 +10,9 @@ import type { ApiContext } from "./context.ts";
 import { taskName } from "./map/find.ts";
 
 const MAX_TEXT = 200;
+/** For the changes of a deployment, and for grants. */
+const MAX_DETAIL = 1_000;
+const DEPLOYS = /^POST \/creel\/stacks\/:name\/(deploy|rollback)$/;
 const NODE_KINDS: ObjectKind[] = ["build", "container", "exec", "image"];
 /** They change nothing, but give away secrets. */
 const RECORDED_READS = /^GET \/(creel\/backup|swarm\/unlockkey|debug\/heap)$/;
@@ -20,6 +25,7 @@ const ACTIONS: Record<string, string> = {
   "POST /images/create": "image pull",
   "POST /creel/tasks/:id/connect": "task enter",
   "POST /creel/users": "user add",
+  "POST /creel/users/:name/grants": "user grant",
   "PUT /containers/:id/archive": "container cp",
 };
 
@@ -46,6 +52,11 @@ export function auditGuard({
       const view = isActive && !NODE_KINDS.includes(call.route.kind) ? await cluster.view() : undefined;
       subjects.set(call, subjectOf(call, view));
     },
+    response(call, body) {
+      const subject = subjects.get(call);
+      if (subject && DEPLOYS.test(call.route.key)) subject.Detail = deploymentDetail(body as DeployResponse);
+      return body;
+    },
     finished(call, status, error) {
       const isRefused =
         error?.code === "not_allowed" ||
@@ -63,7 +74,7 @@ export function auditGuard({
         Node: hostname(),
         Action: actionOf(call.route),
         Object: plain(subject.Object),
-        Detail: plain(error ? causeOf(error) : (subject.Detail ?? "")) || undefined,
+        Detail: (error ? plain(causeOf(error)) : plain(subject.Detail ?? "", MAX_DETAIL)) || undefined,
         Result: isRefused ? ("refused" as const) : status >= 400 ? ("failed" as const) : ("ok" as const),
       };
       void Promise.resolve(call.caller.origin?.()).then((origin) => {
@@ -80,8 +91,8 @@ function causeOf({ code, message }: CreelError): string {
 }
 
 /** Short, and without anything that a terminal would act on. */
-function plain(text: string): string {
-  return text.slice(0, MAX_TEXT).replace(/[\p{Cc}\p{Cf}]/gu, "?");
+function plain(text: string, length = MAX_TEXT): string {
+  return text.slice(0, length).replace(/[\p{Cc}\p{Cf}]/gu, "?");
 }
 
 /** `POST /services/:id/update` is `service update`. */
@@ -137,8 +148,31 @@ function serviceDetail(body: unknown, isRollback: boolean, existing: Service | u
   ].join(", ");
 }
 
+/** The names of what a deployment changes, and of the fields that it changes there. */
+function deploymentDetail({ Deployment, New }: DeployResponse): string {
+  const { Number: number, RollbackTo, Commit, Changes } = Deployment;
+  if (!New) return `the same as deployment ${number}`;
+  const changes = Changes.map(
+    ({ Action, Kind, Name, Details }) =>
+      `${Action} ${Kind} ${Name}${Details.length > 0 ? ` (${Details.join(", ")})` : ""}`,
+  );
+  const head = [`deployment ${number}`, RollbackTo && `back to ${RollbackTo}`, Commit && commitText(Commit)];
+  return `${head.filter(Boolean).join(", ")}: ${changes.join(", ") || "no change"}`;
+}
+
 function userDetail(body: unknown): string {
-  return [field(body, "Role"), field(body, "Stacks")]
+  const grants = (part: string, word: string) =>
+    ["Stacks", "Images", "Paths", "Capabilities", "Hostnames", "Volumes"].flatMap((kind) => {
+      const values = field(body, part, kind);
+      return Array.isArray(values) && values.length > 0 ? [word, kind.toLowerCase(), ...values] : [];
+    });
+  return [
+    field(body, "Role"),
+    field(body, "Stacks"),
+    grants("Grants", "with"),
+    grants("Add", "add"),
+    grants("Remove", "remove"),
+  ]
     .flat()
     .filter((word) => typeof word === "string")
     .join(" ");

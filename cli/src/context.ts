@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { Exit, errorText } from "./error.ts";
 import type { GlobalOptions } from "./global-options.ts";
+import { terminalText } from "./output/terminal-text.ts";
 import { Client } from "./rest/client.ts";
 import { resolveHost } from "./rest/host.ts";
 
@@ -12,7 +13,7 @@ export interface Context {
   readonly program: Command;
   /** Set by `creel plan`: changes are recorded, not made, so there is nothing to wait for. */
   readonly planning?: boolean;
-  /** Prints a line on standard output. */
+  /** Prints a line on standard output, without what would control a terminal. */
   print(line: string): void;
   /** Prints a line on standard error. */
   warn(line: string): void;
@@ -27,8 +28,8 @@ export function makeContext(globalOptions: GlobalOptions, program: Command): Con
     },
     globalOptions,
     program,
-    print: (line) => void process.stdout.write(`${line}\n`),
-    warn: (line) => void process.stderr.write(`${line}\n`),
+    print: (line) => void process.stdout.write(`${terminalText(line)}\n`),
+    warn: (line) => void process.stderr.write(`${terminalText(line)}\n`),
   };
 }
 

@@ -1,5 +1,6 @@
 import { CommanderError, InvalidArgumentError } from "commander";
 import { Exit, errorText } from "./error.ts";
+import { terminalText } from "./output/terminal-text.ts";
 
 /** Docker's exit status for an unknown option, or one with an invalid value. */
 const OPTION_STATUS = 125;
@@ -11,7 +12,7 @@ export function exitStatus(error: unknown): number {
   if (error instanceof Exit) return error.status;
   if (error instanceof CommanderError && !(error instanceof InvalidArgumentError)) return usageStatus(error);
   if ((error as Error).name === "AbortError") return INTERRUPTED;
-  process.stderr.write(`${errorText(error)}\n`);
+  process.stderr.write(`${terminalText(errorText(error))}\n`);
   return 1;
 }
 

@@ -149,6 +149,7 @@ export class SimulatedEngine {
       waitContainer: (id) => call(0, () => this.#wait(id)),
       isListening: () => call(1, () => true),
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
+      findVolume: () => call(1, () => undefined),
       volumeCreatedAt: (name) => call(1, () => this.#volumes.get(name)),
       networks: () => call(1, () => [...this.#networks.values()]),
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),

@@ -3,7 +3,7 @@ import type { NodeDescription, Task, TaskError } from "@creel/shared/gen/cluster
 import type { RoutingUpdate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { Hook, SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import type { Container, ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
-import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { RegistryAuth, Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApplyRequest, Network } from "@creel/shared/gen/engine/v1/network.ts";
 
 /** The parts of creel-engine that the worker uses. Methods reject with a `CreelError`. */
@@ -31,6 +31,8 @@ export interface Engine {
   exec(id: string, hook: Hook, signal: AbortSignal): Promise<{ exitCode: number; output: string }>;
   /** When the volume was created, in seconds since the epoch; undefined if it does not exist. */
   volumeCreatedAt(name: string): Promise<number | undefined>;
+  /** Also asks the plugins; undefined if there is none of that name. */
+  findVolume(name: string): Promise<Volume | undefined>;
   networks(): Promise<Network[]>;
   /** Creates the network unless there is one with that id. */
   createNetwork(network: Network): Promise<void>;

@@ -89,6 +89,8 @@ export class SimulatedEngine implements Engine {
     this.#call(`exec ${command.join(" ")}`);
     return { exitCode: Number(command[0] === "false"), output: "first\nlast\n" };
   };
+  findVolume = async () => undefined;
+
   async volumeCreatedAt(name: string) {
     return this.volumes.get(name);
   }

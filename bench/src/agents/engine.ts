@@ -47,6 +47,7 @@ export function simulatedEngine(number: number): Engine {
     waitContainer: (id) => new Promise((resolve) => ended.set(id, resolve)),
     isListening: async () => true,
     exec: async () => ({ exitCode: 0, output: "" }),
+    findVolume: async () => undefined,
     volumeCreatedAt: async () => undefined,
     networks: async () => [],
     createNetwork: async () => {},

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { terminalText } from "../output/terminal-text.ts";
 
 /** Prints what `read` returns: once, or again and again, on a terminal in the same place. */
 export async function printRepeatedly(
@@ -9,7 +10,7 @@ export async function printRepeatedly(
   const inPlace = Boolean(process.stdout.isTTY) && stream;
   for (;;) {
     const startedAt = Date.now();
-    const lines = await read();
+    const lines = (await read()).map((line) => terminalText(line));
     // clears the rest of each line, and the lines below the last one
     const shown = inPlace
       ? `\x1b[H${lines.map((line) => `${line}\x1b[K\n`).join("")}\x1b[J`

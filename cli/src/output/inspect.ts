@@ -36,7 +36,10 @@ export async function inspectEach(
     }
   }
   if (o.pretty) print(found.map((each) => pretty(each as object).join("\n")).join("\n\n"));
-  else if (render !== undefined) for (const each of found) print(render(each));
+  // a file or a program gets a config's data as it is
+  else if (render && !process.stdout.isTTY)
+    for (const each of found) process.stdout.write(`${render(each)}\n`);
+  else if (render) for (const each of found) print(render(each));
   else print(o.format === "json" ? json(found) : JSON.stringify(found, undefined, 4));
   for (const error of errors) warn(`Error: ${error}`);
   if (errors.length > 0) throw new Exit(1);

@@ -1,5 +1,6 @@
 import { printable } from "./printable.ts";
 import { paint } from "./style.ts";
+import { terminalText } from "./terminal-text.ts";
 import { truncate } from "./text-width.ts";
 
 /** The line of one object. Its detail is less important. */
@@ -27,7 +28,7 @@ export class StatusLines {
     const text = [headline, ...details].join("\n");
     if (this.#quiet || text === this.#shown) return;
     if (!this.#terminal) {
-      process.stdout.write(`${[headline, ...details].join("; ")}\n`);
+      process.stdout.write(`${terminalText([headline, ...details].join("; "))}\n`);
     } else {
       this.#draw([headline, ...details.map((line) => `  ${line}`)]);
     }
@@ -59,7 +60,7 @@ export class StatusLines {
   finish(lines: string[]): void {
     if (this.#quiet) return;
     if (!this.#terminal) {
-      if (lines.join("\n") !== this.#shown) process.stdout.write(`${lines.join("\n")}\n`);
+      if (lines.join("\n") !== this.#shown) process.stdout.write(`${terminalText(lines.join("\n"))}\n`);
       return;
     }
     this.#draw(lines);
@@ -81,7 +82,7 @@ export class StatusLines {
     const width = (process.stdout.columns || 80) - 1;
     const up = this.#lines > 0 ? `\x1b[${this.#lines}A` : "";
     const text = lines.map((line, i) => {
-      const visible = truncate(line, width);
+      const visible = truncate(terminalText(line), width);
       const dimmed = visible.slice(plainLength(i));
       return `${visible.slice(0, plainLength(i))}${dimmed && paint("dim", dimmed)}\n`;
     });

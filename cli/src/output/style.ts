@@ -20,6 +20,9 @@ const CODES = {
   cyan: 36,
 } as const;
 
+/** Splits a text at the sequences that {@link paint} writes. */
+export const OWN_COLOUR = new RegExp(`(\x1b\\[(?:0|${Object.values(CODES).join("|")})m)`);
+
 /** Colours a text if colours are in use. */
 export function paint(colour: keyof typeof CODES, text: string, on = hasColour()): string {
   return on && text !== "" ? `\x1b[${CODES[colour]}m${text}\x1b[0m` : text;

@@ -15,6 +15,8 @@ const MAX_GUESTS = 256;
 const MAX_GUEST_MS = 10_000;
 /** How long the port stays open after the last user is removed, to tell them so. */
 const LINGER_MS = 24 * 60 * 60_000;
+/** One command opens several connections, which get one entry in the audit log. */
+const RECORD_MS = 5_000;
 const RETRY_MS = 5_000;
 const TCP_KEEP_ALIVE_MS = 30_000;
 
@@ -33,6 +35,8 @@ export class UserListener {
   readonly #failures: FailedHandshakes;
   /** By the fingerprint of the user's certificate. */
   readonly #sessions = new Map<string, UserSession>();
+  /** When a former user's attempt from an address was last recorded. */
+  readonly #recorded = new Map<string, number>();
   #directory: UserDirectory | undefined;
   #server: Server | undefined;
   /** What the server's certificate was made of. */
@@ -56,8 +60,10 @@ export class UserListener {
   /** Serves these users from now on, and no others. Undefined closes the port. Resolves when the port is as it should be. */
   update(directory: UserDirectory | undefined): Promise<void> {
     this.#directory = directory;
-    for (const [fingerprint, session] of this.#sessions)
-      if (!directory?.users.some((user) => user.fingerprint === fingerprint)) session.end();
+    for (const [fingerprint, session] of this.#sessions) {
+      const user = directory?.users.find((each) => each.fingerprint === fingerprint);
+      if (!user || `${user.stacks}` !== `${session.user.stacks}`) session.end();
+    }
     this.#pending = this.#pending.then(() => this.#reconcile());
     return this.#pending;
   }
@@ -138,6 +144,7 @@ export class UserListener {
     socket.on("error", () => socket.destroy());
     const user = this.#userOf(socket);
     if (typeof user === "string") {
+      this.#record(socket, user);
       this.#refuse(socket, user);
       return;
     }
@@ -169,6 +176,20 @@ export class UserListener {
     if (!socket.authorized) return "the client's certificate is not that of a user of this cluster";
     const isReplaced = users.some(({ name }) => name === subject.CN);
     return `the user ${subject.CN} ${isReplaced ? "has a newer certificate" : "was removed"}`;
+  }
+
+  /** Records the attempt of somebody who was a user. Strangers could fill the log, under any name. */
+  #record(socket: TLSSocket, reason: string): void {
+    const { audit, clock, hostname } = this.#context;
+    const { fingerprint256, subject } = socket.getPeerCertificate();
+    const expired = this.#directory?.users.find(({ fingerprint }) => fingerprint === fingerprint256);
+    if (!socket.authorized && !expired) return;
+    const [User, From, now] = [String(subject.CN), socket.remoteAddress, clock.now()];
+    for (const [key, at] of this.#recorded) if (at <= now - RECORD_MS) this.#recorded.delete(key);
+    if (this.#recorded.has(`${User} ${From}`)) return;
+    this.#recorded.set(`${User} ${From}`, now);
+    const entry = { Time: new Date(now).toISOString(), User, Via: "tls", From, Node: hostname() };
+    audit.add("refused", { ...entry, Action: "connect", Object: "", Detail: reason, Result: "refused" });
   }
 
   /** Answers without reading the request, so that nothing of the API is open to strangers. */

@@ -1,5 +1,6 @@
 import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { type RoutingTable, RoutingTracker } from "../sites/table.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { dataVolumes, isNeeded } from "../volumes/mod.ts";
@@ -172,6 +173,8 @@ function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord, vie
   specOf.push(known === -1 ? specs.push(task.spec) - 1 : known);
   const sent = task.toTask();
   sent.spec = undefined;
+  const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
+  if (limits) sent.limits = { volumes: limits.volumes };
   // What the node has reported may be a few seconds old, so it checks the volumes again.
   for (const name of isLive(task) ? dataVolumes(view, task) : []) {
     const copy = view.volume(name)?.copies.find(({ nodeId }) => nodeId === task.nodeId);

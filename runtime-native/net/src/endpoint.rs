@@ -217,6 +217,7 @@ impl Controller {
                 .endpoints
                 .retain(|e| e.network_id != endpoint.network_id);
             if let Some(ingress) = network.filter(|n| n.record.spec.is_ingress()) {
+                sandbox.guard_ingress(ingress)?;
                 sandbox.update_return_routes(ingress)?;
             }
             self.guard_network(&endpoint.network_id)?;
@@ -319,6 +320,7 @@ impl Controller {
         }
         sandbox.table.rebuild(families, &vips, &ingress)?;
         if let Some(network) = networks.iter().find(|n| n.record.spec.is_ingress()) {
+            sandbox.guard_ingress(network)?;
             sandbox.answer_by_mark(network)?;
             sandbox.update_return_routes(network)?;
         }

@@ -21,6 +21,7 @@ mod host_routes;
 mod host_rules;
 mod host_table;
 mod ingress_filter;
+mod ingress_guard;
 mod ingress_routes;
 mod ingress_rules;
 pub mod link;

@@ -2,6 +2,7 @@
 
 use crate::address::{Family, Prefix, octets};
 use crate::error::Result;
+use crate::ingress_guard::IngressGuard;
 use crate::nft::{Batch, Expr, Hook, Nft, TABLE, ct, meta, rules};
 use crate::nft_balancer::NftBalancer;
 use crate::vip_rules::{self, Vip};
@@ -26,6 +27,8 @@ pub(crate) struct SandboxTable {
     /// An entry for each table.
     vips: BTreeMap<Family, NftBalancer>,
     stale: bool,
+    /// What the table for the ingress network contains; none: unknown, or there is none.
+    pub(crate) ingress_guard: Option<IngressGuard>,
 }
 
 impl SandboxTable {
@@ -34,6 +37,7 @@ impl SandboxTable {
             nft,
             vips: BTreeMap::new(),
             stale: true,
+            ingress_guard: None,
         }
     }
 

@@ -31,7 +31,7 @@ impl Controller {
         }
         self.update_vips(id, &vips)?;
         if self.networks[id].record.spec.is_ingress() {
-            self.update_return_routes(id)?;
+            self.update_ingress_sandboxes(id)?;
         }
         self.forget_unanswered(id, opened);
         self.update_dns_names(id);
@@ -89,10 +89,11 @@ impl Controller {
             .change(&network.record.spec.vips_of_families(&changes))
     }
 
-    /// Changes the return routes in the sandboxes on the ingress network.
-    fn update_return_routes(&mut self, network: &str) -> Result<()> {
+    /// Changes the guards and return routes in the sandboxes on the ingress network.
+    fn update_ingress_sandboxes(&mut self, network: &str) -> Result<()> {
         for id in self.sandboxes_on(network) {
             let sandbox = self.sandboxes.get_mut(&id).expect("was just listed");
+            sandbox.guard_ingress(&self.networks[network])?;
             if sandbox.update_return_routes(&self.networks[network])? {
                 self.save_sandbox(&id)?;
             }

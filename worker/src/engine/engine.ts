@@ -55,6 +55,11 @@ export function workerEngine(
 ): Engine {
   const { engine, containers, networks } = client;
   const disk = new DiskWatch();
+  const findVolume: Engine["findVolume"] = (name) =>
+    client.volumes.inspect({ name }).catch((error: unknown) => {
+      if (!isCreelError(error, "no_such_volume")) throw error;
+      return undefined;
+    });
   return {
     async describe() {
       const limit = { timeoutMs: 10_000 };
@@ -127,11 +132,8 @@ export function workerEngine(
       return ports.length === 0 ? open.length > 0 : ports.every((port) => open.includes(port));
     },
     exec: (id, hook, signal) => exec(client, id, hook, signal),
-    volumeCreatedAt: (name) =>
-      client.volumes.inspect({ name }).then(createdAt, (error: unknown) => {
-        if (!isCreelError(error, "no_such_volume")) throw error;
-        return undefined;
-      }),
+    volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
+    findVolume,
     networks: async () => (await networks.list({})).networks,
     async createNetwork(network) {
       const { networks: known } = await networks.list({});

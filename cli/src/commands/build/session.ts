@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { connect } from "node:net";
+import { Duplex } from "node:stream";
 import type { Client } from "../../rest/client.ts";
 import type { Attachables } from "./attachables.ts";
 
@@ -57,9 +58,11 @@ export async function openSession(
     .with({ upgrade: "h2c", [`${PREFIX}uuid`]: id, [`${PREFIX}grpc-method`]: Object.keys(METHODS).join() })
     .upgrade("POST /session");
   socket.on("error", () => {}).unshift(head);
+  // Given a TLS socket, the server would look for HTTP/2 in its handshake, where the upgrade has not put it.
+  const plain = Duplex.from({ readable: socket, writable: socket }).on("error", () => {});
   createServer()
     .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, attachables))
-    .emit("connection", socket);
+    .emit("connection", plain);
   return { id, close: () => socket.destroy() };
 }
 

@@ -25,6 +25,12 @@ impl images_server::Images for ImageService {
         )))
     }
 
+    type LoadUnnamedStream = Answers<proto::Progress>;
+
+    async fn load_unnamed(&self, _: Request<proto::LoadRequest>) -> Reply<Self::LoadUnnamedStream> {
+        Ok(Response::new(ReceiverStream::new(self.0.load_unnamed()?)))
+    }
+
     type ImportStream = Answers<proto::Progress>;
 
     async fn import(&self, request: Request<proto::ImportRequest>) -> Reply<Self::ImportStream> {

@@ -42,6 +42,23 @@ impl Images {
         })
     }
 
+    /// Like [`Self::load`], but leaves the names to the caller.
+    pub fn load_unnamed(self: &Arc<Self>) -> Result<ProgressStream> {
+        self.stream_sockets.transfer(self, move |images, stream, _| {
+            let mut done = ProgressDone::default();
+            for mut image in images.store.load_unnamed(stream).map_err(image_error)? {
+                let id = image.id.to_string();
+                images.emit("load", &id, &id);
+                if image.references.is_empty() {
+                    image.references.push(String::new());
+                }
+                done.ids.extend(image.references.iter().map(|_| id.clone()));
+                done.refs.extend(image.references);
+            }
+            Ok((Vec::new(), done))
+        })
+    }
+
     /// Creates an image from an archive of a root file system that the client writes to the socket named in the first
     /// message.
     pub fn import(self: &Arc<Self>, request: ImportRequest) -> Result<ProgressStream> {

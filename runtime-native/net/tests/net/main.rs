@@ -5,6 +5,7 @@ mod common;
 mod conntrack;
 mod encryption;
 mod firewall;
+mod ingress_guard;
 mod ipv6;
 mod macvlan;
 mod names;

@@ -188,6 +188,8 @@ export interface Deploy {
   /** 0: the deployment before the current one */
   rollbackTo: number;
   skipJobs: boolean;
+  /** Services that the caller may not change, each with the refusal. They are left as they are, unless the deployment changes them. */
+  locked: { [key: string]: string };
   /** see Deployment */
   recreate: string[];
   /** services of the stack that go although `content` is partial */
@@ -200,6 +202,11 @@ export interface Deploy {
   resetPaths: string[];
   probation?: number | undefined;
   commit?: Commit | undefined;
+}
+
+export interface Deploy_LockedEntry {
+  key: string;
+  value: string;
 }
 
 export interface PathList {
@@ -1914,6 +1921,7 @@ function createBaseDeploy(): Deploy {
     timeout: 0,
     rollbackTo: 0,
     skipJobs: false,
+    locked: {},
     recreate: [],
     remove: [],
     record: undefined,
@@ -1952,6 +1960,9 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.skipJobs !== false) {
       writer.uint32(72).bool(message.skipJobs);
     }
+    globalThis.Object.entries(message.locked).forEach(([key, value]: [string, string]) => {
+      Deploy_LockedEntry.encode({ key: key as any, value }, writer.uint32(1522).fork()).join();
+    });
     for (const v of message.recreate) {
       writer.uint32(1202).string(v!);
     }
@@ -2058,6 +2069,17 @@ export const Deploy: MessageFns<Deploy> = {
             message.skipJobs = reader.bool();
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            const entry190 = Deploy_LockedEntry.decode(reader, reader.uint32());
+            if (entry190.value !== undefined) {
+              message.locked[entry190.key] = entry190.value;
+            }
+            continue;
+          }
           case 150: {
             if (tag !== 1202) {
               break;
@@ -2137,7 +2159,23 @@ export const Deploy: MessageFns<Deploy> = {
         : isSet(object.skip_jobs)
         ? globalThis.Boolean(object.skip_jobs)
         : false,
-      recreate: globalThis.Array.isArray(object?.recreate) ? object.recreate.map((e: any) => globalThis.String(e)) : [],
+      locked: isObject(object.locked)
+        ? (globalThis.Object.entries(object.locked) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      recreate: globalThis.Array.isArray(object?.recreate)
+        ? object.recreate.map((e: any) => globalThis.String(e))
+        : [],
       remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
       record: isSet(object.record) ? StackRecord.fromJSON(object.record) : undefined,
       resetPaths: globalThis.Array.isArray(object?.resetPaths)
@@ -2179,6 +2217,15 @@ export const Deploy: MessageFns<Deploy> = {
     if (message.skipJobs !== false) {
       obj.skipJobs = message.skipJobs;
     }
+    if (message.locked) {
+      const entries = globalThis.Object.entries(message.locked) as [string, string][];
+      if (entries.length > 0) {
+        obj.locked = {};
+        entries.forEach(([k, v]) => {
+          obj.locked[k] = v;
+        });
+      }
+    }
     if (message.recreate?.length) {
       obj.recreate = message.recreate;
     }
@@ -2216,6 +2263,15 @@ export const Deploy: MessageFns<Deploy> = {
     message.timeout = object.timeout ?? 0;
     message.rollbackTo = object.rollbackTo ?? 0;
     message.skipJobs = object.skipJobs ?? false;
+    message.locked = (globalThis.Object.entries(object.locked ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
     message.recreate = object.recreate?.map((e) => e) || [];
     message.remove = object.remove?.map((e) => e) || [];
     message.record = (object.record !== undefined && object.record !== null)
@@ -2226,6 +2282,91 @@ export const Deploy: MessageFns<Deploy> = {
     message.commit = (object.commit !== undefined && object.commit !== null)
       ? Commit.fromPartial(object.commit)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseDeploy_LockedEntry(): Deploy_LockedEntry {
+  return { key: "", value: "" };
+}
+
+export const Deploy_LockedEntry: MessageFns<Deploy_LockedEntry> = {
+  encode(message: Deploy_LockedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Deploy_LockedEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDeploy_LockedEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Deploy_LockedEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: Deploy_LockedEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Deploy_LockedEntry>): Deploy_LockedEntry {
+    return Deploy_LockedEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Deploy_LockedEntry>): Deploy_LockedEntry {
+    const message = createBaseDeploy_LockedEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -2534,6 +2675,10 @@ function longToNumber(int64: { toString(): string }): number {
     throw new globalThis.Error("Value is smaller than Number.MIN_SAFE_INTEGER");
   }
   return num;
+}
+
+function isObject(value: any): boolean {
+  return typeof value === "object" && value !== null;
 }
 
 function isSet(value: any): boolean {

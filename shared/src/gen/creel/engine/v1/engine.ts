@@ -8882,6 +8882,16 @@ export const ImagesService = {
     responseSerialize: (value: Progress): Buffer => Buffer.from(Progress.encode(value).finish()),
     responseDeserialize: (value: Buffer): Progress => Progress.decode(value),
   },
+  /** Like Load, but changes no name. `done` has the names that the archive asks for (empty: none), and for each the image's id. */
+  loadUnnamed: {
+    path: "/creel.engine.v1.Images/LoadUnnamed" as const,
+    requestStream: false as const,
+    responseStream: true as const,
+    requestSerialize: (value: LoadRequest): Buffer => Buffer.from(LoadRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): LoadRequest => LoadRequest.decode(value),
+    responseSerialize: (value: Progress): Buffer => Buffer.from(Progress.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Progress => Progress.decode(value),
+  },
   import: {
     path: "/creel.engine.v1.Images/Import" as const,
     requestStream: false as const,
@@ -9059,6 +9069,8 @@ export const ImagesService = {
 export interface ImagesServer extends UntypedServiceImplementation {
   /** First a Progress with `socket`; the caller connects, writes the archive and half-closes; more Progress; last `done`. */
   load: handleServerStreamingCall<LoadRequest, Progress>;
+  /** Like Load, but changes no name. `done` has the names that the archive asks for (empty: none), and for each the image's id. */
+  loadUnnamed: handleServerStreamingCall<LoadRequest, Progress>;
   import: handleServerStreamingCall<ImportRequest, Progress>;
   /** First a Progress with `socket` that the caller reads a `docker save` archive from. */
   save: handleServerStreamingCall<SaveRequest, Progress>;
@@ -9093,6 +9105,13 @@ export interface ImagesClient extends Client {
   /** First a Progress with `socket`; the caller connects, writes the archive and half-closes; more Progress; last `done`. */
   load(request: LoadRequest, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
   load(request: LoadRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
+  /** Like Load, but changes no name. `done` has the names that the archive asks for (empty: none), and for each the image's id. */
+  loadUnnamed(request: LoadRequest, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
+  loadUnnamed(
+    request: LoadRequest,
+    metadata?: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<Progress>;
   import(request: ImportRequest, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
   import(request: ImportRequest, metadata?: Metadata, options?: Partial<CallOptions>): ClientReadableStream<Progress>;
   /** First a Progress with `socket` that the caller reads a `docker save` archive from. */
