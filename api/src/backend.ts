@@ -286,7 +286,7 @@ export interface RoutesBackend {
 export type PlannedCluster = Pick<ClusterBackend, "view" | "control">;
 
 /** A user to add. `publicKey` is PEM; `addresses` are HOST or HOST:PORT, and none stands for the managers' own. */
-export interface NewUserRequest extends Pick<User, "name" | "role" | "stacks"> {
+export interface NewUserRequest extends Pick<User, "name" | "role" | "stacks" | "grants"> {
   publicKey: string;
   lifetimeMs: number;
   addresses: string[];
@@ -297,6 +297,11 @@ export interface NewUserRequest extends Pick<User, "name" | "role" | "stacks"> {
 export interface UsersBackend {
   /** Resolves with the user's certificate and the CA's (PEM), and the managers as `tcp://HOST:PORT`. */
   add(request: NewUserRequest): Promise<{ user: User; certificate: string; ca: string; urls: string[] }>;
+  grant(
+    name: string,
+    add: Pick<User, "stacks" | "grants">,
+    remove: Pick<User, "stacks" | "grants">,
+  ): Promise<User>;
   remove(name: string): Promise<void>;
 }
 

@@ -136,7 +136,7 @@ export async function startApi(
     engine,
     builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
     cluster,
-    users: { add: noCluster.backup as never, remove: noCluster.backup as never },
+    users: { add: noCluster.backup as never, grant: noCluster.backup as never, remove: noCluster.backup as never },
     audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
     events,
     facts,

@@ -73,6 +73,7 @@ const swarmCa = () => import("./commands/swarm/ca.ts");
 const swarmLock = () => import("./commands/swarm/lock.ts");
 const swarmSettings = () => import("./commands/swarm/settings.ts");
 const planning = () => import("./commands/plan/planned.ts");
+const grants = () => import("./commands/user/grants.ts");
 const users = () => import("./commands/user/users.ts");
 const why = () => import("./commands/why/why.ts");
 const alerts = () => import("./commands/alert/alerts.ts");
@@ -670,7 +671,10 @@ export const groups: CommandGroup[] = [
     summary: "people and programs with access to the cluster",
     commands: [
       command("add", "add a user, and write their context file", async () => (await users()).add),
+      command("grant", "allow a deployer more", async () => (await grants()).grant),
+      command("inspect", "show what users may do", async () => (await grants()).inspect),
       command("ls", "list users", async () => (await users()).ls, "list"),
+      command("revoke", "take grants away from a deployer", async () => (await grants()).revoke),
       command("rm", "remove users, and end their connections", async () => (await users()).rm, "remove"),
     ],
   },

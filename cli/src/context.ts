@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import { Exit, errorText } from "./error.ts";
 import type { GlobalOptions } from "./global-options.ts";
-import { terminalText } from "./output/terminal-text.ts";
 import { Client } from "./rest/client.ts";
 import { resolveHost } from "./rest/host.ts";
+import { terminalText } from "./terminal-text.ts";
 
 /** What a command's action receives. */
 export interface Context {

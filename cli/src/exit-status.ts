@@ -1,6 +1,6 @@
 import { CommanderError, InvalidArgumentError } from "commander";
 import { Exit, errorText } from "./error.ts";
-import { terminalText } from "./output/terminal-text.ts";
+import { terminalText } from "./terminal-text.ts";
 
 /** Docker's exit status for an unknown option, or one with an invalid value. */
 const OPTION_STATUS = 125;

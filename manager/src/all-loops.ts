@@ -8,6 +8,7 @@ import { jobs } from "./loops/jobs/jobs.ts";
 import type { NamedLoop } from "./loops/loop.ts";
 import { networkKeys } from "./loops/network-keys/network-keys.ts";
 import { nodes } from "./loops/nodes/nodes.ts";
+import { owners } from "./loops/owners/owners.ts";
 import { reaper } from "./loops/reaper/reaper.ts";
 import { rebalance } from "./loops/rebalance/rebalance.ts";
 import { replicated } from "./loops/replicated/replicated.ts";
@@ -43,6 +44,7 @@ export function allLoops({ planning = false } = {}): NamedLoop[] {
     { name: "allocator", run: allocator() },
     { name: "awaited ports", run: awaitedPorts },
     { name: "volumes", run: volumes },
+    ...(planning ? [] : [{ name: "owners", run: owners() }]),
     { name: "volume holds", run: volumeHolds },
     { name: "scheduler", run: scheduler() },
     { name: "secret rotation", run: secretRotation },

@@ -23,4 +23,4 @@ export type { Monitor } from "./status/monitor.ts";
 export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
-export { withoutUser, withUser } from "./users/directory.ts";
+export { withGrants, withoutUser, withUser } from "./users/directory.ts";

@@ -3,7 +3,7 @@ import type { ImageContext } from "../image-digest.ts";
 import { checkDeployment, checkStack } from "./deployments.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";
 import type { Scope } from "./scope.ts";
-import { ownsVolume } from "./service-spec.ts";
+import { checkVolume } from "./volumes.ts";
 
 /** Refuses a change of the cluster that the deployer may not make. Every kind of change that is not listed here is refused. */
 export async function checkChange(
@@ -51,8 +51,7 @@ export async function checkChange(
     case "removeConfig":
       return checkFileChange(scope, "config", kind.value);
     case "adoptVolume":
-      if (ownsVolume(scope, kind.value.name)) return;
-      throw scope.refuse(`change the volume ${kind.value.name}: it is not of ${scope.stacksText()}`);
+      return checkVolume(scope, "change the volume", kind.value.name);
     default:
       throw scope.refuse(`make this change (${kind?.$case})`);
   }

@@ -1,8 +1,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { CreelError, isCreelError } from "@creel/shared";
+import { nodesWithout } from "@creel/shared/features";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deploy, StackContent, StackFile, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, deploymentsOf, previousDeployment, stackValue } from "@creel/shared/kinds/deployment";
+import { GRANTS } from "@creel/shared/kinds/users";
 import type { ImageContext } from "../image-digest.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, type FileKind } from "./objects.ts";
 import type { Scope } from "./scope.ts";
@@ -23,18 +25,27 @@ export async function checkDeployment(scope: Scope, images: ImageContext, reques
   }
   for (const file of content.secrets) checkFile(scope, request.stack, "secret", file);
   for (const file of content.configs) checkFile(scope, request.stack, "config", file);
+  request.locked = {};
   for (const service of content.services) {
     await checkStackService(scope, images, service, request.content === undefined).catch((error: unknown) => {
-      if (!isCreelError(error, "not_allowed") || service.origin === "") throw error;
-      throw CreelError.withText("not_allowed", `${service.origin}: ${error.message}`, error);
+      if (!isCreelError(error, "not_allowed")) throw error;
+      const { name } = service.spec!;
+      const text = `${service.origin && `${service.origin}: `}${error.message}`;
+      // what stays unchanged needs no right, but only the leader can tell
+      const canLock = nodesWithout(GRANTS, view.nodes()).length === 0;
+      if (!canLock || !scope.owns(view.serviceByName(name)?.spec))
+        throw CreelError.withText("not_allowed", text, error);
+      request.locked[name] = text;
     });
   }
 }
 
 /** Refuses a stack that is not the deployer's. */
 export function checkStack(scope: Scope, stack: string): void {
-  if (!scope.user.stacks.includes(stack))
-    throw scope.refuse(`change the stack ${stack}: they have ${scope.stacksText()}`);
+  if (!scope.hasStack(stack))
+    throw scope.refuse(
+      `change the stack ${stack}: they have ${scope.stacksText()}${scope.granted.hint("stack", stack)}`,
+    );
 }
 
 function rollbackContent({ view }: Scope, request: Deploy): StackContent {
@@ -75,9 +86,7 @@ async function checkStackService(
   else scope.checkNew("service", spec);
   const granted = existing ? unlistedInTask(scope, existing.task!) : [];
   if (granted.length > 0)
-    throw scope.refuse(
-      `deploy the service ${spec.name}: an admin has given it ${granted.join(", ")}; name the other services to deploy only those`,
-    );
+    throw scope.refuse(`change the service ${spec.name}: an admin has given it ${granted.join(", ")}`);
   await checkService(scope, images, spec, existing, isRollback);
 }
 

@@ -1,4 +1,5 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { directoryOf } from "@creel/shared/kinds/users";
 import {
   routeLabels,
   routesOf,
@@ -6,6 +7,7 @@ import {
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
+import { matchesHost } from "./grants.ts";
 import type { Scope } from "./scope.ts";
 
 /** Names the hosts and secrets in a service's HTTP routes that are another stack's. What `existing` has may stay. */
@@ -20,15 +22,21 @@ export function unlistedInRoutes(
   const taken = new Set(others.flatMap((service) => validRoutesOf(service.spec).map(({ host }) => host)));
   const takenWildcards = new Set([...taken].map(wildcardOf));
   // another path of a host, or a name below a wildcard, would get requests that go to the other stack today
-  const isTaken = (host: string) =>
+  const isOfOthers = (host: string) =>
     taken.has(host) || taken.has(wildcardOf(host)) || takenWildcards.has(host);
+  const reserved = (directoryOf(scope.view)?.users ?? []).flatMap(({ stacks, grants }) =>
+    stacks.some((stack) => scope.user.stacks.includes(stack)) ? [] : (grants?.hostnames ?? []),
+  );
+  const isTaken = (host: string) =>
+    !scope.granted.hostname(host) &&
+    (isOfOthers(host) || matchesHost(reserved, host) || reserved.map(wildcardOf).includes(host));
   const [ids, secrets] = [new Set(before.map(({ id }) => id)), new Set(before.flatMap(secretsOfRoute))];
   const routes = routesOf(spec);
   const named = [...new Set(routes.flatMap(secretsOfRoute))].filter((name) => !secrets.has(name));
   return [
     ...routes
       .filter(({ id, host }) => !ids.has(id) && isTaken(host))
-      .map(({ host }) => `the host ${host} of another stack`),
+      .map(({ host }) => `the host ${host} of another stack${scope.granted.hint("hostname", host)}`),
     ...named.filter((name) => !mayMean(scope, spec, name)).map((name) => `the secret ${name}`),
   ];
 }

@@ -7,7 +7,9 @@ import type { ApiContext } from "../context.ts";
 import type { EventHub } from "../events.ts";
 import { findService, findTask } from "../map/find.ts";
 import { onlyMethods, override } from "../override.ts";
-import { checkChange } from "./changes.ts";
+import { takeImageName } from "./images.ts";
+import { limitedJob, limitedWhy } from "./limited-causes.ts";
+import { limitedControl } from "./limited-control.ts";
 import { limitedEngine } from "./limited-engine.ts";
 import { limitedMonitor } from "./limited-monitor.ts";
 import { limitedRoutes } from "./limited-routes.ts";
@@ -15,6 +17,7 @@ import { limitedVolumes } from "./limited-volumes.ts";
 import { redactedView } from "./redact.ts";
 import { type LimitedUser, refusal, Scope } from "./scope.ts";
 import { unlistedInTask } from "./service-spec.ts";
+import { shownError } from "./task-errors.ts";
 
 /**
  * What the routes get when they serve a viewer or a deployer: an engine and a cluster that show and do only what the user may.
@@ -25,7 +28,7 @@ export function limitedContext(context: ApiContext, user: LimitedUser): ApiConte
   const scopeOf = async (cluster: PlannedCluster, linearizable = false) =>
     new Scope(user, await cluster.view({ linearizable }));
   const scope = () => scopeOf(context.cluster);
-  const engine = limitedEngine(context.engine, user, scope);
+  const engine = limitedEngine(context, user, scope);
   return {
     ...context,
     guards: [...(context.guards ?? []), streamGuard(() => scopeOf(context.cluster, true))],
@@ -33,7 +36,7 @@ export function limitedContext(context: ApiContext, user: LimitedUser): ApiConte
     builder: createBuilder({ engine, clock, logger, registry }),
     allowInsecureBuilds: false,
     cluster: limitedCluster(context, user, scopeOf),
-    events: clusterEvents(context.events),
+    events: clusterEvents(context.events, scope),
   };
 }
 
@@ -43,12 +46,14 @@ function limitedCluster(
   scopeOf: (cluster: PlannedCluster, linearizable?: boolean) => Promise<Scope>,
 ): ClusterBackend {
   const { cluster } = context;
+  let latest: Scope | undefined;
   const limited = (state: PlannedCluster): PlannedCluster => ({
-    view: async (options) => redactedView(await scopeOf(state, options?.linearizable)),
-    control: async (request) => {
-      await checkChange(await scopeOf(state, true), context, request);
-      return await state.control(request);
+    view: async (options) => {
+      const scope = await scopeOf(state, options?.linearizable);
+      if (state === cluster) latest = scope;
+      return redactedView(scope);
     },
+    control: (request) => limitedControl(state, context, user, request),
   });
   return onlyMethods<ClusterBackend>(
     {
@@ -60,11 +65,20 @@ function limitedCluster(
       isManager: () => cluster.isManager(),
       remoteManagers: () => cluster.remoteManagers(),
       managerStatus: (id) => cluster.managerStatus(id),
-      stuck: (id) => cluster.stuck(id),
+      // the route has just asked for the view
+      stuck: (id) =>
+        latest ? shownError(latest, latest.owns(latest.view.service(id)?.spec), cluster.stuck(id)) : "",
       monitor: async () => limitedMonitor(await cluster.monitor(), () => scopeOf(cluster)),
-      jobs: () => cluster.jobs(),
+      jobs: async () => {
+        const [jobs, scope] = [await cluster.jobs(), await scopeOf(cluster)];
+        return jobs.map((job) => limitedJob(scope, job));
+      },
       volumeAdmin: async () => limitedVolumes(await cluster.volumeAdmin(), await scopeOf(cluster)),
       routes: async () => limitedRoutes(await cluster.routes(), await scopeOf(cluster)),
+      findPaths: async (paths) => {
+        const { granted } = await scopeOf(cluster);
+        return await cluster.findPaths(paths.filter((path) => granted.path(path, true)));
+      },
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       plan: (change) => cluster.plan((planned) => change(limited(planned))),
@@ -72,7 +86,7 @@ function limitedCluster(
         const scope = await scopeOf(cluster);
         if (kind === "service") checkLogs(scope, id);
         if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);
-        return await cluster.why(kind, id);
+        return limitedWhy(scope, await cluster.why(kind, id));
       },
       async *taskLogs(request, signal) {
         const scope = await scopeOf(cluster);
@@ -84,7 +98,7 @@ function limitedCluster(
         return await cluster.connectToTask(id);
       },
       async *distributeImage(request, signal) {
-        (await scopeOf(cluster)).checkImageName(request.image);
+        await takeImageName(await scopeOf(cluster), context, request.image);
         yield* cluster.distributeImage(request, signal);
       },
     },
@@ -132,10 +146,24 @@ function checkEnter(scope: Scope, taskId: string): void {
 }
 
 /** The events of the cluster's objects. Those of a node's containers have the commands that are run in them. */
-function clusterEvents(events: EventHub): EventHub {
+function clusterEvents(events: EventHub, currentScope: () => Promise<Scope>): EventHub {
   return override(events, {
     async *read(...call) {
-      for await (const event of events.read(...call)) if (event.scope === "swarm") yield event;
+      for await (const event of events.read(...call)) {
+        if (event.scope !== "swarm") continue;
+        const { error, cause, serviceID = "" } = event.attributes;
+        if (error === undefined && cause === undefined) {
+          yield event;
+          continue;
+        }
+        const scope = await currentScope();
+        const isOwn = scope.owns(scope.view.service(serviceID)?.spec);
+        const shown = Object.entries({ error, cause }).flatMap(([name, text]) =>
+          text === undefined ? [] : [[name, shownError(scope, isOwn, text)]],
+        );
+        const attributes = { ...event.attributes, ...Object.fromEntries(shown) };
+        yield { ...event, attributes };
+      }
     },
   });
 }

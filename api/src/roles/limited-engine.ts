@@ -1,9 +1,14 @@
 import { createHash } from "node:crypto";
 import type { RunStepRequest, StepRecord } from "@creel/shared/gen/engine/v1/build.ts";
+import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
+import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import type { EngineBackend } from "../backend.ts";
+import type { ImageContext } from "../image-digest.ts";
 import { onlyMethods } from "../override.ts";
 import { only, unlisted } from "./allow-list.ts";
-import { hideValues, redactedContainer } from "./redact.ts";
+import { checkImageUse, ownsImage, takeImageName } from "./images.ts";
+import { limitedLoad } from "./limited-load.ts";
+import { hideNetwork, hideValues, redactedContainer } from "./redact.ts";
 import { type LimitedUser, refusal, type Scope } from "./scope.ts";
 import { RESOURCES } from "./service-spec.ts";
 
@@ -13,10 +18,12 @@ type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
 
 /** The engine for a viewer or deployer. It has only the calls that are listed here. */
 export function limitedEngine(
-  engine: EngineBackend,
+  context: ImageContext,
   user: LimitedUser,
   scope: () => Promise<Scope>,
 ): EngineBackend {
+  const { engine } = context;
+  const take = async (name: string) => takeImageName(await scope(), context, name);
   const { containers, networks, volumes, images } = engine;
   const isDeployer = user.role === "deployer";
   /** The ids of the images that the user has just built, also without a name. */
@@ -29,7 +36,10 @@ export function limitedEngine(
   const parts: { [K in keyof EngineBackend]?: Part<K> } = {
     engine: { info: engine.engine.info },
     plugins: { list: engine.plugins.list, inspect: engine.plugins.inspect },
-    networks: { list: networks.list, inspect: networks.inspect },
+    networks: {
+      list: async (...call) => ({ networks: (await networks.list(...call)).networks.map(hideNetwork) }),
+      inspect: async (...call) => hideNetwork(await networks.inspect(...call)),
+    },
     volumes: {
       list: async (...call) => ({ volumes: (await volumes.list(...call)).volumes.map(hide), warnings: [] }),
       inspect: async (...call) => hide(await volumes.inspect(...call)),
@@ -44,8 +54,8 @@ export function limitedEngine(
       // a deployer reads those of their own services
       ...(!isDeployer && { logs: containers.logs }),
     },
-    images: { list: images.list, ...(isDeployer && deployerImages(engine, user, scope, built)) },
-    ...(isDeployer && { builds: deployerBuilds(engine, user, scope, built) }),
+    images: { list: images.list, ...(isDeployer && deployerImages(engine, user, scope, take, built)) },
+    ...(isDeployer && { builds: deployerBuilds(engine, user, take, built) }),
   };
   return new Proxy({} as EngineBackend, {
     get: (_, part: keyof EngineBackend) =>
@@ -72,6 +82,7 @@ function deployerImages(
   { images }: EngineBackend,
   user: LimitedUser,
   scope: () => Promise<Scope>,
+  take: (name: string) => Promise<void>,
   built: Set<string>,
 ): Part<"images"> {
   /** Also refuses the beginning of an id. */
@@ -80,27 +91,28 @@ function deployerImages(
     const current = await scope();
     const id = request.ref.replace(/^sha256:/, "");
     const isById = image.id.replace(/^sha256:/, "").startsWith(id);
-    if (!isById) current.checkImageUse(request.ref);
-    else if (!built.has(image.id) && !image.repoTags.some((name) => current.ownsImage(name)))
-      current.checkImageUse(image.id);
+    if (!isById) checkImageUse(current, request.ref);
+    else if (!built.has(image.id) && !image.repoTags.some((name) => ownsImage(current, name)))
+      checkImageUse(current, image.id);
     return image;
   };
   /** Refuses all but an existing name of the user's images. */
   const checkOwn = async (ref: string) => {
-    (await scope()).checkImageName(ref);
+    await take(ref);
     await inspect({ ref });
   };
   return {
     inspect,
     resolve: images.resolve,
     login: images.login,
+    load: (...call) => limitedLoad(images, take, ...call),
     getManifest: async (request, options) => {
       await inspect(request);
       return await images.getManifest(request, options);
     },
     tag: async (request, options) => {
       await inspect({ ref: request.source });
-      (await scope()).checkImageName(request.target);
+      await take(request.target);
       return await images.tag(request, options);
     },
     remove: async (request, options) => {
@@ -108,12 +120,12 @@ function deployerImages(
       return await images.remove(request, options);
     },
     async *push(request, options) {
-      (await scope()).checkImageName(request.ref);
+      await take(request.ref);
       yield* images.push(request, options);
     },
     async *pull(request, options) {
       // a build's base image goes to the cache, and changes no name
-      if (request.cacheKey === "") (await scope()).checkImageName(request.ref);
+      if (request.cacheKey === "") await take(request.ref);
       yield* images.pull({ ...request, cacheKey: ownKey(user, request.cacheKey) }, options);
     },
   };
@@ -122,7 +134,7 @@ function deployerImages(
 function deployerBuilds(
   { builds }: EngineBackend,
   user: LimitedUser,
-  scope: () => Promise<Scope>,
+  take: (name: string) => Promise<void>,
   built: Set<string>,
 ): Part<"builds"> {
   const own = <R extends { record?: StepRecord | undefined }>(request: R): R => ({
@@ -146,7 +158,10 @@ function deployerBuilds(
       const mounts = request.mounts.map((mount) =>
         mount.type === "cache" ? { ...mount, id: ownKey(user, mount.id || mount.target) } : mount,
       );
-      yield* builds.run({ ...own(request), mounts }, options);
+      // on the default bridge, a step would reach the containers of others
+      const networks = [NetworkAttachment.fromPartial({ network: GATEWAY_BRIDGE, defaultRoute: true })];
+      const spec = request.spec?.networkMode === "" ? { ...request.spec, networks } : request.spec;
+      yield* builds.run({ ...own(request), spec, mounts }, options);
     },
     // The node fetches these itself, from its own network and as root.
     async *fetchUrl(request, options) {
@@ -161,8 +176,7 @@ function deployerBuilds(
       throw refusal(user, "have the node clone a repository: send the files, or clone it in a RUN step");
     },
     createImage: async (request, options) => {
-      const current = await scope();
-      for (const name of request.names) current.checkImageName(name);
+      for (const name of request.names) await take(name);
       const image = await builds.createImage(request, options);
       if (built.add(image.ref).size > MAX_BUILT) built.delete(built.values().next().value!);
       return image;

@@ -2,6 +2,7 @@ import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
 import type { MonitorBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
+import { withoutCommands } from "./task-errors.ts";
 
 /** A deployer sees that other stacks have problems, but not their causes, as with `why`. */
 export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Promise<Scope>): MonitorBackend {
@@ -14,24 +15,27 @@ export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Prom
         const scope = await currentScope();
         yield verdicts.map((each) =>
           mayLookInto({ Kind: "service", ID: each.ID, Name: each.Name }, scope)
-            ? each
+            ? withoutCommands(scope, each)
             : { ...each, Cause: undefined },
         );
       }
     },
     async *watch(signal) {
-      for await (const changes of monitor.watch(signal)) yield limitedChanges(changes, await currentScope());
+      for await (const changes of monitor.watch(signal)) {
+        const scope = await currentScope();
+        yield withoutCommands(scope, limitedChanges(changes, scope));
+      }
     },
   };
 }
 
 export function limitedProblem<T extends Problem>(problem: T, scope: Scope): T {
-  return mayLookInto(problem.Subject, scope) ? problem : { ...problem, Causes: [] };
+  return mayLookInto(problem.Subject, scope) ? withoutCommands(scope, problem) : { ...problem, Causes: [] };
 }
 
 function mayLookInto({ Kind, ID, Name }: Subject, scope: Scope): boolean {
   if (scope.user.role !== "deployer") return true;
-  if (Kind === "stack") return scope.user.stacks.includes(Name);
+  if (Kind === "stack") return scope.hasStack(Name);
   if (Kind === "service" || Kind === "route") return scope.owns(scope.view.service(ID)?.spec);
   // the cause of a failed dump has the output of its service
   return Kind !== "backups";

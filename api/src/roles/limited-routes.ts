@@ -1,6 +1,7 @@
 import { hostName } from "@creel/shared/route-labels";
 import type { RoutesBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
+import { withoutCommands } from "./task-errors.ts";
 
 /** A viewer sees the requests and causes of all routes, a deployer only of hosts that are wholly their stacks'. */
 export function limitedRoutes(routes: RoutesBackend, scope: Scope): RoutesBackend {
@@ -17,7 +18,7 @@ export function limitedRoutes(routes: RoutesBackend, scope: Scope): RoutesBacken
     async why(host) {
       const explained = await routes.why(host);
       await checkOwns(explained.id);
-      return explained;
+      return withoutCommands(scope, explained);
     },
     async log(host, lines) {
       await checkOwns(host);

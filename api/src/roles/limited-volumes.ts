@@ -1,6 +1,7 @@
 import type { VolumeBackend } from "../backend.ts";
 import { onlyMethods } from "../override.ts";
 import type { Scope } from "./scope.ts";
+import { checkVolume, ownsVolume } from "./volumes.ts";
 
 /** The cluster's volumes and backups, to read. The cause of a failed dump has a service's output, which a deployer sees only of their own. */
 export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBackend {
@@ -14,11 +15,18 @@ export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBacken
           snapshots: () => admin.snapshots(),
         }
       : {
-          volumes: async (sizes) => (await admin.volumes(sizes)).filter(({ Name }) => scope.ownsName(Name)),
+          volumes: async (sizes) =>
+            (await admin.volumes(sizes)).filter(({ Name }) => ownsVolume(scope, Name)),
+          removeVolume: async (name, nodeId) => {
+            checkVolume(scope, "remove the volume", name);
+            await admin.removeVolume(name, nodeId);
+          },
           status: async () => ({ ...(await admin.status()), Problems: [] }),
           operations: async () =>
-            (await admin.operations()).filter(({ Volumes }) => Volumes.some((name) => scope.ownsName(name))),
-          snapshots: async () => (await admin.snapshots()).filter(({ Volume }) => scope.ownsName(Volume)),
+            (await admin.operations()).filter(({ Volumes }) =>
+              Volumes.some((name) => ownsVolume(scope, name)),
+            ),
+          snapshots: async () => (await admin.snapshots()).filter(({ Volume }) => ownsVolume(scope, Volume)),
         };
   return onlyMethods(methods, (call) => scope.refuse(`do this with volumes: ${call}`));
 }

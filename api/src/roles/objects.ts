@@ -11,6 +11,7 @@ import { digestOf, withoutDigest, withoutTag } from "@creel/shared/image-referen
 import { credentialsFor } from "@creel/shared/stack";
 import type { ImageContext } from "../image-digest.ts";
 import { only, unlisted, unlistedLabels } from "./allow-list.ts";
+import { checkImageUse, ownsImage } from "./images.ts";
 import type { Scope } from "./scope.ts";
 import { unlistedInService, unlistedInTask } from "./service-spec.ts";
 
@@ -45,11 +46,16 @@ export async function checkService(
   isRollback = false,
 ): Promise<void> {
   refuseUnlisted(scope, `service ${spec.name}`, unlistedInService(scope, spec, existing));
+  if (!isRollback && spec.task?.container?.image !== existing?.task?.container?.image)
+    await checkImage(scope, images, spec);
+  scope.checked.push(spec);
+}
+
+async function checkImage(scope: Scope, images: ImageContext, spec: ServiceSpec): Promise<void> {
   const { image = "", registryAuth: auth } = spec.task?.container ?? {};
-  if (isRollback || image === existing?.task?.container?.image) return;
-  scope.checkImageUse(image);
+  checkImageUse(scope, image);
   const digest = digestOf(image);
-  if (digest === undefined || scope.ownsImage(image)) return;
+  if (digest === undefined || ownsImage(scope, image)) return;
   // Nodes remember what tasks have run under a tag. Any digest would make the user's own build what that tag means to others.
   const { found } = await images.cluster.findImages(withoutDigest(image));
   if (found.some((each) => each.image.digest === digest)) return;

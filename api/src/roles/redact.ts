@@ -1,12 +1,14 @@
 import type {
   Cluster,
   Config,
+  Network,
   Secret,
   Service,
   ServiceSpec,
   Task,
   TaskSpec,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { Hook } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import {
   Container,
@@ -14,13 +16,15 @@ import {
   type Healthcheck,
   type Mount,
 } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Kind, Objects, Stored } from "@creel/shared/kind";
+import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ClusterView } from "../backend.ts";
 import type { Scope } from "./scope.ts";
+import { HIDDEN, shownError } from "./task-errors.ts";
 
-/** What stands for a value that the user may not see. */
-const HIDDEN = "<hidden>";
+const COMMAND_LABEL = /^creel\.backup\.(dump|restore|verify)$/;
 
-const COMMAND_LABEL = /^creel\.backup\.(dump|restore)$/;
+const PLAIN_OPTION = /^(encrypted|com\.docker\.network\.driver\.mtu)$/;
 
 const hideEnv = (env: string[]) => env.map((entry) => `${entry.split("=", 1)[0]}=${HIDDEN}`);
 /** Compose files put passwords into commands as often as into variables. */
@@ -30,6 +34,9 @@ const hideHooks = (hooks: Hook[]) =>
   hooks.map((hook) => ({ ...hook, command: hideWords(hook.command), env: hideEnv(hook.env) }));
 const hideMounts = (mounts: Mount[]) =>
   mounts.map((mount) => ({ ...mount, volumeOptions: hideValues(mount.volumeOptions) }));
+
+const hideAttachments = <A extends { driverOptions: Record<string, string> }>(all: A[]) =>
+  all.map((each) => ({ ...each, driverOptions: hideValues(each.driverOptions) }));
 
 const hideLabels = (labels: Record<string, string>) =>
   Object.fromEntries(
@@ -59,13 +66,36 @@ export function redactedView(scope: Scope): ClusterView {
         labels: isOwn ? spec.labels : hideLabels(spec.labels),
         task: taskSpec(spec.task, isOwn),
       };
-    return { ...each, spec: hide(each.spec), previousSpec: hide(each.previousSpec) };
+    const { updateStatus: update } = each;
+    const updateStatus = update && {
+      ...update,
+      message: /paused|rollback/.test(update.state)
+        ? shownError(scope, isOwn, update.message)
+        : update.message,
+      failure: update.failure && shownError(scope, isOwn, update.failure),
+    };
+    return { ...each, spec: hide(each.spec), previousSpec: hide(each.previousSpec), updateStatus };
   };
-  const task = (each: Task): Task => ({
-    ...each,
-    serviceLabels: hideLabels(each.serviceLabels),
-    spec: taskSpec(each.spec, scope.owns(view.service(each.serviceId)?.spec)),
-  });
+  const task = (each: Task): Task => {
+    const isOwn = scope.owns(view.service(each.serviceId)?.spec);
+    const { status, madeBy, stoppedBy } = each;
+    return {
+      ...each,
+      serviceLabels: hideLabels(each.serviceLabels),
+      spec: taskSpec(each.spec, isOwn),
+      status: status && { ...status, err: shownError(scope, isOwn, status.err) },
+      madeBy: madeBy && { ...madeBy, detail: shownError(scope, isOwn, madeBy.detail) },
+      stoppedBy: stoppedBy && { ...stoppedBy, detail: shownError(scope, isOwn, stoppedBy.detail) },
+    };
+  };
+  const network = (each: Network): Network =>
+    !each.spec || scope.owns(each.spec) ? each : { ...each, spec: hideNetwork(each.spec) };
+  const of = <T extends Stored>(kind: Kind<T>): Objects<T> => {
+    const all = view.of(kind);
+    if (kind.name !== DEPLOYMENTS.name) return all;
+    const hide = (each: Stored) => hideDeployment(scope, each as Deployment) as Stored as T;
+    return { size: all.size, get: (id) => one(all.get(id), hide), list: () => all.list().map(hide) };
+  };
   const config = (each: Config): Config =>
     scope.mayUse(each.spec)
       ? each
@@ -75,10 +105,10 @@ export function redactedView(scope: Scope): ClusterView {
   return {
     nodes: () => view.nodes(),
     node: (id) => view.node(id),
-    networks: () => view.networks(),
-    network: (id) => view.network(id),
+    networks: () => view.networks().map(network),
+    network: (id) => one(view.network(id), network),
     secrets: () => view.secrets().map(hideSecret),
-    of: (kind) => view.of(kind),
+    of,
     serviceByName: (name) => one(view.serviceByName(name), service),
     cluster: () => hideCluster(view.cluster()),
     services: () => view.services().map(service),
@@ -87,6 +117,25 @@ export function redactedView(scope: Scope): ClusterView {
     task: (id) => one(view.task(id), task),
     tasksOfService: (id) => view.tasksOfService(id).map(task),
     configs: () => view.configs().map(config),
+  };
+}
+
+/** Creel's own options of networks have no secrets; those for a plugin may. */
+export function hideNetwork<N extends { options: Record<string, string> }>(network: N): N {
+  const options = Object.entries(network.options).map(([name, value]) => [
+    name,
+    PLAIN_OPTION.test(name) ? value : HIDDEN,
+  ]);
+  return { ...network, options: Object.fromEntries(options) };
+}
+
+function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
+  const shown = (text: string) => shownError(scope, scope.hasStack(deployment.stack), text);
+  return {
+    ...deployment,
+    error: shown(deployment.error),
+    warnings: deployment.warnings.map(shown),
+    steps: deployment.steps.map((step) => ({ ...step, error: shown(step.error), note: shown(step.note) })),
   };
 }
 
@@ -127,6 +176,7 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
   const { runOptions } = container;
   return {
     ...spec,
+    networks: hideAttachments(spec.networks),
     logDriver: spec.logDriver && { ...spec.logDriver, options: hideValues(spec.logDriver.options) },
     container: {
       ...container,
@@ -153,8 +203,9 @@ export function redactedContainer(container: Container): Container {
   const labels = hideLabels(spec.labels);
   const { tty, resources, restart, networkMode, readOnly, exposedPorts, security } = spec;
   return Container.fromPartial({
-    ...{ id, name, createdNanos, imageId, image, endpoints, ports, restartCount, networks },
-    state: { ...state, healthLog: [] },
+    ...{ id, name, createdNanos, imageId, image, endpoints, ports, restartCount },
+    networks: hideAttachments(networks),
+    state: { ...state, healthLog: [], error: state?.error && HIDDEN },
     path: HIDDEN,
     hostname: container.hostname,
     mounts: hideMounts(container.mounts),
@@ -166,7 +217,7 @@ export function redactedContainer(container: Container): Container {
       ...{ tty, labels, resources, restart, networkMode, readOnly, exposedPorts, security },
       image: spec.image,
       ports: spec.ports,
-      networks: spec.networks,
+      networks: hideAttachments(spec.networks),
       mounts: hideMounts(spec.mounts),
       log: { driver: spec.log?.driver ?? "" },
     }),

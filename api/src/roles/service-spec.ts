@@ -13,8 +13,11 @@ import { INTERFACE_NAME } from "@creel/shared/interface-options";
 import { proxyPort } from "@creel/shared/kinds/routes";
 import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
+import { capabilityName } from "./grants.ts";
 import { hasRoutesOfOthers, unlistedInRoutes } from "./http-routes.ts";
+import { unlistedNames } from "./names.ts";
 import type { Scope } from "./scope.ts";
+import { ownsVolume } from "./volumes.ts";
 
 /** Those that every container has. Services add them again after dropping ALL. */
 const CAPABILITIES =
@@ -23,8 +26,6 @@ const CAPABILITIES =
 const LOG_DRIVERS = /^(json-file|local|none)$/;
 const LOG_OPTIONS = /^(max-size|max-file|compress|tag|labels(-regex)?|env(-regex)?|mode|max-buffer-size)$/;
 const ULIMITS = /^(nofile|nproc|memlock|stack|core|fsize)$/;
-/** In a volume's name, templates whose values the user does not choose. */
-const PLAIN_TEMPLATE = /\{\{ ?\.(Task\.Slot|Task\.ID|Node\.ID|Node\.Hostname) ?\}\}/g;
 /** The ports of the API and between nodes, by default. */
 const CREEL_PORTS = [2375, 2376, 2377, 2378];
 const DATA_PATH_PORT = 4789;
@@ -60,6 +61,7 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
     absentSections: true,
     emptySections: true,
     imageByTag: true,
+    mayEnd: true,
     rolledBackFrom: true,
     labels: (labels) => unlistedLabels(scope, Object.fromEntries(Object.entries(labels).filter(isNew))),
     task: (task) => unlistedInTask(scope, task),
@@ -69,7 +71,13 @@ export function unlistedInService(scope: Scope, spec: ServiceSpec, existing?: Se
         ports: (ports) => ports.flatMap((port) => inPort(scope, port, existing)),
       }),
   });
-  return [...new Set([...found, ...unlistedInRoutes(scope, spec, existing)])];
+  return [
+    ...new Set([
+      ...found,
+      ...unlistedInRoutes(scope, spec, existing),
+      ...unlistedNames(scope, spec, existing),
+    ]),
+  ];
 }
 
 /** Names all in a task's spec that gives its container more than the user's stacks have. */
@@ -139,7 +147,10 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     sent: true,
     secrets: files("secret"),
     configs: files("config"),
-    capAdd: only("the capability", CAPABILITIES),
+    capAdd: (names) =>
+      names
+        .filter((name) => !CAPABILITIES.test(name) && !scope.granted.capability(name))
+        .map((name) => `the capability ${name}${scope.granted.hint("capability", capabilityName(name))}`),
     ipcMode: only("ipc", /^(private|shareable|none)$/),
     ulimits: RESOURCES.ulimits!,
     // a container has a network of its own
@@ -208,24 +219,32 @@ function inMount(scope: Scope, mount: Mount): string[] {
       tmpfsMode: true,
       tmpfsOptions: only("the tmpfs option", /^(exec|noexec|nosuid|nodev|[ug]id=\d+)$/),
     });
+  const { granted } = scope;
+  if (mount.type === "bind") {
+    const { source, readOnly } = mount;
+    if (!granted.path(source, readOnly))
+      return [`the bind mount of ${source}${granted.hint("path", readOnly ? `${source}:ro` : source)}`];
+    return unlisted(mount, {
+      ...common,
+      source: true,
+      createSource: true,
+      nonRecursive: true,
+      readOnlyForceRecursive: true,
+      propagation: only("the propagation", /^r?private$/),
+    });
+  }
   if (mount.type !== "volume") return [`the ${mount.type} mount of ${mount.source}`];
   return unlisted(mount, {
     ...common,
     noCopy: true,
     subpath: (path) => (path.split("/").includes("..") ? [`the subpath ${path}`] : []),
-    source: (name) => (ownsVolume(scope, name) ? [] : [`the volume ${name}`]),
+    source: (name) =>
+      granted.volume(name) || ownsVolume(scope, name)
+        ? []
+        : [`the volume ${name}${granted.hint("volume", name)}`],
     volumeDriver: only("the volume driver", /^local$/),
     volumeLabels: (labels) => unlistedLabels(scope, labels),
   });
-}
-
-/** Whether the volume has a name of the user's stacks, and no service of another stack mounts it. */
-export function ownsVolume(scope: Scope, source: string): boolean {
-  const name = source.replace(PLAIN_TEMPLATE, "0");
-  if (!/^[\w.-]+$/.test(name) || !scope.ownsName(name)) return false;
-  const mounts = (spec: ServiceSpec | undefined) =>
-    spec?.task?.container?.mounts.some((mount) => mount.type === "volume" && mount.source === source);
-  return !scope.view.services().some(({ spec }) => mounts(spec) && !scope.owns(spec));
 }
 
 function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string[] {

@@ -27,7 +27,7 @@ export function clusterVolumeRoutes(routes: RouteTable, { cluster }: ApiContext)
     (await admin()).volumes(flag(query, "sizes")),
   );
 
-  routes.add("DELETE /creel/volumes/:name", "admin:volume", async ({ params, query }, reply) => {
+  routes.add("DELETE /creel/volumes/:name", "deploy:volume", async ({ params, query }, reply) => {
     await (await admin()).removeVolume(params.name, await nodeId(text(query, "node") || "self"));
     return reply.code(204).send();
   });

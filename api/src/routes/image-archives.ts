@@ -17,7 +17,7 @@ import { pullImage } from "./pull-push.ts";
 export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): void {
   const { images } = context.engine;
 
-  routes.add("POST /images/load", { access: "admin:image", streamsBody: true }, async (request, reply) => {
+  routes.add("POST /images/load", { access: "deploy:image", streamsBody: true }, async (request, reply) => {
     const quiet = flag(request.query, "quiet");
     await checkNodePlatform(context, text(request.query, "platform"));
     const signal = disconnectSignal(reply.raw);
@@ -27,7 +27,7 @@ export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): voi
     );
   });
 
-  routes.add("POST /images/create", { access: "admin:image", streamsBody: true }, async (request, reply) => {
+  routes.add("POST /images/create", { access: "deploy:image", streamsBody: true }, async (request, reply) => {
     const { query } = request;
     const source = text(query, "fromSrc");
     if (text(query, "fromImage") !== "") return pullImage(context, request, reply);

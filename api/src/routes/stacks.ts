@@ -26,6 +26,8 @@ import { toPlan } from "../map/plan.ts";
 import { fromBase64 } from "../map/secrets-and-configs.ts";
 import { fromRecord, toMemory } from "../map/stack-record.ts";
 import type { RecentLookups } from "../recent-lookups.ts";
+import { checkStack } from "../roles/deployments.ts";
+import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
 import { readStack } from "../stack-request.ts";
 
@@ -135,10 +137,13 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
         throw new CreelError("invalid_parameter", {
           message: `a stack can mount at most ${MAX_PATHS} paths`,
         });
-      const nodes = (await currentView()).nodes();
-      const isAsked = Paths.length > 0 && callerOf(request).role === "admin";
-      const found = isAsked ? await cluster.findPaths(Paths) : undefined;
+      const [view, caller] = [await currentView(), callerOf(request)];
+      const isLimited = caller.role !== "admin";
+      if (isLimited) checkStack(new Scope(caller, view), stackOf(request));
+      const nodes = view.nodes();
+      const found = Paths.length > 0 ? await cluster.findPaths(Paths) : undefined;
       return {
+        Limited: isLimited || undefined,
         Nodes: nodes.map((node) => ({
           ID: node.id,
           Hostname: hostnameOf(node),

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { terminalText } from "../output/terminal-text.ts";
+import { terminalText } from "../terminal-text.ts";
 
 /** Prints what `read` returns: once, or again and again, on a terminal in the same place. */
 export async function printRepeatedly(

@@ -1,6 +1,6 @@
+import { terminalText } from "../terminal-text.ts";
 import { printable } from "./printable.ts";
 import { paint } from "./style.ts";
-import { terminalText } from "./terminal-text.ts";
 import { truncate } from "./text-width.ts";
 
 /** The line of one object. Its detail is less important. */

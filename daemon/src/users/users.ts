@@ -1,10 +1,11 @@
 import { isIP } from "node:net";
 import type { ClusterBackend, NewUserRequest, UsersBackend } from "@creel/api";
-import { withoutUser, withUser } from "@creel/manager";
+import { withGrants, withoutUser, withUser } from "@creel/manager";
 import { type Clock, CreelError, isCreelError, type Random } from "@creel/shared";
-import type { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { requireFeatures } from "@creel/shared/features";
+import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { directoryOf, USERS } from "@creel/shared/kinds/users";
+import { directoryOf, GRANTS, USERS } from "@creel/shared/kinds/users";
 
 /** How often a change is tried while others change the users too. */
 const ATTEMPTS = 10;
@@ -23,12 +24,15 @@ export function createUsers(
 ): UsersBackend {
   const currentView = () => cluster.view({ linearizable: true });
 
-  async function change<T extends { directory: UserDirectory }>(
+  async function change<T extends { directory: UserDirectory; user?: User }>(
     make: (view: Awaited<ReturnType<typeof currentView>>) => Promise<T>,
   ): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       const view = await currentView();
       const made = await make(view);
+      // older managers would drop grants, and not keep the names of a pattern's stacks from others
+      if (made.user?.grants || made.user?.stacks.some((stack) => stack.endsWith("*")))
+        requireFeatures([GRANTS], view.nodes());
       try {
         await cluster.control(write([USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT)]));
         await settled();
@@ -52,6 +56,9 @@ export function createUsers(
         ({ host, port }) => `tcp://${isIP(host) === 6 ? `[${host}]` : host}:${port}`,
       );
       return { user, certificate, ca: directory.caCertificate, urls };
+    },
+    async grant(name, add, remove) {
+      return (await change(async (view) => withGrants(directoryOf(view), name, add, remove))).user;
     },
     async remove(name) {
       await change(async (view) => ({ directory: withoutUser(directoryOf(view), name, tools.clock.now()) }));

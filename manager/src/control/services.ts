@@ -19,6 +19,7 @@ import {
   withRequestedPorts,
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
+import { checkVolumeOwners } from "./owners.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
@@ -126,6 +127,7 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
 function resolveSpec(spec: ServiceSpec, view: StoreView): ServiceSpec {
   checkStackReferences(spec, view);
   checkInterfaces(spec);
+  checkVolumeOwners(spec, view);
   const networks = spec.task!.networks.map((network) => ({ ...network, target: networkId(network, view) }));
   const endpoint = spec.endpoint && { ...spec.endpoint, ports: spec.endpoint.ports.map(withDefaults) };
   return { ...spec, task: pinReferences({ ...spec.task!, networks }, view), endpoint };

@@ -28,11 +28,13 @@ import {
   STACK_NAME,
   sentParts,
 } from "@creel/shared/stack";
+import { checkObjectOwners } from "../control/owners.ts";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
 import { invalid } from "../control/validation.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { filesOf, workOf } from "./changes.ts";
+import { unchangedLocked } from "./locked.ts";
 import { checkNetworks } from "./networks.ts";
 
 const MAX_SERVICES = 500;
@@ -51,6 +53,8 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   const { content, ...scope } = request.content
     ? scopeOfFiles(request, request.content, history, view)
     : scopeOfRollback(request, history, view);
+  checkObjectOwners(stack, content, view);
+  scope.untouched = [...new Set([...scope.untouched, ...unchangedLocked(request, content, history, view)])];
   const readValue = (id: string) => {
     const value = id.startsWith(`${stack}/`) ? (sent.get(id) ?? view.of(STACK_VALUES).get(id)) : undefined;
     if (!value) throw invalid(`the managers do not have the value ${id}: send it before the deployment`);

@@ -8,6 +8,7 @@ import { DIRECTORY_ID } from "@creel/shared/kinds/users";
 import { newRoot } from "../ca/certificates.ts";
 import { invalid } from "../control/validation.ts";
 import { userCertificate } from "./certificates.ts";
+import { changedGrants } from "./grants.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const MAX_LIFETIME_MS = 10 * 365 * DAY_MS;
@@ -15,11 +16,11 @@ const MAX_USERS = 500;
 const MAX_STACKS = 100;
 const MAX_HOSTS = 10;
 const USER_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,62}$/;
-const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}\*?$/;
 const HOST_NAME = /^[a-zA-Z0-9][a-zA-Z0-9.-]{0,252}$/;
 
 /** A user to add. */
-export interface NewUser extends Pick<User, "name" | "role" | "stacks" | "hosts"> {
+export interface NewUser extends Pick<User, "name" | "role" | "stacks" | "hosts" | "grants"> {
   /** PEM */
   publicKey: string;
   lifetimeMs: number;
@@ -52,9 +53,41 @@ export async function withUser(
   const certificate = await userCertificate(ca, name, publicKey, expiresAt, now, random);
   const fingerprint = new X509Certificate(certificate).fingerprint256;
   const stacks = [...new Set(request.stacks)].sort();
-  const user = { name, role, stacks, hosts, fingerprint, createdAt: now, expiresAt };
+  // who renews a certificate does not mean to take anything away
+  const before = existing?.users.find((user) => user.name === name && `${user.stacks}` === `${stacks}`);
+  const grants = changedGrants(undefined, request.grants ?? before?.grants);
+  if (grants && role !== "deployer") throw onlyDeployers(role);
+  const user = { name, role, stacks, grants, hosts, fingerprint, createdAt: now, expiresAt };
   return { directory: { ...directory, users: [...others, user] }, user, certificate };
 }
+
+/** The directory in which a deployer has other stacks and grants. */
+export function withGrants(
+  directory: UserDirectory | undefined,
+  name: string,
+  add: Pick<User, "stacks" | "grants">,
+  remove: Pick<User, "stacks" | "grants">,
+): { directory: UserDirectory; user: User } {
+  const before = directory?.users.find((user) => user.name === name);
+  if (!directory || !before) throw new CreelError("no_such_user", { name });
+  if (before.role !== "deployer") throw onlyDeployers(before.role);
+  const stacks = new Set([...before.stacks, ...add.stacks]);
+  for (const stack of remove.stacks)
+    if (!stacks.delete(stack)) throw invalid(`the user has no stack ${stack}: see creel user inspect`);
+  const user = {
+    ...before,
+    stacks: [...stacks].sort(),
+    grants: changedGrants(before.grants, add.grants, remove.grants),
+  };
+  checkStacks(user);
+  return {
+    directory: { ...directory, users: directory.users.map((each) => (each === before ? user : each)) },
+    user,
+  };
+}
+
+const onlyDeployers = (role: string) =>
+  invalid(`only a deployer gets grants, and this user's role is ${role}`);
 
 /** The directory without a user. */
 export function withoutUser(directory: UserDirectory | undefined, name: string, now: number): UserDirectory {
@@ -63,11 +96,7 @@ export function withoutUser(directory: UserDirectory | undefined, name: string, 
   return { ...directory, users, lastRemoval: now };
 }
 
-function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
-  if (!USER_NAME.test(name))
-    throw invalid(`invalid user name "${name}": use letters, digits and the signs _ . @ -, at most 63`);
-  if (!ROLES.some((known) => known === role))
-    throw invalid(`unknown role "${role}": use viewer, deployer or admin`);
+function checkStacks({ role, stacks }: Pick<User, "role" | "stacks">): void {
   if (role === "deployer" && stacks.length === 0)
     throw invalid("a deployer needs a stack to deploy: name it with --stack");
   if (role !== "deployer" && stacks.length > 0)
@@ -75,7 +104,17 @@ function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
   if (stacks.length > MAX_STACKS) throw invalid(`a deployer can have at most ${MAX_STACKS} stacks`);
   for (const stack of stacks)
     if (!STACK_NAME.test(stack))
-      throw invalid(`invalid stack name "${stack}": use letters, digits and the signs _ . -, at most 63`);
+      throw invalid(
+        `invalid stack name "${stack}": use letters, digits and the signs _ . -, at most 63, and * only at the end`,
+      );
+}
+
+function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
+  if (!USER_NAME.test(name))
+    throw invalid(`invalid user name "${name}": use letters, digits and the signs _ . @ -, at most 63`);
+  if (!ROLES.some((known) => known === role))
+    throw invalid(`unknown role "${role}": use viewer, deployer or admin`);
+  checkStacks({ role, stacks });
   if (hosts.length > MAX_HOSTS) throw invalid(`a user can have at most ${MAX_HOSTS} addresses of managers`);
   for (const host of hosts)
     if (!isIP(host) && !HOST_NAME.test(host))

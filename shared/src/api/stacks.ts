@@ -97,10 +97,12 @@ export const PathsSchema = Type.Object({ Paths: Type.Array(Type.String({ maxLeng
 
 /** What a client has to know of the nodes before it deploys. */
 export interface StackPaths {
-  /** `Paths`: those of the request that the node has; absent if it cannot tell. Only administrators are told of any. */
+  /** `Paths`: those of the request that the node has; absent if it cannot tell. A deployer is told only of those that are granted. */
   Nodes: { ID: string; Hostname: string; Paths?: string[] }[];
   /** The volumes of any node whose names begin with the stack's. */
   Volumes: string[];
+  /** The caller is a deployer. */
+  Limited?: boolean;
   /** The managers whose release cannot carry a deployment through. */
   OutdatedManagers: string[];
   /** Absent in release 0.3.0. */

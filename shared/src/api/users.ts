@@ -7,10 +7,47 @@ export type Role = (typeof ROLES)[number];
 /** The label by which an admin lets the deployers of other stacks use a network, secret or config: their names, with commas. */
 export const SHARED_LABEL = "creel.stacks";
 
+const names = () => maybe(Type.Array(Type.String({ maxLength: 4100 })));
+const GRANTS = {
+  Images: names(),
+  Paths: names(),
+  Capabilities: names(),
+  Hostnames: names(),
+  Volumes: names(),
+};
+
+export const GrantsChangeSchema = Type.Object({
+  Add: maybe(Type.Object({ ...GRANTS, Stacks: names() })),
+  Remove: maybe(Type.Object({ ...GRANTS, Stacks: names() })),
+});
+
+/** What an admin allows a deployer besides the role's own rights. */
+export interface Grants {
+  /** Names without a tag, which they may build, tag, load, pull, push and remove. A `*` at the end stands for any rest. */
+  Images: string[];
+  /** Paths of the nodes for bind mounts; with `:ro` at the end only to read. */
+  Paths: string[];
+  Capabilities: string[];
+  /** Host names that are kept for their routes. `*.` at the start stands for all names below. */
+  Hostnames: string[];
+  /** Volumes that they may mount, whoever has made them. */
+  Volumes: string[];
+}
+
+/** To which stack something belongs that has no label to say so. */
+export interface Owner {
+  Kind: "service" | "network" | "secret" | "config" | "volume" | "image" | "container-name";
+  Name: string;
+  /** Empty: to none. */
+  Stack: string;
+}
+
 export const UserCreateSchema = Type.Object({
   Name: Type.String(),
   Role: Type.String(),
   Stacks: maybe(Type.Array(Type.String())),
+  /** Default: with `Replace`, those that a deployer of the same stacks had; otherwise none. */
+  Grants: maybe(Type.Object(GRANTS)),
   /** The key of the user's certificate, PEM. The private key stays with the client. */
   PublicKey: Type.String({ maxLength: 4096 }),
   /** Default: a year. */
@@ -24,8 +61,10 @@ export const UserCreateSchema = Type.Object({
 export interface User {
   Name: string;
   Role: Role;
-  /** Those that a deployer may change. */
+  /** Those that a deployer may change. A `*` at the end stands for letters, digits and `-`. */
   Stacks: string[];
+  /** Only of a deployer. */
+  Grants?: Grants;
   /** RFC 3339 */
   CreatedAt: string;
   /** RFC 3339 */
@@ -76,6 +115,12 @@ export interface UserRoutes {
   "GET /creel/users": { response: User[] };
   /** Adds a user, and signs a certificate for their key. */
   "POST /creel/users": { body: Static<typeof UserCreateSchema>; response: UserCredentials; status: 201 };
+  /** Returns a user with what they may do. Who is not an admin can only ask for themselves. */
+  "GET /creel/users/:name": { response: User };
+  /** Gives a deployer more stacks and grants, or takes some away. Their certificate stays. */
+  "POST /creel/users/:name/grants": { body: Static<typeof GrantsChangeSchema>; response: User };
+  /** Lists the stacks of volumes, images, container names, and objects without a stack's label. */
+  "GET /creel/owners": { response: Owner[] };
   /** Removes a user. All managers end the user's connections. */
   "DELETE /creel/users/:name": { status: 204 };
   /** Who has changed what: on a manager the newest entries of all nodes, otherwise of this node. */

@@ -17,6 +17,7 @@ import type { Engine } from "../dependencies.ts";
 import type { EngineClient } from "./client.ts";
 import { exec } from "./exec.ts";
 import { DiskWatch } from "./full-disk.ts";
+import { volumeFacts } from "./volume-facts.ts";
 
 /** The part of a node's description that does not come from the engine. */
 export interface NodeFacts {
@@ -99,6 +100,7 @@ export function workerEngine(
         listeners: listeners.slice(0, MAX_LISTED),
         volumes: named.map(({ name }) => name),
         volumesCreatedAt: named.map(createdAt),
+        volumeFacts: volumeFacts(named),
         engineId: facts.id,
         featureLevel: FEATURE_LEVEL,
         tunnelKey: info.tunnelKey,

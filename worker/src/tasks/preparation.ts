@@ -4,6 +4,7 @@ import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
 import type { RunnerEnvironment } from "./environment.ts";
 import { withHostPaths } from "./host-paths.ts";
+import { checkLimits } from "./limits.ts";
 import { neighboursOf, withNeighbours } from "./neighbours.ts";
 import {
   hasTemplates,
@@ -64,6 +65,7 @@ export class Preparation {
     const own = hasTemplates(container, values)
       ? await inOneSlice("a template of the task", convert)
       : convert();
+    await calls.retry(() => checkLimits(engine, this.#run.task(), own));
     const spec = withHostPaths(
       withNeighbours(own, container, neighbours),
       container.runOptions,

@@ -2,6 +2,7 @@ import { isDeviceKind, isDeviceName } from "@creel/shared/devices";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ContainerSpec, type File, NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { driverOptionsOf, LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "@creel/shared/interface-options";
+import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME, stackDomain } from "@creel/shared/stack";
 import {
   expandName,
@@ -13,8 +14,7 @@ import {
 import { ownHostEntries } from "./health.ts";
 import type { NetworkKinds } from "./networks.ts";
 
-/** The bridge that connects tasks on overlay networks to the outside. The engine creates it. */
-export const GATEWAY_BRIDGE = "creel_gwbridge";
+export { GATEWAY_BRIDGE };
 
 /** The task's generic resources as environment variables, as in Docker: `DOCKER_RESOURCE_GPU=uuid1,uuid2`. */
 function resourceEnv({ genericResources }: Task): string[] {
@@ -189,7 +189,8 @@ function attachments(task: Task, { ingress, internal }: NetworkKinds): NetworkAt
   });
   const own = task.attachments.filter(({ networkId }) => !ingress.has(networkId));
   if (own.length > 0 && own.every(({ networkId }) => internal.has(networkId))) return list;
-  const gateway = task.attachments.length > 0 ? GATEWAY_BRIDGE : "bridge";
+  // on the default bridge, a deployer's task would reach the containers of others
+  const gateway = task.attachments.length > 0 || task.limits ? GATEWAY_BRIDGE : "bridge";
   list.push(NetworkAttachment.fromPartial({ network: gateway, defaultRoute: true }));
   return list;
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import { connect } from "node:net";
-import { Duplex } from "node:stream";
+import { duplexPair } from "node:stream";
 import type { Client } from "../../rest/client.ts";
 import type { Attachables } from "./attachables.ts";
 
@@ -59,7 +59,9 @@ export async function openSession(
     .upgrade("POST /session");
   socket.on("error", () => {}).unshift(head);
   // Given a TLS socket, the server would look for HTTP/2 in its handshake, where the upgrade has not put it.
-  const plain = Duplex.from({ readable: socket, writable: socket }).on("error", () => {});
+  const [near, plain] = duplexPair();
+  socket.pipe(near).pipe(socket);
+  socket.on("close", () => plain.destroy());
   createServer()
     .on("stream", (stream, headers) => void serve(stream as ServerHttp2Stream, headers, attachables))
     .emit("connection", plain);

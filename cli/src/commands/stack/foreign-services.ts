@@ -4,6 +4,7 @@ import { JOINING_KEYS, referencedService } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { originOf } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
+import { unlessOlderDaemon } from "./files.ts";
 
 /** For each `container:NAME` that is not of this stack, the service that has this name, or has it as its `container_name`. */
 export async function foreignServices(
@@ -20,10 +21,17 @@ export async function foreignServices(
     );
   const all = wanted.length > 0 ? await client.call("GET /services") : [];
   const others = all.map(({ Spec }) => Spec).filter(({ Labels }) => Labels?.[NAMESPACE] !== stack);
+  const owners = wanted.length > 0 ? await client.call("GET /creel/owners").catch(unlessOlderDaemon) : [];
   const found = new Map<string, string>();
   for (const [path, mode] of wanted) {
     const name = mode.slice("container:".length);
-    const named = others.filter(({ Name, Labels }) => (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name);
+    // a container_name stays with the stack that had it first
+    const owner = owners?.find(({ Kind, Name }) => Kind === "container-name" && Name === name);
+    const named = others.filter(({ Name, Labels }) =>
+      owner
+        ? (Labels?.[CONTAINER_NAME_LABEL] ?? Name) === name && (Labels?.[NAMESPACE] ?? "") === owner.Stack
+        : Name === name || Labels?.[CONTAINER_NAME_LABEL] === name,
+    );
     if (named.length === 1) found.set(mode, named[0]!.Name);
     else {
       const cause = `${named.length || "no"} services have the name or container_name ${name}`;

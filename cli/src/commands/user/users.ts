@@ -12,10 +12,10 @@ import { invalid } from "../../invalid.ts";
 import { collect, parseDuration } from "../../options/values.ts";
 import { ago, humanDuration } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
+import { type GrantOptions, grantOptions, grantsOf } from "./grants.ts";
 
-interface AddOptions {
+interface AddOptions extends GrantOptions {
   role: string;
-  stack?: string[];
   output?: string;
   expires?: number;
   address?: string[];
@@ -26,8 +26,8 @@ interface AddOptions {
 export function add(command: Command, bind: Bind): void {
   command
     .argument("<name>")
-    .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).makeOptionMandatory())
-    .option("--stack <name>", "stack that a deployer may change; can be given several times", collect)
+    .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).makeOptionMandatory());
+  grantOptions(command)
     .option("-o, --output <file>", "context file to write; - for standard output (default: NAME.context)")
     .option(
       "--expires <duration>",
@@ -63,12 +63,15 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
       Name: name,
       Role: o.role,
       Stacks: o.stack,
+      Grants: grantsOf(o),
       PublicKey: publicKey,
       LifetimeSeconds: o.expires,
       Addresses: o.address,
       Replace: o.replace,
     },
   });
+  if (grantsOf(o) && !user.Grants)
+    warn("The grants are left out: this manager's release does not know them.");
   const file = await contextFile(user, privateKey);
   if (path === "-") return void process.stdout.write(file);
   try {

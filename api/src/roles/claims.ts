@@ -1,0 +1,89 @@
+// Records what a deployer makes as their stack's, before it is made.
+import { isDeepStrictEqual } from "node:util";
+import { isCreelError } from "@creel/shared";
+import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
+import { type OwnedKind, ownershipId } from "@creel/shared/owners";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { isNamedVolume } from "@creel/shared/volume-mounts";
+import type { PlannedCluster } from "../backend.ts";
+import type { Scope } from "./scope.ts";
+import { stackOfSource } from "./volumes.ts";
+
+/** Of the records that the leader has yet to write, those that go with one claim. */
+const MAX_PENDING = 500;
+
+/** The write that makes it the stack's for good; none if it is. It fails if the record has changed since the scope's view. */
+function claim({ view }: Scope, kind: OwnedKind, key: string, stack: string): ObjectWrite[] {
+  const id = ownershipId(kind, key);
+  const record = view.of(OWNERSHIPS).get(id);
+  if (record?.stack === stack && !record.presumed) return [];
+  return [OWNERSHIPS.put({ id, meta: undefined, stack, presumed: false }, record?.meta?.version ?? ABSENT)];
+}
+
+/** The writes for the services that a deployer is about to create or change: their volumes, and what nodes check for their tasks. */
+export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[] {
+  const { view, granted, owners } = scope;
+  const writes = specs.flatMap(({ name, task }) => {
+    const sources = (task?.container?.mounts ?? []).filter(isNamedVolume).map(({ source }) => source);
+    const own = sources
+      .filter((source) => !granted.volume(source))
+      .map((source) => [source, stackOfSource(scope, source) ?? ""] as const);
+    const service = view.serviceByName(name);
+    const record = view.of(SERVICE_LIMITS).get(name);
+    // tasks of the present spec may still be started, and the service may go back to it
+    const kept = (service?.spec?.task?.container?.mounts ?? []).flatMap(({ source }) => {
+      const stack = record?.volumes[source];
+      return typeof stack === "string" && !granted.volume(source) ? [[source, stack] as const] : [];
+    });
+    const volumes = Object.fromEntries([...kept, ...own]);
+    const isRecorded = service && record && isDeepStrictEqual({ ...record.volumes }, volumes);
+    return [
+      ...(isRecorded ? [] : [SERVICE_LIMITS.put({ id: name, meta: undefined, volumes })]),
+      ...own.flatMap(([source, stack]) =>
+        source.includes("{{") ? [] : claim(scope, "volume", source, stack),
+      ),
+    ];
+  });
+  if (writes.length === 0) return [];
+  // A service with limits says nothing about who owns its image, and a leader of an earlier release has not recorded that.
+  const pending = owners
+    .unrecorded()
+    .filter(({ kind }) => kind === "image")
+    .slice(0, MAX_PENDING);
+  const all = [...pending.map((owner) => OWNERSHIPS.put({ ...owner, meta: undefined }, ABSENT)), ...writes];
+  return [...new Map(all.map((each) => [`${each.kind} ${each.id}`, each])).values()];
+}
+
+/** The write for a secret, config or network that a deployer has created without a stack's label; `id` is the new object's. */
+export function objectClaims(scope: Scope, { kind }: ControlRequest, id: string): ObjectWrite[] {
+  if (kind?.$case !== "createSecret" && kind?.$case !== "createConfig" && kind?.$case !== "createNetwork")
+    return [];
+  const { spec } = kind.value;
+  const stack = spec && !(STACK_LABEL in spec.labels) && scope.owners.names.of(spec.name);
+  const of = ({ createSecret: "secret", createConfig: "config", createNetwork: "network" } as const)[
+    kind.$case
+  ];
+  // over whatever the leader has presumed meanwhile
+  return stack ? [OWNERSHIPS.put({ id: ownershipId(of, id), meta: undefined, stack, presumed: false })] : [];
+}
+
+/** Records a repository as the stack's. False if another stack was faster. */
+export async function claimImage(
+  scope: Scope,
+  cluster: PlannedCluster,
+  repository: string,
+  stack: string,
+): Promise<boolean> {
+  const writes = claim(scope, "image", repository, stack);
+  try {
+    if (writes.length > 0) await cluster.control(write(writes));
+    return true;
+  } catch (error) {
+    if (!isCreelError(error, "out_of_sequence")) throw error;
+    const view = await cluster.view({ linearizable: true });
+    return scope.hasStack(view.of(OWNERSHIPS).get(ownershipId("image", repository))?.stack);
+  }
+}

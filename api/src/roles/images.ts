@@ -1,0 +1,106 @@
+// Which names of images are a deployer's.
+import { isCreelError } from "@creel/shared";
+import { hasRegistry, isImageId, repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
+import type { ImageContext } from "../image-digest.ts";
+import { claimImage } from "./claims.ts";
+import type { Scope } from "./scope.ts";
+
+const REGISTRY_TIMEOUT_MS = 5_000;
+
+/** The stack of a repository: by its record, or by a name that no public image has. */
+function stackOf({ owners }: Scope, repository: string): string | undefined {
+  const [owner, named] = [owners.get("image", repository), owners.names.ofImage(repository)];
+  if (owner) return owner.presumed ? undefined : owner.stack;
+  return named?.isPrivate && owners.runnersOf(repository).length === 0 ? named.stack : undefined;
+}
+
+/** Whether the repository is known to be of the user's stacks, or is granted to them. */
+export function ownsImage(scope: Scope, ref: string): boolean {
+  const repository = repositoryOf(ref);
+  return scope.granted.image(repository) || scope.hasStack(stackOf(scope, repository));
+}
+
+/** Refuses an image that is named as another stack's builds are, or by its id, which does not say whose it is. */
+export function checkImageUse(scope: Scope, ref: string): void {
+  if (isImageId(ref)) throw scope.refuse(`name an image by its id, ${ref}: use its name`);
+  const repository = repositoryOf(ref);
+  // `nginx` and `grafana/grafana` stay public names, also where a stack is called so
+  if (!/^[^/]*_[^/]*$/.test(repository) || scope.granted.image(repository)) return;
+  const named = scope.owners.names.ofImage(repository);
+  const stack = scope.owners.get("image", repository)?.stack ?? (named?.isPrivate ? named.stack : undefined);
+  if (stack !== undefined && !scope.hasStack(stack))
+    throw scope.refuse(
+      `use the image ${repository} of the stack ${stack}${scope.granted.hint("image", repository)}`,
+    );
+}
+
+/** Refuses to set, push or remove a name that is not the user's. One that is named after their stack and is free becomes its own. */
+export async function takeImageName(scope: Scope, context: ImageContext, ref: string): Promise<void> {
+  const repository = repositoryOf(ref);
+  if (scope.granted.image(repository)) return;
+  const refuse = (cause: string) =>
+    scope.refuse(`change the image ${repository}: ${cause}${scope.granted.hint("image", repository)}`);
+  const [owner, named] = [scope.owners.get("image", repository), scope.owners.names.ofImage(repository)];
+  const stack = owner?.stack ?? named?.stack;
+  if (stack === undefined || !scope.hasStack(stack)) {
+    const own = scope.user.stacks[0]?.toLowerCase();
+    throw refuse(
+      owner
+        ? `it is of the stack ${stack}`
+        : `their images are called ${own}, ${own}_NAME, ${own}-NAME or ${own}/NAME`,
+    );
+  }
+  if (!owner || owner.presumed) {
+    const other = scope.owners.runnersOf(repository).find(({ spec }) => !scope.owns(spec));
+    if (other) throw refuse(`the service ${other.spec?.name} runs it`);
+    const cause = named?.isPrivate ? undefined : await whyTaken(scope, context, ref, owner !== undefined);
+    if (cause) throw refuse(cause);
+  }
+  if (!(await claimImage(scope, context.cluster, repository, stack)))
+    throw refuse("another stack has just taken it");
+}
+
+/** Why a name that might be anybody's is not free. `isDeployed`: the stack has run it before its owner was recorded. */
+async function whyTaken(
+  scope: Scope,
+  { cluster, engine, registry }: ImageContext,
+  ref: string,
+  isDeployed: boolean,
+): Promise<string | undefined> {
+  const repository = repositoryOf(ref);
+  // Nobody can push to a name without a `/`, so there what a registry has is somebody else's.
+  if (isDeployed && repository.includes("/")) return undefined;
+  const folders = repository.split("/").slice(hasRegistry(repository) ? 1 : 0, -1);
+  const other = folders.find((name) => scope.owners.names.has(name) && !scope.hasStack(name));
+  if (other) return `it is among those of the stack ${other}`;
+  const names = [...new Set([withDefaultTag(ref), withDefaultTag(repository)])];
+  const onNodes = await Promise.all(names.map((name) => cluster.findImages(name)));
+  const found = onNodes.flatMap((each) => each.found).find(({ pulled }) => pulled || !isDeployed);
+  if (found) return `${found.node} has an image of this name that they have not made`;
+  if (isDeployed && onNodes.some((each) => each.found.some(({ tagged }) => tagged))) return undefined;
+  const { images } = await engine.images.list({
+    all: false,
+    outdatedFilters: [],
+    filter: undefined,
+    sizes: false,
+  });
+  if (
+    !isDeployed &&
+    images.some(({ repoTags }) => repoTags.some((name) => repositoryOf(name) === repository))
+  )
+    return "this node has an image of this name that they have not made";
+  const isInRegistry = (name: string) =>
+    engine.images
+      .resolve(
+        { ref: name, auth: undefined, registry: registry(), withConfig: false },
+        { timeoutMs: REGISTRY_TIMEOUT_MS },
+      )
+      .then(
+        () => true,
+        // a cluster that cannot get the image does not lose it either
+        (error: unknown) => (isCreelError(error) ? false : Promise.reject(error)),
+      );
+  return (await Promise.all(names.map(isInRegistry))).includes(true)
+    ? "its registry has an image of this name"
+    : undefined;
+}

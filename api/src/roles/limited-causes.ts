@@ -1,0 +1,34 @@
+// What explains failures, without what the user may not read of other stacks' tasks.
+import type { Why, WhyCause } from "@creel/shared";
+import type { Job } from "@creel/shared/api/jobs";
+import type { Scope } from "./scope.ts";
+import { HIDDEN, shownError, withoutCommands } from "./task-errors.ts";
+
+/** The causes of a node's state that quote what tasks or their backups have written. */
+const QUOTING: Partial<Record<WhyCause["code"], string>> = {
+  failed: "tasks have failed",
+  avoided: "tasks have failed, and the scheduler prefers other nodes for them",
+  "backup-failed": "a backup has failed",
+  "volume-operation": "a volume is backed up, restored or moved",
+};
+
+/** An explanation that the user may ask for. That of a node is about all stacks. */
+export function limitedWhy(scope: Scope, why: Why): Why {
+  if (scope.user.role === "viewer" || why.kind !== "node") return withoutCommands(scope, why);
+  const isOwn = (task: string) =>
+    scope.owns(scope.view.serviceByName(task.slice(0, task.lastIndexOf(".")))?.spec);
+  const causes = why.causes.map((cause) => {
+    const what = QUOTING[cause.code];
+    const isShown = what === undefined || (cause.tasks.length > 0 && cause.tasks.every(isOwn));
+    return isShown ? cause : { ...cause, text: `${what}: ${HIDDEN}` };
+  });
+  return { ...why, causes };
+}
+
+export function limitedJob(scope: Scope, job: Job): Job {
+  const isOwn = scope.owns(scope.view.service(job.ID)?.spec);
+  return {
+    ...job,
+    Runs: job.Runs.map((run) => ({ ...run, Message: shownError(scope, isOwn, run.Message) })),
+  };
+}

@@ -1,0 +1,64 @@
+// The names under which other services find a deployer's.
+import { isCreelError } from "@creel/shared";
+import { NodeDescription, type ServiceSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { isInOtherDomain } from "@creel/shared/owners";
+import { CONTAINER_NAME_LABEL, STACK_LABEL, stackDomain } from "@creel/shared/stack";
+import { expandName } from "@creel/shared/task-template";
+import type { Scope } from "./scope.ts";
+
+type Name = [what: string, name: string];
+
+/** Names what would take requests that are meant for another stack. What `existing` has may stay. */
+export function unlistedNames(scope: Scope, spec: ServiceSpec, existing: ServiceSpec | undefined): string[] {
+  const known = new Set((existing ? namesOf(existing) : []).map(String));
+  const added = namesOf(spec).filter((each) => !known.has(String(each)));
+  if (added.length === 0) return [];
+  const { view } = scope;
+  const stack = spec.labels[STACK_LABEL];
+  const foreign = <T extends { name: string; labels: Record<string, string> }>(
+    all: { spec?: T | undefined }[],
+  ) => all.flatMap((each) => (each.spec && !scope.owns(each.spec) ? each.spec : []));
+  const services = foreign(view.services());
+  const ofStacks = services.filter(({ labels }) => STACK_LABEL in labels);
+  const taken = new Set(ofStacks.map(({ name }) => name.toLowerCase()));
+  // `db.NETWORK` is `db` on that network, and an alias `db.eu` of `shop` would be `db` of the stack `eu.shop`
+  const networks = foreign(view.networks()).filter(({ labels }) => STACK_LABEL in labels);
+  const domains = ofStacks.map(({ labels }) => `.${stackDomain(labels[STACK_LABEL] ?? "")}`.toLowerCase());
+  const isTaken = ([what, given]: Name): boolean => {
+    const name = given.toLowerCase().replace(/\.+$/, "");
+    const plain = name.replace(/^tasks\./, "");
+    const inStack = what === "alias" && stack ? `${name}.${stackDomain(stack)}`.toLowerCase() : "";
+    const ownDomain = `.${stackDomain(stack ?? "")}`;
+    return (
+      isInOtherDomain(name, stack) ||
+      [...plain.matchAll(/\.|$/g)].some(({ index }) => taken.has(plain.slice(0, index))) ||
+      networks.some((network) => name.endsWith(`.${network.name.toLowerCase()}`)) ||
+      domains.some((end) => end.length > ownDomain.length && (name.endsWith(end) || inStack.endsWith(end)))
+    );
+  };
+  return added.filter(isTaken).map(([what, name]) => `the ${what} ${name}, which is a name of another stack`);
+}
+
+function namesOf(spec: ServiceSpec): Name[] {
+  const names: Name[] = [
+    ["name", spec.name],
+    ["host name", hostnameOf(spec)],
+    ["container name", spec.labels[CONTAINER_NAME_LABEL] ?? ""],
+    ...(spec.task?.networks ?? []).flatMap(({ aliases }) => aliases.map((alias): Name => ["alias", alias])),
+  ];
+  // longer ones are no names of DNS
+  return names.filter(([, name]) => name !== "" && name.length < 256);
+}
+
+/** That of the first task. Nodes check the domain of each. */
+function hostnameOf({ name, labels, task: spec }: ServiceSpec): string {
+  const task = Task.fromPartial({ serviceName: name, serviceLabels: labels, slot: 1 });
+  const node = NodeDescription.fromPartial({});
+  try {
+    return expandName(spec?.container?.hostname ?? "", { task, nodeId: "", node }, "hostname");
+  } catch (error) {
+    // such a task is refused by its node
+    if (isCreelError(error)) return "";
+    throw error;
+  }
+}

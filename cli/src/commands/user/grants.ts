@@ -1,0 +1,113 @@
+import type { Grants, User } from "@creel/shared/api/users";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { collect } from "../../options/values.ts";
+import { type InspectOptions, inspectEach } from "../../output/inspect.ts";
+
+export type GrantOptions = Partial<
+  Record<"stack" | "image" | "path" | "capability" | "hostname" | "volume", string[]>
+>;
+
+/** Adds the options that name a deployer's stacks and grants. Each can be given several times. */
+export function grantOptions(command: Command): Command {
+  return command
+    .option(
+      "--stack <name>",
+      "stack that a deployer may change, or a pattern such as 'shop-pr-*'; can be given several times",
+      collect,
+    )
+    .option(
+      "--image <name>",
+      "image that they may build, tag, load, pull and push, such as acme/shop or 'acme/shop/*'",
+      collect,
+    )
+    .option("--path <path[:ro]>", "path of the nodes that their services may mount", collect)
+    .option("--capability <name>", "capability that their services may add, such as IPC_LOCK", collect)
+    .option(
+      "--hostname <name>",
+      "host name that is kept for their routes, such as '*.shop.example.com'",
+      collect,
+    )
+    .option(
+      "--volume <name>",
+      "volume of an admin or of another stack that their services may mount",
+      collect,
+    );
+}
+
+/** The grants in the options; undefined if there is none. */
+export function grantsOf(o: GrantOptions): Partial<Grants> | undefined {
+  const grants = {
+    Images: o.image,
+    Paths: o.path,
+    Capabilities: o.capability,
+    Hostnames: o.hostname,
+    Volumes: o.volume,
+  };
+  return Object.values(grants).some(Boolean) ? grants : undefined;
+}
+
+/** `creel user grant` */
+export function grant(command: Command, bind: Bind): void {
+  grantOptions(command.argument("<name>")).action(bind(change("Add")));
+  examples(
+    command,
+    "creel user grant ci --image acme/shop --path /srv/media:ro",
+    "creel user grant ci --stack 'shop-pr-*'",
+  );
+}
+
+/** `creel user revoke` */
+export function revoke(command: Command, bind: Bind): void {
+  grantOptions(command.argument("<name>")).action(bind(change("Remove")));
+  examples(command, "creel user revoke ci --path /srv/media:ro");
+}
+
+function change(how: "Add" | "Remove") {
+  return async ({ client, print }: Context, name: string, o: GrantOptions): Promise<void> => {
+    const grants = grantsOf(o);
+    if (!grants && !o.stack)
+      throw invalid("name a --stack, --image, --path, --capability, --hostname or --volume");
+    const body = { [how]: { ...grants, Stacks: o.stack } };
+    print(describe(await client.call("POST /creel/users/:name/grants", { params: { name }, body })));
+  };
+}
+
+/** `creel user inspect` */
+export function inspect(command: Command, bind: Bind): void {
+  command
+    .argument("<name...>")
+    .option("-f, --format <format>", "json, or a Go template")
+    .option("--pretty", "print readable text instead of JSON")
+    .action(
+      bind(async (context: Context, names: string[], o: InspectOptions) => {
+        const find = (name: string) => context.client.call("GET /creel/users/:name", { params: { name } });
+        if (!o.pretty || o.format !== undefined) return await inspectEach(context, names, o, find);
+        context.print((await Promise.all(names.map(find))).map(describe).join("\n\n"));
+      }),
+    );
+  examples(command, "creel user inspect --pretty ci");
+}
+
+const ROLE_RIGHTS: Record<User["Role"], string> = {
+  viewer: "may list, inspect and read logs",
+  deployer: "may list and inspect, and build, deploy and enter their stacks",
+  admin: "may do everything",
+};
+
+function describe({ Name, Role, Stacks, Grants: granted, ExpiresAt }: User): string {
+  const own = Stacks.flatMap((stack) => [stack.toLowerCase(), `${stack.toLowerCase()}_NAME`]);
+  const rows: [string, string[] | undefined][] = [
+    ["Name", [Name]],
+    ["Role", [`${Role}: ${ROLE_RIGHTS[Role]}`]],
+    ["Expires", [ExpiresAt.slice(0, 10)]],
+    ["Stacks", Stacks],
+    ["Own images", own.length > 0 ? [...own, "and other free names that begin with a stack's"] : []],
+    ...Object.entries<string[]>({ ...granted }),
+  ];
+  return rows
+    .flatMap(([name, values]) => (values?.length ? `${`${name}:`.padEnd(14)}${values.join(", ")}` : []))
+    .join("\n");
+}

@@ -1,0 +1,17 @@
+import { stackDomain } from "../stack.ts";
+
+/** Whether a volume with this driver and these options has its data elsewhere than in a folder of its own. */
+export function hasDriver(driver: string, options: Record<string, string>): boolean {
+  return !["", "local"].includes(driver) || options.device !== undefined;
+}
+
+/** Whether the DNS name is in the domain of a stack, and that is not this one. */
+export function isInOtherDomain(name: string, stack: string | undefined): boolean {
+  const plain = name.toLowerCase().replace(/\.+$/, "");
+  return (
+    plain.endsWith(stackDomain("")) && !(stack && plain.endsWith(`.${stackDomain(stack.toLowerCase())}`))
+  );
+}
+
+/** The bridge by which tasks reach the outside. Its containers do not reach each other. */
+export const GATEWAY_BRIDGE = "creel_gwbridge";

@@ -1,0 +1,31 @@
+// What a node checks of a task, because only the node knows what the names in its spec come to mean.
+import { CreelError } from "@creel/shared";
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import { hasDriver, isInOtherDomain } from "@creel/shared/owners";
+import { STACK_LABEL } from "@creel/shared/stack";
+import type { Engine } from "../dependencies.ts";
+
+/** Refuses the container of a deployer's task if its host name or one of its volumes is not its stack's. */
+export async function checkLimits(
+  engine: Pick<Engine, "findVolume">,
+  task: Task,
+  spec: ContainerSpec,
+): Promise<void> {
+  if (!task.limits) return;
+  const refuse = (what: string) => CreelError.withText("not_allowed", `permission denied: ${what}`);
+  if (isInOtherDomain(spec.hostname, task.serviceLabels[STACK_LABEL]))
+    throw refuse(`the host name ${spec.hostname} is in the domain of another stack`);
+  for (const [i, { source, volumeDriver, volumeOptions }] of (task.spec?.container?.mounts ?? []).entries()) {
+    const stack = task.limits.volumes[source];
+    // only an admin can have named a driver
+    if (typeof stack !== "string" || hasDriver(volumeDriver, volumeOptions)) continue;
+    const volume = await engine.findVolume(spec.mounts[i]?.source ?? source);
+    if (!volume) continue;
+    const owner = volume.labels[STACK_LABEL] ?? stack;
+    const grant = `an admin can allow it with creel user grant USER --volume ${volume.name}`;
+    if (owner !== stack) throw refuse(`the volume ${volume.name} belongs to the stack ${owner}: ${grant}`);
+    if (hasDriver(volume.driver, volume.options))
+      throw refuse(`the volume ${volume.name} has a plugin or a device on this node: ${grant}`);
+  }
+}
