@@ -17,7 +17,7 @@ export function readContents(
   model: Model,
   positions: ReadonlyMap<string, SourcePosition>,
   read: (path: string) => Buffer,
-  lookup: Lookup,
+  lookupFor: (key: string, variable: string) => string | undefined,
   problems: Problems,
 ): Contents {
   const readAll = (kind: "secrets" | "configs") => {
@@ -25,7 +25,7 @@ export function readContents(
     for (const [name, object] of Object.entries(model[kind])) {
       if (object.external) continue;
       const key = `${kind}.${name}`;
-      const data = readData(object, read, lookup);
+      const data = readData(object, read, (variable) => lookupFor(key, variable));
       const isUsed = Object.values(model.services).some((service) =>
         service[kind]?.some(({ source }) => source === name),
       );

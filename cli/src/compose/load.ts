@@ -85,7 +85,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   const { positions, localPaths } = sources;
   const contents: Contents = o.namesOnly
     ? { secrets: new Map(), configs: new Map() }
-    : readContents(model, positions, environment.read, project.lookup, problems);
+    : readContents(model, positions, environment.read, project.lookupFor, problems);
   if (!o.namesOnly) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
   problems.throwIfAny();
   const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;

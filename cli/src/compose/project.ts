@@ -64,6 +64,8 @@ export class Project {
   readonly #extendedFiles = new Map<string, LoadedFile | undefined>();
   /** The project of each service that was included. */
   readonly #owners = new Map<string, Project>();
+  /** Likewise of each secret and config, as `secrets.NAME`. */
+  readonly #fileOwners = new Map<string, Project>();
   readonly #givenName: string | undefined;
   #name: string;
 
@@ -94,6 +96,10 @@ export class Project {
     if (name !== "COMPOSE_PROJECT_NAME") return this.fromEnvironment(name) ?? this.fromEnvFile(name);
     return this.#givenName ?? (this.fromEnvironment(name) || this.fromEnvFile(name) || this.#name);
   };
+
+  /** A variable as the file sees it that has this secret or config. */
+  readonly lookupFor = (key: string, name: string): string | undefined =>
+    (this.#fileOwners.get(key) ?? this).lookup(name);
 
   fromEnvironment(name: string): string | undefined {
     return this.#parent ? this.#parent.lookup(name) : this.#sources.environment.env[name];
@@ -157,6 +163,9 @@ export class Project {
     const other = project.read(position);
     for (const name of Object.keys(other.services ?? {}))
       this.#owners.set(name, project.#owners.get(name) ?? project);
+    for (const kind of ["secrets", "configs"] as const)
+      for (const key of Object.keys(other[kind] ?? {}).map((name) => `${kind}.${name}`))
+        this.#fileOwners.set(key, project.#fileOwners.get(key) ?? project);
     for (const [name, service] of Object.entries(other.services ?? {})) {
       if (service.build) service.build.context ??= project.folder;
       if (model.services?.[name] && !isDeepStrictEqual(model.services[name], service))

@@ -111,6 +111,8 @@ describe("deployments", function () {
 
   it("take over a service that has run once without running it again, and make it a job at its next change", () => {
     const sim = new Cluster();
+    for (const { spec } of shop(1).filter((each) => each.spec.name !== "s_migrate"))
+      sim.request("createService", { spec });
     sim.request("createService", {
       spec: service("migrate", "migrate:1", { task: { restart: { condition: "none" } } }).spec,
     });

@@ -4,6 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { PlaceOptions } from "../../compose/paths/places.ts";
+import { applyScale } from "../../compose/scale.ts";
 import type { Context } from "../../context.ts";
 import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
@@ -22,16 +23,19 @@ import {
   validStackName,
 } from "./files.ts";
 import { follow } from "./follow.ts";
+import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";
+import { orphansOf } from "./orphans.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
+import { prunes, type ScopeOptions, scopeOf, warnOfIgnored } from "./scope.ts";
 import { announce, headingOf, recordOf, sourceOf, summaryLines, summaryOf } from "./summary.ts";
 
 type UpOptions = FileOptions &
   WaitOptions &
-  PlaceOptions & { yes?: boolean } & BuildOptions & {
-    prune?: boolean;
-    removeOrphans?: boolean;
+  PlaceOptions & { yes?: boolean } & BuildOptions &
+  ScopeOptions & {
+    scale?: string[];
     deps?: boolean;
     json?: boolean;
     probation?: number;
@@ -56,6 +60,9 @@ function deployOptions(command: Command): Command {
       collect,
     )
     .option("--reset-path <path>", "forget what and where this path is; its data is left behind", collect)
+    .addOption(pullOption())
+    .option("--force-recreate", "replace the tasks even if nothing has changed")
+    .option("--scale <service=number>", "replicas of a service, in place of those in the files", collect)
     .option("--prune", "remove services that are no longer in the files")
     .addOption(new Option("--remove-orphans").hideHelp());
   return command;
@@ -121,7 +128,8 @@ async function run(
 ): Promise<void> {
   const { client } = context;
   const { services } = stack.model;
-  const prune = Boolean(o.prune || o.removeOrphans);
+  applyScale(stack.model, o.scale);
+  const prune = prunes(stack, named, o);
   if (prune && named.length > 0) throw invalid("--prune is for the whole stack: name no service with it");
   const paths = await askForPaths(context, name, stack);
   const source = sourceOf(stack);
@@ -138,13 +146,19 @@ async function run(
       ? Object.keys(services)
       : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
   const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan });
+  const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
     stack.nameInEnvFile &&
     stack.nameInEnvFile !== name &&
     o.project === undefined &&
     !process.env.COMPOSE_PROJECT_NAME;
   if (keepsName) for (const { Spec } of prepared.services) Spec.Labels[ENV_NAME_LABEL] = stack.nameInEnvFile!;
-  const summary = summaryOf(name, prepared, source, prune);
+  const summary = summaryOf(
+    name,
+    prepared,
+    source,
+    prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
+  );
   if (!isPlan) await announce(context, isTold ? undefined : heading, summary, o);
   const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);
   const request = {
@@ -153,7 +167,7 @@ async function run(
       ...prepared.body,
       Record: recordOf(prepared, source),
       Values,
-      Prune: prune,
+      ...scope,
       Timeout: o.timeout,
       Probation: o.probation,
       Author: author(),
@@ -196,6 +210,7 @@ async function run(
     changes.map(({ Name }) => Name),
   );
   for (const change of changes) context.print(changeLine(change));
+  warnOfIgnored(context, scope, changes);
   if (changes.length === 0) context.print(`Nothing to change in stack ${name}`);
   if (New || Deployment.State !== "completed")
     return await follow(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);

@@ -1,5 +1,6 @@
 // What `creel stack run` runs: the service as it is deployed, or as the files describe it.
 import type { ServiceSpec } from "@creel/shared/api/services";
+import type { StackSource } from "@creel/shared/api/stack-records";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { PRE_START_LABEL } from "@creel/shared/stack";
 import { withIds } from "../../compose/changes.ts";
@@ -16,6 +17,7 @@ import { follow } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
+import { announce, headingOf, recordOf, sourceOf, summaryOf } from "./summary.ts";
 
 /** The options that choose the spec. */
 export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?: boolean; deps?: boolean };
@@ -77,7 +79,7 @@ async function specOfFiles(
   const prepared = await prepare(context, stack, files, [key, ...missing], paths, options);
   const [own] = prepared.services;
   if (!own) throw invalid(`the stack has no service ${key}`);
-  await deployMissing(context, stack, own.Spec.Name, prepared);
+  await deployMissing(context, stack, own.Spec.Name, prepared, sourceOf(files));
   const container = own.Spec.TaskTemplate.ContainerSpec;
   if (own.ImageID) container.Image = await prepared.lookups.pinBuilt(withoutDigest(container.Image));
   const parts = (container.SentFiles ?? []).flatMap(({ Parts }) => Parts);
@@ -92,6 +94,7 @@ async function deployMissing(
   stack: string,
   own: string,
   prepared: Prepared,
+  source: StackSource,
 ): Promise<void> {
   const { body, objects, values } = prepared;
   const lacking = <T extends { Name?: string | null }>(all: T[] | null | undefined, names: string[]): T[] =>
@@ -107,9 +110,21 @@ async function deployMissing(
     Configs: lacking(body.Configs, namesOf(objects.configs)),
   };
   if (Object.values(missing).every((each) => each.length === 0)) return;
+  const services = prepared.services.filter(({ Spec }) =>
+    missing.Services.some((each) => each.Spec === Spec),
+  );
+  const summary = summaryOf(stack, { ...prepared, services, body: { ...body, Partial: true } }, source, []);
+  await announce(context, await headingOf(context, stack, source), summary, {});
   const { Deployment, Warnings } = await context.client.call("POST /creel/stacks/:name/deploy", {
     params: { name: stack },
-    body: { ...body, ...missing, Partial: true, Values: await sendValues(context, values), Author: author() },
+    body: {
+      ...body,
+      ...missing,
+      Partial: true,
+      Record: recordOf(prepared, source),
+      Values: await sendValues(context, values),
+      Author: author(),
+    },
   });
   // standard output is the command's
   for (const warning of Warnings) context.warn(warning);

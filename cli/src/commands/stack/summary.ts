@@ -73,8 +73,13 @@ export function otherProject(
     : `stack ${stack} was last deployed from ${last[key]}, and this is ${own[key]}: if it is another project, give it a stack of its own with --project NAME`;
 }
 
-/** Compares a deployment with what the stack has. `removes`: it removes the services that it does not have. */
-export function summaryOf(stack: string, prepared: Prepared, source: StackSource, removes: boolean): Summary {
+/** Compares a deployment with what the stack has. `removed`: the names of the services that it removes. */
+export function summaryOf(
+  stack: string,
+  prepared: Prepared,
+  source: StackSource,
+  removed: string[],
+): Summary {
   const last = prepared.memory?.Source;
   const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
   const current = prepared.objects.services
@@ -94,7 +99,7 @@ export function summaryOf(stack: string, prepared: Prepared, source: StackSource
   const Ports = openedPorts(current, coming);
   const Data = [
     ...prepared.places.flatMap(({ notices }) => notices),
-    ...leftBehind(current, removes ? coming : [...coming, ...staying], prepared),
+    ...leftBehind(current, [...coming, ...staying.filter(({ Name }) => !removed.includes(Name))], prepared),
   ];
   const isHardToUndo =
     Data.some(({ Kind }) => Kind !== "not sent") || (current.length > 0 && Ports.length > 0);

@@ -8,7 +8,7 @@ import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
 import { reservedDevices } from "./devices.ts";
 import { useInterfaces } from "./interfaces.ts";
-import { conditionsOn, useJobMode } from "./jobs.ts";
+import { conditionsOn, mayEnd, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
 import { useKeysOfOneMachine } from "./one-machine.ts";
 import { usePlaces, type Values } from "./places.ts";
@@ -58,6 +58,7 @@ export function deployedServices(
       DependsOn,
       Origin: originOf(`services.${key}`, positions),
       MayKeepRunning: isJob === "maybe",
+      MayEnd: isJob === "no" && mayEnd(key, model),
     };
   });
 }

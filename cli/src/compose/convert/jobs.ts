@@ -11,21 +11,35 @@ export function conditionsOn(key: string, { services }: Model): string[] {
   });
 }
 
+/** Whether others are to reach the service, or to rely on its health. */
+function serves(key: string, model: Model): boolean {
+  const { ports, healthcheck, labels, deploy } = model.services[key] ?? {};
+  return (
+    Boolean(ports?.length || healthcheck?.test?.length) ||
+    conditionsOn(key, model).includes("service_healthy") ||
+    Object.keys({ ...labels, ...deploy?.labels }).some((label) => /^(creel\.http|traefik)\./.test(label))
+  );
+}
+
+/** Whether a task that ends with status 0 is done, as with docker compose: it has no restart policy, and is no server. */
+export function mayEnd(key: string, model: Model): boolean {
+  const { restart, deploy } = model.services[key] ?? {};
+  return !restart && !deploy?.restart_policy && !serves(key, model);
+}
+
 /**
  * Makes a service a job if it runs once. `maybe`: only `restart: "no"` says so, which people also write for servers; those that
  * show it by ports, a health check or dependents stay what they are.
  */
 export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "yes" | "maybe" | "no" {
-  const { restart, deploy, scale, ports, expose, healthcheck, labels, network_mode } = model.services[key]!;
+  const { restart, deploy, scale, expose, labels } = model.services[key]!;
   if (deploy?.mode?.endsWith("-job")) return "yes";
   const conditions = conditionsOn(key, model);
   const allLabels = Object.keys({ ...labels, ...deploy?.labels });
   const isCertain =
     conditions.includes("service_completed_successfully") || allLabels.includes("creel.schedule");
   const isServer =
-    Boolean(ports?.length || expose?.length || healthcheck?.test?.length || network_mode === "host") ||
-    conditions.includes("service_healthy") ||
-    allLabels.some((label) => /^(creel\.http|traefik)\./.test(label));
+    serves(key, model) || Boolean(expose?.length || model.services[key]?.network_mode === "host");
   const isAlone =
     conditions.length === 0 &&
     !deploy?.restart_policy &&

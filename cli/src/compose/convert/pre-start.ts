@@ -13,7 +13,7 @@ export type PreStartJob = DeployedService & { ownImage: string | undefined };
 export function takePreStartJobs(service: DeployedService, model: Model, stack: string): PreStartJob[] {
   return (model.services[service.key]!.pre_start ?? []).map((hook, i) => {
     const Spec = jobSpec(clusterName(stack, `${service.key}-pre-start-${i + 1}`), service.Spec, hook);
-    const job = { ...service, Spec, MayKeepRunning: false, ownImage: hook.image };
+    const job = { ...service, Spec, MayKeepRunning: false, MayEnd: false, ownImage: hook.image };
     service.DependsOn = [...(service.DependsOn ?? []), { Service: Spec.Name, Condition: "completed" }];
     return job;
   });

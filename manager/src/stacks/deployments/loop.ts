@@ -6,6 +6,7 @@ import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment
 import type { Loop } from "../../loops/mod.ts";
 import { begin, prepare, spreadValues } from "./prepare.ts";
 import { abortProbations, passProbations, removeEndedProbations } from "./probation.ts";
+import { keptWarnings, removeObsolete, restoreDisplaced } from "./removals.ts";
 import { type Round, requestContext, serviceIn } from "./round.ts";
 import { advanceSteps, stopsAll } from "./steps.ts";
 import { undo } from "./undo.ts";
@@ -22,7 +23,10 @@ export function deployments(planning: boolean): Loop {
       .list()
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
-    const actions: Action[] = removeEndedProbations(view);
+    const actions: Action[] = [
+      ...removeEndedProbations(view),
+      ...restoreDisplaced(requestContext(view, context)),
+    ];
     let wakeAt = Number.POSITIVE_INFINITY;
     for (const [stored, next] of Map.groupBy(open, ({ stack }) => stack).values()) {
       const round: Round = {
@@ -74,6 +78,8 @@ function advance(round: Round, leadsSince: Millis): void {
     .map(({ service, error }) =>
       [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
     );
+  if (errors.length === 0 && !mustStop && !removeObsolete(round)) return;
+  append(round.warnings, keptWarnings(round));
   if (mustStop) undo(round);
   else spreadValues(round);
   end(round, errors.join("\n"));

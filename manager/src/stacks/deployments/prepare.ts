@@ -51,13 +51,9 @@ export function prepare(round: Round): boolean {
   return true;
 }
 
-function make(round: Round, { kind, name, action, details }: StackChange): void {
+function make(round: Round, { kind, name, details }: StackChange): void {
   const { view, content } = round;
-  if (kind === "service") {
-    const service = action === "remove" ? view.serviceByName(name) : undefined;
-    if (service) request(round, { $case: "removeService", value: service.id });
-    return;
-  }
+  if (kind === "service") return;
   if (kind === "network") {
     const spec = content.networks.find((each) => each.name === name);
     if (!view.networkByName(name)) request(round, { $case: "createNetwork", value: { spec } });

@@ -10,6 +10,7 @@ import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";
 import { beginAfterFailure, beginForNew, beginForUpdate } from "./probation.ts";
 import { type Progress, progressOf } from "./progress.ts";
+import { displace } from "./removals.ts";
 import { makeRoom, type Room } from "./room.ts";
 import { type Round, request, serviceIn } from "./round.ts";
 
@@ -31,7 +32,7 @@ export function advanceSteps(round: Round): void {
   const next = steps.some(({ state }) => state === "applied")
     ? undefined
     : steps.find(({ state }) => state === "due");
-  if (next && !steps.some((step) => stopsAll(round, step))) apply(round, next);
+  if (next && !steps.some((step) => stopsAll(round, step)) && displace(round, next)) apply(round, next);
 }
 
 /** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */

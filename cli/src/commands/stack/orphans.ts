@@ -1,0 +1,68 @@
+// Services of a stack that its files do not have, or whose profiles are not selected.
+import type { DeployBody } from "@creel/shared/api/stacks";
+import { withoutTag } from "@creel/shared/image-reference";
+import { PRE_START_LABEL, RUN_LABEL } from "@creel/shared/stack";
+import { clusterName } from "../../compose/convert/names.ts";
+import { IMAGE, type StackServiceSpec } from "../../compose/convert/specs.ts";
+import { isTrue } from "../../compose/find-files.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import type { Prepared } from "./prepare.ts";
+
+/** The deployed services that the files do not have, under any profile. */
+export function orphansOf(
+  name: string,
+  { model, inactive }: LoadedStack,
+  { objects }: Prepared,
+): StackServiceSpec[] {
+  const declared = [...Object.keys(model.services), ...inactive].map((key) => clusterName(name, key));
+  return objects.services
+    .map(({ Spec }) => Spec)
+    .filter(({ Name, Labels }) => !Labels[RUN_LABEL] && !declared.includes(Labels[PRE_START_LABEL] ?? Name));
+}
+
+/** The fields of a deployment that remove the orphans, and leave the services of other profiles as they are. */
+export function pruning(name: string, stack: LoadedStack, prepared: Prepared): Partial<DeployBody> {
+  const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
+  if (!stack.inactive.some((key) => deployed.includes(clusterName(name, key)))) return { Prune: true };
+  return { Partial: true, Remove: orphansOf(name, stack, prepared).map(({ Name }) => Name) };
+}
+
+/** Names the orphans that stay. Refuses to start a renamed service beside its former self, on the same data. */
+export function checkOrphans({ warn }: Context, name: string, stack: LoadedStack, prepared: Prepared): void {
+  if (isTrue(stack.lookup("COMPOSE_IGNORE_ORPHANS"))) return;
+  const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
+  const wanted = prepared.services.map(({ Spec }) => Spec);
+  for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !Labels[PRE_START_LABEL])) {
+    const sharedWith = (spec: StackServiceSpec) =>
+      writtenBy(spec).find((each) => writtenBy(orphan).includes(each));
+    const sharing = wanted.filter(sharedWith);
+    const renamed = sharing.find(
+      (spec) => !deployed.includes(spec.Name) && programOf(spec) === programOf(orphan),
+    );
+    if (renamed)
+      throw invalid(
+        `service ${orphan.Name} is not in the files, and still writes to ${sharedWith(renamed)}. The new service ${renamed.Name} would run the same program on that data at the same time, which damages a database. To replace the one by the other, use creel up --prune; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
+      );
+    const data = sharing[0] ? `; it writes to ${sharedWith(sharing[0])}, as ${sharing[0].Name} does` : "";
+    warn(`service ${orphan.Name} is not in the files, and stays${data}: to remove it, use creel up --prune`);
+  }
+}
+
+/** The volumes and paths that a service keeps writing to: a job ends. */
+function writtenBy({ Mode, TaskTemplate }: StackServiceSpec): string[] {
+  const mode: { Replicated?: { Replicas?: number }; Global?: object } = Mode;
+  if (!mode.Global && (!mode.Replicated || mode.Replicated.Replicas === 0)) return [];
+  return (TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, Source, ReadOnly }) =>
+    Source && !ReadOnly && Type !== "image" && !Source.endsWith(".sock") ? Source : [],
+  );
+}
+
+function programOf({ Labels, TaskTemplate: { ContainerSpec } }: StackServiceSpec): string {
+  return JSON.stringify([
+    withoutTag(Labels[IMAGE] ?? ""),
+    ContainerSpec.Command ?? [],
+    ContainerSpec.Args ?? [],
+  ]);
+}

@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { stackSpecs } from "../../src/compose/convert/stack.ts";
+import { load, one } from "./support.ts";
+
+describe("files that docker compose takes", () => {
+  const containerOf = (text: string) => stackSpecs("s", one(text)).services[0]?.TaskTemplate.ContainerSpec;
+
+  it("refer to an external secret or config by its key", () => {
+    const container = containerOf(`services: {a: {image: x, secrets: [key], configs: [conf]}}
+secrets: {key: {external: true}}
+configs: {conf: {external: true}}`);
+    assert.deepEqual(
+      [container?.Secrets?.[0]?.SecretName, container?.Configs?.[0]?.ConfigName],
+      ["key", "conf"],
+    );
+  });
+
+  it("mount a part of an image", () => {
+    const mount = "{type: image, source: 'assets:1', target: /a, image: {subpath: www}}";
+    assert.deepEqual(containerOf(`services: {a: {image: x, volumes: [${mount}]}}`)?.Mounts, [
+      { Type: "image", Source: "assets:1", Target: "/a", ReadOnly: true, ImageOptions: { Subpath: "www" } },
+    ]);
+  });
+
+  it("need the env_file only of the services that are asked for", () => {
+    const files = { "a.yaml": "services: {a: {image: x}, b: {image: x, env_file: absent.env}}" };
+    assert.ok(load(files, {}, { services: ["a"] }).model.services.a);
+    assert.throws(() => load(files, {}, { services: ["b"] }), /absent\.env: the file does not exist/);
+  });
+
+  it("give an included secret the variables of its own file", () => {
+    const { contents } = load({
+      "a.yaml": "include: [{path: part/c.yaml, env_file: own.env}]",
+      "part/c.yaml": "services: {a: {image: x, secrets: [s]}}\nsecrets: {s: {environment: TOKEN}}",
+      "own.env": "TOKEN=t",
+    });
+    assert.equal(`${contents.secrets.get("s")}`, "t");
+  });
+
+  it("get a warning for a mistyped pull_policy", () => {
+    assert.match(
+      one("services: {a: {image: x, pull_policy: Missing}}").warnings.join(),
+      /"Missing" is not always/,
+    );
+  });
+});

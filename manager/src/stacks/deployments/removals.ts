@@ -1,0 +1,139 @@
+// A deployment removes services last, so that its failure is no outage. One that stands in the way of a new spec goes just before that,
+// and comes back if the deployment fails.
+import { CreelError, messageOf } from "@creel/shared";
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { write } from "@creel/shared/kind";
+import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
+import { validRoutesOf } from "@creel/shared/route-labels";
+import { ADDRESSES_LABEL } from "@creel/shared/stack";
+import { isTaskReady } from "../../causes/progress.ts";
+import type { RequestContext } from "../../control/proposal.ts";
+import { createService } from "../../control/services.ts";
+import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
+import { isJob, type StoreView, withRequestedPorts } from "../../store/mod.ts";
+import { targetOf } from "../target.ts";
+import { type Round, request, serviceIn } from "./round.ts";
+
+/** Removes the next of the services that the deployment is to remove. Returns true if none is left. */
+export function removeObsolete(round: Round): boolean {
+  const [service] = obsolete(round);
+  if (service) request(round, { $case: "removeService", value: service.id });
+  return !service;
+}
+
+/** What a failed deployment says of the services that it would have removed. */
+export function keptWarnings(round: Round): string[] {
+  return obsolete(round).map(
+    ({ spec }) => `service ${spec?.name} is not removed, as the deployment has failed`,
+  );
+}
+
+function obsolete({ view, deployment }: Round): Service[] {
+  return deployment.remove.flatMap((name) => view.serviceByName(name) ?? []);
+}
+
+/** Removes the next service that cannot run beside the step's. Returns true if there is none. */
+export function displace(round: Round, step: DeploymentStep): boolean {
+  const { spec: wanted } = serviceIn(round, step.service);
+  const { displaced } = round.deployment;
+  for (const { id, spec } of obsolete(round)) {
+    const what = spec && wanted && contested(spec, wanted, round.view.serviceByName(step.service)?.spec);
+    if (!what) continue;
+    // noted in a round of its own, so that no new leader finds the service gone without its spec
+    if (displaced.some((each) => each.spec?.name === spec.name))
+      request(round, { $case: "removeService", value: id });
+    else displaced.push({ spec, by: step.service });
+    round.warnings.push(`service ${spec.name} is removed first, as ${step.service} takes over its ${what}`);
+    return false;
+  }
+  return true;
+}
+
+const writtenBy = (spec: ServiceSpec | undefined): string[] =>
+  (spec?.task?.container?.mounts ?? []).flatMap(({ source, readOnly }) =>
+    source && !readOnly ? source : [],
+  );
+
+/** What both services want for themselves; empty if nothing. They go on sharing what the second writes to with its `earlier` spec. */
+function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string {
+  const portsOf = (spec: ServiceSpec) =>
+    (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
+      publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
+    );
+  const published = portsOf(old).find((each) => portsOf(wanted).includes(each));
+  if (published) return `port ${published}`;
+  const routesOf = (spec: ServiceSpec) => validRoutesOf(spec).map(({ id }) => id);
+  const route = routesOf(old).find((id) => routesOf(wanted).includes(id));
+  if (route) return `route ${route}`;
+  const blocks = (a: ServiceSpec, b: ServiceSpec, port: number) =>
+    publishes(a, port) && routesOf(b).length > 0;
+  const port = [HTTP_PORT, HTTPS_PORT].find((each) => blocks(old, wanted, each) || blocks(wanted, old, each));
+  if (port) return `port ${port}`;
+  if (isJob({ spec: old }) || isJob({ spec: wanted })) return "";
+  const addressesOf = ({ labels }: ServiceSpec) => labels[ADDRESSES_LABEL]?.split(",") ?? [];
+  const address = addressesOf(old).find((each) => addressesOf(wanted).includes(each));
+  if (address) return `address ${address}`;
+  const data = writtenBy(old).find(
+    (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),
+  );
+  return data ? `data in ${data}` : "";
+}
+
+/** Brings back the services that a failed deployment has removed, one step in a round. */
+export function restoreDisplaced(requests: RequestContext): Action[] {
+  return requests.view
+    .of(DEPLOYMENTS)
+    .list()
+    .filter((each) => each.displaced.length > 0 && hasEnded(each))
+    .flatMap((deployment) => restoreNext(deployment, requests));
+}
+
+function restoreNext(deployment: Deployment, requests: RequestContext): Action[] {
+  const { view } = requests;
+  const [first, ...displaced] = deployment.displaced;
+  const { spec, by = "" } = first ?? {};
+  const finish = (warning?: string): Action[] => {
+    const warnings = warning ? [...deployment.warnings, warning] : deployment.warnings;
+    return [write([DEPLOYMENTS.put({ ...deployment, displaced, warnings }, deployment.meta?.version)])];
+  };
+  const hasSucceeded =
+    !deployment.undone && deployment.steps.some((s) => s.service === by && s.state === "done");
+  const isLast = deploymentsOf(view, deployment.stack).at(-1)?.id === deployment.id;
+  if (!spec || hasSucceeded || !isLast || view.serviceByName(spec.name)) return finish();
+
+  const successor = view.serviceByName(by);
+  const isNew = deployment.changes.some(
+    ({ kind, name, action }) => kind === "service" && name === by && action === "create",
+  );
+  if (successor?.spec && contested(spec, successor.spec) !== "") {
+    if (isNew && !mayHaveConverted(view, deployment, successor, spec))
+      return [{ kind: { $case: "removeService", value: successor.id } }];
+    return finish(
+      `service ${spec.name} does not come back: ${by} keeps its ${contested(spec, successor.spec)}`,
+    );
+  }
+  try {
+    // the next round finds the service, and finishes
+    return createService(targetOf(view, withRequestedPorts(spec), undefined).spec, requests).actions;
+  } catch (error) {
+    if (!(error instanceof CreelError)) throw error;
+    return finish(`service ${spec.name} cannot come back: ${messageOf(error)}`);
+  }
+}
+
+/** Whether the successor runs well on the old service's data, with another image. */
+function mayHaveConverted(
+  view: StoreView,
+  { steps }: Deployment,
+  successor: Service,
+  old: ServiceSpec,
+): boolean {
+  return (
+    !steps.some(({ service, state }) => service === successor.spec?.name && state === "failed") &&
+    successor.spec?.task?.container?.image !== old.task?.container?.image &&
+    writtenBy(old).some((source) => writtenBy(successor.spec).includes(source)) &&
+    view.recordsOfService(successor.id).some(isTaskReady)
+  );
+}

@@ -1,0 +1,148 @@
+import assert from "node:assert/strict";
+import { NetworkSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { Cluster, service } from "./cluster.ts";
+
+const labels = { "com.docker.stack.namespace": "s" };
+const writing = (source: string) => ({
+  container: { mounts: [{ type: "volume", source, target: "/data" }] },
+});
+const names = (sim: Cluster) =>
+  sim.view
+    .services()
+    .map(({ spec }) => spec?.name)
+    .sort()
+    .join(" ");
+
+describe("jobs of a deployment", function () {
+  this.timeout(120_000);
+  const stack = ({ web = "web:1", data = "s_one", replicas = 1 } = {}) => [
+    service("db", "db:1", writing(data)),
+    service("migrate", "migrate:1", { job: true, after: { db: "healthy" } }),
+    service("seed", "migrate:2", { job: true, after: { migrate: "completed" } }),
+    service("web", web, {
+      after: { migrate: "completed" },
+      mode: { $case: "replicated", value: { replicas } },
+    }),
+  ];
+  const runs = (sim: Cluster) => [sim.tasks("migrate").length, sim.tasks("seed").length];
+
+  it("run before a service that waits for them is replaced, but not when it is scaled", () => {
+    const sim = new Cluster();
+    sim.up(stack());
+    sim.up(stack({ replicas: 2 }));
+    assert.deepEqual(runs(sim), [1, 1]);
+    sim.onApply = () => {
+      const done = sim.tasks("migrate").filter(({ state }) => state === TaskState.TASK_STATE_COMPLETE);
+      assert.ok(!sim.images("web").includes("web:2") || done.length === 2);
+    };
+    assert.equal(sim.up(stack({ web: "web:2" })).state, "completed");
+    assert.deepEqual(runs(sim), [2, 1]);
+  });
+
+  it("run for a database with another volume, and for one that was created after their last run", () => {
+    const sim = new Cluster();
+    sim.up(stack());
+    sim.up(stack({ data: "s_two" }));
+    assert.deepEqual(runs(sim), [2, 2]);
+    sim.request("removeService", sim.view.serviceByName("s_db")?.id);
+    sim.run(5_000);
+    sim.up(stack({ data: "s_two" }).slice(0, 1), { partial: true });
+    sim.up(stack({ data: "s_two" }));
+    assert.deepEqual(runs(sim), [3, 3]);
+    sim.up(stack({ data: "s_two" }));
+    assert.deepEqual(runs(sim), [3, 3]);
+  });
+});
+
+describe("a service without a restart policy", function () {
+  this.timeout(120_000);
+
+  it("runs once if it ends well, also one that has been restarted until then", () => {
+    const sim = new Cluster();
+    assert.equal(sim.up([service("init", "migrate:1", { mayEnd: true })]).state, "completed");
+    sim.run(120_000);
+    assert.equal(sim.tasks("init").length, 1);
+
+    sim.request("createService", { spec: service("old", "migrate:1").spec });
+    sim.run(30_000);
+    assert.equal(sim.up([service("old", "migrate:1", { mayEnd: true })]).state, "completed");
+    const ids = () => sim.tasks("old").map(({ id }) => id);
+    const before = ids();
+    sim.run(120_000);
+    assert.deepEqual(ids(), before);
+  });
+
+  it("is restarted after a failure, and is not updated for what it was deployed without", () => {
+    const sim = new Cluster();
+    sim.up([service("web", "web:1")]);
+    assert.deepEqual(sim.up([service("web", "web:1", { mayEnd: true })]).changes, []);
+    sim.up([service("web", "web:2", { mayEnd: true })]);
+    const [first] = sim.running("web");
+    sim.fail(first?.id ?? "");
+    sim.run(120_000);
+    assert.equal(sim.images("web"), "web:2");
+    assert.notEqual(sim.running("web")[0]?.id, first?.id);
+  });
+});
+
+describe("a deployment that removes services", function () {
+  this.timeout(120_000);
+  const port = {
+    endpoint: { ports: [{ publishedPort: 8080, targetPort: 80, protocol: "tcp", publishMode: "host" }] },
+  };
+  const route = { labels: { ...labels, "creel.http.hosts": "a.test", "creel.http.port": "80" } };
+
+  it("removes them last, and not if it fails", () => {
+    const sim = new Cluster();
+    sim.up([service("old", "old:1")]);
+    assert.match(
+      sim.up([service("new", "broken:1")], { prune: true }).warnings.join(),
+      /s_old is not removed/,
+    );
+    assert.equal(sim.images("old"), "old:1");
+    sim.onApply = () => assert.ok(sim.view.serviceByName("s_old") || sim.images("new") === "new:1");
+    sim.up([service("new", "new:1")], { prune: true });
+    assert.equal(names(sim), "s_new");
+  });
+
+  for (const [what, options] of Object.entries({ port, route, volume: writing("s_data") }))
+    it(`removes one first whose ${what} is taken over, and brings it back if it fails`, () => {
+      const sim = new Cluster();
+      sim.lossRate = 0.1;
+      sim.up([service("old", "old:1", options)]);
+      sim.onApply = () => assert.notEqual(names(sim), "s_new s_old");
+      assert.equal(sim.up([service("new", "broken:1", options)], { prune: true }).state, "failed");
+      assert.deepEqual([names(sim), sim.images("old")], ["s_old", "old:1"]);
+      assert.equal(sim.up([service("new", "new:1", options)], { prune: true }).state, "completed");
+      assert.deepEqual([names(sim), sim.history.flatMap(({ displaced }) => displaced)], ["s_new", []]);
+    });
+
+  it("does not bring a database back whose successor runs with another image", () => {
+    const sim = new Cluster();
+    sim.up([service("old", "db:1", writing("s_data"))]);
+    const check = service("check", "broken:1", { job: true, after: { new: "healthy" } });
+    const { warnings } = sim.up([service("new", "db:2", writing("s_data")), check], { prune: true });
+    assert.match(warnings.join(), /s_old does not come back/);
+    assert.equal(sim.images("new"), "db:2");
+  });
+});
+
+describe("the networks of a deployment", () => {
+  it("cannot change, but one that the stack has only found gets a warning", () => {
+    const sim = new Cluster();
+    const deploy = (name: string, settings: object) =>
+      sim.request(
+        "deploy",
+        Deploy.fromPartial({ stack: "s", content: { networks: [{ name, labels, ...settings }] } }),
+      );
+    deploy("s_net", {});
+    sim.run(1_000);
+    assert.throws(() => deploy("s_net", { options: { encrypted: "" } }), /its driver_opts cannot be changed/);
+    sim.request("createNetwork", { spec: NetworkSpec.fromPartial({ name: "found" }) });
+    assert.match(
+      deploy("found", { internal: true }).warnings.join(),
+      /not this stack's, and keeps its own internal/,
+    );
+  });
+});
