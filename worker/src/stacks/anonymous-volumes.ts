@@ -1,9 +1,10 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { readdir, rm, writeFile } from "node:fs/promises";
+import { readdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { removeTree } from "@creel/shared/remove-tree";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { EngineClient } from "../engine/client.ts";
 
@@ -40,7 +41,7 @@ export async function takeOverAnonymous(client: EngineClient, taskId: string, mo
     started.some((each) => volumeOf(each) === to.name);
   if (mayHaveData || from.driver !== "local") return;
   // what the image has put there
-  for (const name of await readdir(to.mountpoint)) await rm(join(to.mountpoint, name), { recursive: true });
+  for (const name of await readdir(to.mountpoint)) await removeTree(join(to.mountpoint, name));
   await promisify(execFile)("cp", ["-a", "-l", `${from.mountpoint}/.`, to.mountpoint], {
     timeout: LINK_TIMEOUT_MS,
   });

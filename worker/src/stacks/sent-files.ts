@@ -1,8 +1,9 @@
-import { mkdir, readdir, rm, stat } from "node:fs/promises";
+import { mkdir, readdir, stat } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { CreelError, Semaphore } from "@creel/shared";
 import type { SentFiles } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { removeTree } from "@creel/shared/remove-tree";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
 import type { FileWriter, TaskWithFiles } from "../dependencies.ts";
@@ -78,7 +79,7 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
         await turns.run(() => writeTo(mountpoint, task, files, dryRun));
       }
     },
-    remove: (taskId) => rm(join(dir, taskId), { recursive: true, force: true }),
+    remove: (taskId) => removeTree(join(dir, taskId)),
     tasks: () => readdir(dir).catch(() => []),
   };
 }

@@ -15,6 +15,7 @@ import { autolockText } from "./lock.ts";
 
 /** The cluster's settings on the command line. */
 export interface ClusterSettings {
+  name?: string;
   taskHistoryLimit?: number;
   spreadAfter?: number;
   dispatcherHeartbeat?: number;
@@ -44,6 +45,7 @@ export function settingOptions(command: Command): Command {
       parseBoolean,
     )
     .option("--max-snapshots <n>", "number of old snapshots to keep", parseWholeNumber)
+    .option("--name <name>", "name of the cluster, in alerts and the dashboard")
     .option("--snapshot-interval <n>", "number of log entries between two snapshots", parseWholeNumber)
     .option(
       "--spread-after <duration|never>",
@@ -55,7 +57,7 @@ export function settingOptions(command: Command): Command {
 
 /** The cluster's spec with the options applied. */
 export function withSettings<Spec extends SwarmSpec>(before: Spec, o: ClusterSettings): Spec {
-  const spec: SwarmSpec = { ...before };
+  const spec: SwarmSpec = { ...before, ...(o.name && { Name: o.name }) };
   merge(spec, "Orchestration", { TaskHistoryRetentionLimit: o.taskHistoryLimit, SpreadAfter: o.spreadAfter });
   merge(spec, "Dispatcher", { HeartbeatPeriod: o.dispatcherHeartbeat });
   // the daemon refuses external authorities, and says why
