@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { codeOf, TestCluster, type TestNode, until } from "./cluster.ts";
 
@@ -74,6 +74,33 @@ describe("on a full disk", function () {
     const next = await cluster.leader();
     await next.raft.propose(Buffer.from("goes on"));
     await until("the follower has it", () => nodes[0]!.state.length === 1);
+  });
+
+  it("a single node goes on from its reserve while another program takes all free space, also after a restart", async () => {
+    const node = cluster.node(1);
+    const ballast = small(node, 64);
+    const fill = () => {
+      for (const size of [1 << 20, 4096])
+        assert.throws(() => {
+          for (;;) appendFileSync(ballast, Buffer.alloc(size));
+        }, /ENOSPC/);
+    };
+    const options = { minFreeBytes: 32 << 20, reserveBytes: 3 << 20 };
+    await node.bind();
+    await node.start({ bootstrap: [node.peer], ...options });
+    for (const round of [1, 2]) {
+      for (let i = 0; i < 50; i++) {
+        fill();
+        await node.raft.propose(crypto.getRandomValues(Buffer.alloc(5_000)));
+      }
+      await node.stop();
+      fill();
+      await node.start(options);
+      await cluster.leader();
+      await until("it has everything", () => node.state.length === 50 * round);
+    }
+    rmSync(ballast);
+    await until("the reserve is whole", () => statSync(join(node.dir, "reserve")).size === 3 << 20);
   });
 
   it("a single node rejects proposals until there is space", async () => {

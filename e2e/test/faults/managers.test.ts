@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { appendFileSync, renameSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { appendFileSync, renameSync, rmSync, statSync, truncateSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { audit } from "../../src/audit.ts";
 import { docker, type Result } from "../../src/cli.ts";
 import { restartLostNodes } from "../../src/cluster-setup.ts";
@@ -208,11 +208,25 @@ describe("managers that are killed or lose their disks", function () {
       assert.equal(await on(first).ok("node", "inspect", "-f", format, "node2"), "node3");
     });
 
-    it("if all disks are full, changes fail with an error, and reading still works", async () => {
+    it("if all disks are full, changes are taken from the managers' reserves", async () => {
+      for (const node of ALL) fill(node);
+      for (const via of ALL)
+        await until(`a change by ${via}`, async () => (await update(via, via)).code === 0);
+    });
+
+    it("if all disks are full and the reserves used up, changes fail with an error, and reading still works", async () => {
       const { lab } = fixture;
       assert.equal((await update("node1", "initial")).code, 0);
       const [before, pids] = [await clusterState("node1"), await processIds(lab, "node1")];
-      for (const node of ALL) fill(node);
+      for (const node of ALL) {
+        fill(node);
+        // in steps, as the manager takes its reserve again if there is much space
+        const reserve = join(dirname(filler(node)), "swarm/manager/raft/reserve");
+        for (let size = statSync(reserve).size; size > 0; fill(node)) {
+          size = Math.max(0, size - (1 << 20));
+          truncateSync(reserve, size);
+        }
+      }
       let words = "";
       const took = await timed(() =>
         until("writes are refused", async () => {

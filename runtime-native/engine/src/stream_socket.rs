@@ -32,7 +32,7 @@ impl StreamSockets {
     pub fn open(dir: &Path) -> Result<Self> {
         let failed = |e| EngineError::io(format_args!("prepare {}", dir.display()), e);
         if dir.exists() {
-            fs::remove_dir_all(dir).map_err(failed)?;
+            creel_runtime::remove_state_dir(dir).map_err(failed)?;
         }
         fs::create_dir_all(dir).map_err(failed)?;
         fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).map_err(failed)?;

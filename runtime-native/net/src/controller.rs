@@ -169,17 +169,49 @@ impl Controller {
         if self.underlay == Some(address) && self.vxlan_port == port {
             return Ok(());
         }
-        if let Some(network) = self.networks.values().find(|n| n.is_overlay()) {
+        if let Some(network) = self.networks.values().find(|n| n.is_overlay())
+            && self.vxlan_port != port
+        {
             let text = format!(
-                "cannot change the data path while overlay network {} exists on this node",
+                "cannot change the data path's port while overlay network {} exists on this node",
                 network.record.spec.id()
             );
             return Err(Error::new(Kind::InUse, text));
         }
         self.records.save("node", "data-path", &address)?;
+        self.move_overlays(address)?;
         self.underlay = Some(address);
         self.vxlan_port = port;
         Ok(())
+    }
+
+    /// Sends the packets of all overlays from another address. Their containers stay connected.
+    fn move_overlays(&mut self, address: Ipv4Addr) -> Result<()> {
+        if !self.networks.values().any(Network::is_overlay) {
+            return Ok(());
+        }
+        let port = self.vxlan_port;
+        self.tunnel.close()?;
+        for network in self.networks.values_mut() {
+            let (Spec::Overlay(spec), Devices::Overlay(overlay)) =
+                (&network.record.spec, &mut network.devices)
+            else {
+                continue;
+            };
+            let tunnel = match spec.encrypted {
+                true => Some(self.tunnel.ensure(&self.netns, &mut self.links, address, port)?),
+                false => None,
+            };
+            let underlay = Underlay {
+                tunnel,
+                address,
+                port,
+            };
+            overlay.move_to(spec, &mut self.links, underlay)?;
+            network.program(address, &self.silent_nodes)?;
+        }
+        self.update_tunnel()?;
+        self.rebuild_host_table()
     }
 
     pub(crate) fn create_bridge(&mut self, mut spec: BridgeSpec) -> Result<()> {

@@ -151,7 +151,10 @@ impl Overlay {
             at,
             self.mtu,
         )?;
-        Ok(())
+        match self.spec.node_address.filter(|_| self.spec.ingress) {
+            Some(address) => self.set_neighbours(self.vxlan, address, Some(Mac::derived(address))),
+            None => Ok(()),
+        }
     }
 
     /// Gives the node an interface on the ingress network. It has no address of that network and takes no part in ARP, because the

@@ -34,7 +34,7 @@ impl Console {
                 path,
             }),
             Err(err) => {
-                let _ = fs::remove_dir_all(&directory);
+                let _ = creel_runtime::remove_state_dir(&directory);
                 Err(failed(err))
             }
         }
@@ -90,7 +90,7 @@ impl Console {
 
 impl Drop for Console {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.directory);
+        let _ = creel_runtime::remove_state_dir(&self.directory);
     }
 }
 

@@ -86,7 +86,7 @@ impl Store {
     /// Releases an id and deletes the container's files.
     pub fn release(&self, id: &str) -> Outcome<()> {
         let path = self.directory(id);
-        fs::remove_dir_all(&path).map_err(|err| format!("remove {}: {err}", path.display()))
+        creel_runtime::remove_state_dir(&path).map_err(|err| format!("remove {}: {err}", path.display()))
     }
 
     pub fn save(&self, record: &Record) -> Outcome<()> {

@@ -149,7 +149,7 @@ impl OciRuntime for LibcontainerRuntime {
             .map_err(|err| io_failure("remove cgroup", err))?;
         for directory in ["bundle", "libcontainer", crate::oci_runtime::EXTERNAL_STATE] {
             let path = bundle.state_dir.join(directory);
-            match fs::remove_dir_all(&path) {
+            match crate::remove_state_dir(&path) {
                 Err(err) if err.kind() != std::io::ErrorKind::NotFound => {
                     return Err(RuntimeError::io("remove", &path, err));
                 }
@@ -238,7 +238,7 @@ pub(crate) fn register_with_libcontainer(bundle: &Bundle, pid: i32) -> Result<()
     let made = make();
     let placed = fs::rename(&begun, &known);
     if placed.is_err() {
-        let _ = fs::remove_dir_all(&begun);
+        let _ = crate::remove_state_dir(&begun);
     }
     match placed {
         Err(err) if !known.exists() => Err(RuntimeError::io("create", &known, err)),

@@ -35,7 +35,7 @@ pub fn read_exit(state_dir: &Path) -> Option<ExitStatus> {
 pub fn cleanup(state_dir: &Path, cgroup: &str) -> io::Result<()> {
     let _lock = end_shim(state_dir, cgroup)?;
     for directory in ["bundle", "libcontainer", "exec"] {
-        ignore_missing(fs::remove_dir_all(state_dir.join(directory)))?;
+        ignore_missing(creel_runtime::remove_state_dir(&state_dir.join(directory)))?;
     }
     for file in [SOCKET_NAME, "exit.json.tmp"].iter().chain(&RUNTIME_FILES) {
         ignore_missing(fs::remove_file(state_dir.join(file)))?;

@@ -101,7 +101,7 @@ pub fn spread_directories(path: &Path) {
 }
 
 /// Deletes a directory tree or a file. It is no error if it does not exist. Follows no symbolic link and never enters
-/// another mount: a bind mount left in the tree is an error.
+/// another mount: one that is left at `path` or below it is an error.
 pub fn remove_tree(path: &Path) -> Result<()> {
     remove_tree_at(CWD, path).map_err(|e| StorageError::path("remove", path, e))
 }
@@ -115,6 +115,10 @@ pub fn remove_tree_at(dir: impl AsFd, path: &Path) -> rustix::io::Result<()> {
     }
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let root = rustix::fs::openat(&dir, path, flags, Mode::empty())?;
+    let stat = rustix::fs::statx(&root, "", AtFlags::EMPTY_PATH, StatxFlags::empty())?;
+    if stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT) {
+        return Err(Errno::XDEV);
+    }
     // Subtrees that are too deep are moved up to the root and emptied in the next round, so that depth needs no descriptors.
     while !empty_dir(&root, &root, 0)? {}
     rustix::fs::unlinkat(&dir, path, AtFlags::REMOVEDIR)
@@ -264,6 +268,21 @@ mod tests {
         drop(dir);
         remove_tree(&top).unwrap();
         assert!(!top.exists());
+    }
+
+    #[test]
+    fn a_mounted_folder_keeps_its_files() {
+        let base = tempfile::tempdir().unwrap();
+        let (host, top) = (base.path().join("host"), base.path().join("top"));
+        let target = top.join("_data");
+        std::fs::create_dir_all(&target).unwrap();
+        std::fs::create_dir(&host).unwrap();
+        std::fs::write(host.join("file"), "kept").unwrap();
+        rustix::mount::mount_bind(&host, &target).unwrap();
+        let results = [remove_tree(&top), remove_tree(&target)];
+        unmount(&target).unwrap();
+        assert!(results.iter().all(Result::is_err));
+        assert!(host.join("file").exists());
     }
 
     #[test]

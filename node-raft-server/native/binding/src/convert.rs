@@ -34,6 +34,7 @@ pub struct NativeOptions {
     pub log_tail: u32,
     pub window_bytes: u32,
     pub min_free_bytes: i64,
+    pub reserve_bytes: i64,
     pub key: Option<Uint8Array>,
     pub election_seed: Option<i64>,
     pub sole_address: Option<String>,

@@ -279,6 +279,7 @@ impl TryFrom<NativeOptions> for Options {
             log_tail: u64::from(o.log_tail),
             window_bytes: o.window_bytes as usize,
             min_free_bytes: o.min_free_bytes as u64,
+            reserve_bytes: o.reserve_bytes as u64,
             key,
             sole_address: o.sole_address,
             election_seed: o.election_seed.map(|s| s as u64),

@@ -39,4 +39,10 @@ pub trait Disk: Send + Sync {
     fn purge(&self);
     /// None if unknown.
     fn free_bytes(&self) -> Option<u64>;
+    /// The space that is held for writes to a full disk.
+    fn reserved_bytes(&self) -> u64 {
+        0
+    }
+    /// Takes that space again, if there is enough.
+    fn refill_reserve(&self) {}
 }

@@ -1,7 +1,6 @@
 //! The storage in production: raft-engine for the log and named values, and a file for each snapshot.
 
 use std::fs;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +11,7 @@ use crate::cipher::Cipher;
 use crate::disk::{Batch, Disk};
 use crate::error::{Error, Result};
 use crate::log_check;
+use crate::reserve::{Reserve, space_at};
 use crate::snapshot_file::{self, SnapshotHead};
 
 const GROUP: u64 = 1;
@@ -31,11 +31,12 @@ pub struct EngineDisk {
     log_dir: PathBuf,
     engine: Engine,
     cipher: Arc<Cipher>,
+    reserve: Reserve,
 }
 
 impl EngineDisk {
-    /// Opens the log in `dir` after checking its files, or creates an empty one.
-    pub fn open(dir: &Path, cipher: Arc<Cipher>) -> Result<Self> {
+    /// Opens the log in `dir` after checking its files, or creates an empty one. It holds `reserve_bytes` for a full disk.
+    pub fn open(dir: &Path, cipher: Arc<Cipher>, reserve_bytes: u64) -> Result<Self> {
         let log_dir = dir.join("log");
         fs::create_dir_all(&log_dir).map_err(|e| Error::io(&log_dir, &e))?;
         log_check::verify(&log_dir)?;
@@ -49,13 +50,28 @@ impl EngineDisk {
             enable_log_recycle: false,
             ..Config::default()
         };
-        let engine = Engine::open(config).map_err(|e| Error::engine(&log_dir, &e))?;
+        let reserve = Reserve::new(dir, reserve_bytes);
+        let open = || Engine::open(config.clone()).map_err(|e| Error::engine(&log_dir, &e));
+        let engine = reserve.with_room(0, open)?;
         Ok(EngineDisk {
             dir: dir.to_path_buf(),
             log_dir,
             engine,
             cipher,
+            reserve,
         })
+    }
+
+    fn append(&self, batch: &Batch, sync: bool) -> Result<()> {
+        let mut log = LogBatch::default();
+        if let Some(index) = batch.drop_before {
+            log.add_command(GROUP, Command::Compact { index });
+        }
+        self.checked(log.add_entries::<EntryCodec>(GROUP, batch.entries))?;
+        for (key, value) in &batch.values {
+            self.checked(log.put(GROUP, key.to_vec(), value.clone()))?;
+        }
+        self.checked(self.engine.write(&mut log, sync)).map(|_| ())
     }
 
     fn checked<T>(&self, result: raft_engine::Result<T>) -> Result<T> {
@@ -90,19 +106,13 @@ impl Disk for EngineDisk {
     }
 
     fn write(&self, batch: Batch, sync: bool) -> Result<()> {
-        let mut log = LogBatch::default();
-        if let Some(index) = batch.drop_before {
-            log.add_command(GROUP, Command::Compact { index });
-        }
-        self.checked(log.add_entries::<EntryCodec>(GROUP, batch.entries))?;
-        for (key, value) in batch.values {
-            self.checked(log.put(GROUP, key.to_vec(), value))?;
-        }
-        self.checked(self.engine.write(&mut log, sync)).map(|_| ())
+        let bytes: usize = batch.entries.iter().map(|entry| entry.data.len()).sum();
+        self.reserve.with_room(bytes as u64, || self.append(&batch, sync))
     }
 
     fn write_snapshot(&self, head: &SnapshotHead, data: &[u8]) -> Result<()> {
-        snapshot_file::write(&self.dir, head, data, &self.cipher)
+        let write = || snapshot_file::write(&self.dir, head, data, &self.cipher);
+        self.reserve.with_room(data.len() as u64, write)
     }
 
     fn read_snapshot(&self, index: u64) -> Result<(SnapshotHead, Vec<u8>)> {
@@ -119,11 +129,14 @@ impl Disk for EngineDisk {
     }
 
     fn free_bytes(&self) -> Option<u64> {
-        let path = std::ffi::CString::new(self.dir.as_os_str().as_bytes()).ok()?;
-        let mut stat = std::mem::MaybeUninit::<libc::statvfs>::uninit();
-        // SAFETY: the path ends with a zero byte, and the result is only read if the call succeeded.
-        let stat =
-            unsafe { (libc::statvfs(path.as_ptr(), stat.as_mut_ptr()) == 0).then(|| stat.assume_init()) }?;
-        Some(stat.f_bavail * stat.f_frsize)
+        space_at(&self.dir).map(|(free, _)| free)
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.reserve.bytes()
+    }
+
+    fn refill_reserve(&self) {
+        self.reserve.refill();
     }
 }

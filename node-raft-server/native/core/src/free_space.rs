@@ -7,13 +7,22 @@ use crate::node::Node;
 
 /// The log engine allocates space in steps of this size, plus a little for a new file.
 const ALLOCATION: u64 = 3 << 20;
+/// The last of the reserve is left for elections and for writes that have begun.
+const MIN_RESERVE: u64 = 256 << 10;
 
 impl Node {
     /// If the disk is almost full, transfers the leadership to a node that can write.
     pub(crate) fn check_disk(&mut self) {
-        let free = self.raw.store().disk().free_bytes();
-        self.disk_full = free.is_some_and(|free| free < self.options.min_free_bytes);
-        if !self.disk_full
+        let disk = self.raw.store().disk();
+        disk.refill_reserve();
+        let is_low = disk
+            .free_bytes()
+            .is_some_and(|free| free < self.options.min_free_bytes);
+        self.disk_full = is_low && disk.reserved_bytes() < MIN_RESERVE;
+        self.offered_lead &= is_low;
+        // If all disks are almost full, the leadership must come to rest with a node that still has a reserve.
+        if !is_low
+            || (self.offered_lead && !self.disk_full)
             || self.raw.raft.state != StateRole::Leader
             || self.raw.raft.lead_transferee.is_some()
         {
@@ -30,6 +39,7 @@ impl Node {
             .max_by_key(|(_, p)| p.matched)
             .map(|(id, _)| *id);
         if let Some(best) = best {
+            self.offered_lead = true;
             self.raw.transfer_leader(best);
         }
     }
@@ -38,11 +48,9 @@ impl Node {
     pub(crate) fn has_free_space(&self, ready: &Ready) -> bool {
         let bytes: usize =
             ready.entries().iter().map(|e| e.data.len()).sum::<usize>() + ready.snapshot().data.len();
-        self.raw
-            .store()
-            .disk()
-            .free_bytes()
-            .is_none_or(|free| free > 2 * bytes as u64 + ALLOCATION)
+        let disk = self.raw.store().disk();
+        disk.free_bytes()
+            .is_none_or(|free| free + disk.reserved_bytes() > 2 * bytes as u64 + ALLOCATION)
     }
 
     pub(crate) fn full(&self) -> Error {

@@ -23,6 +23,7 @@ mod pending;
 mod propose;
 mod raft_storage;
 mod ready;
+mod reserve;
 mod snapshot_file;
 mod snapshots;
 mod sole_member;

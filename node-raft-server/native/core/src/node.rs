@@ -49,8 +49,10 @@ pub struct Options {
     pub log_tail: u64,
     /// Bytes of the committed stream that are buffered for the consumer.
     pub window_bytes: usize,
-    /// With less free space, the node rejects proposals and gives up its leadership.
+    /// With less free space, the node gives up its leadership; without a reserve, it also rejects proposals.
     pub min_free_bytes: u64,
+    /// Disk space that is held for the log, at most a twentieth of its file system.
+    pub reserve_bytes: u64,
     pub key: Option<[u8; 32]>,
     /// Replaces a group that has lost its quorum by one with this node only, at this address.
     pub sole_address: Option<String>,
@@ -72,6 +74,8 @@ pub struct Node {
     /// Whether a tick has passed since the last failed write, so that it can be retried.
     pub(crate) ticked: bool,
     pub(crate) disk_full: bool,
+    /// Whether the leadership was offered to another node since the disk became almost full.
+    pub(crate) offered_lead: bool,
     pub(crate) fatal: Option<Error>,
     pub(crate) options: Options,
     /// Receives a command when a snapshot is written on another thread; without it, the node writes snapshots itself.
@@ -100,7 +104,7 @@ impl Node {
     pub fn open(options: Options, mailbox: Option<Mailbox>) -> Result<Self> {
         let (id, start, key) = (options.id, &options.start, options.key.as_ref());
         let mut storage = match &options.storage {
-            StorageLocation::Dir(dir) => LogStorage::open(dir, id, start, key)?,
+            StorageLocation::Dir(dir) => LogStorage::open(dir, id, start, key, options.reserve_bytes)?,
             StorageLocation::Memory(disk) => {
                 LogStorage::on(Arc::new(disk.clone()), Arc::new(Cipher::new(key)), id, start)?
             }
@@ -145,6 +149,7 @@ impl Node {
             stalled: None,
             ticked: false,
             disk_full: false,
+            offered_lead: false,
             fatal: None,
             mailbox,
             writing: None,

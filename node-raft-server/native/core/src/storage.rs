@@ -53,9 +53,15 @@ pub enum Start {
 
 impl LogStorage {
     /// Opens the log in `dir`, or creates one.
-    pub fn open(dir: &Path, id: u64, start: &Start, key: Option<&[u8; 32]>) -> Result<Self> {
+    pub fn open(
+        dir: &Path,
+        id: u64,
+        start: &Start,
+        key: Option<&[u8; 32]>,
+        reserve_bytes: u64,
+    ) -> Result<Self> {
         let cipher = Arc::new(Cipher::new(key));
-        let disk = EngineDisk::open(dir, cipher.clone())?;
+        let disk = EngineDisk::open(dir, cipher.clone(), reserve_bytes)?;
         Self::on(Arc::new(disk), cipher, id, start)
     }
 

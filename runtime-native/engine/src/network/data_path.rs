@@ -43,7 +43,7 @@ impl DataPath {
 }
 
 impl Networks {
-    /// Sets and saves the data path. It cannot change while there are overlay networks.
+    /// Sets and saves the data path. Overlay networks follow another address; their port cannot change.
     pub async fn set_data_path(&self, wanted: &proto::DataPath) -> Result<()> {
         let port = u16::try_from(wanted.port)
             .map_err(|_| EngineError::invalid(format!("{} is not a UDP port", wanted.port)))?;

@@ -231,15 +231,15 @@ async fn the_data_path_can_be_set_at_run_time_and_is_saved() {
     engine.networks().create(overlay("first", 4097)).await.unwrap();
     let again = engine.networks().set_data_path(path("127.0.0.1", 4790)).await;
     assert!(again.is_ok(), "the same is no change: {again:?}");
-    for other in [path("127.0.0.2", 4790), path("127.0.0.1", 4789)] {
-        let refused = engine.networks().set_data_path(other).await.unwrap_err();
-        assert_code(&refused, "network_in_use");
-    }
+    let moved = engine.networks().set_data_path(path("127.0.0.2", 4790)).await;
+    assert!(moved.is_ok(), "overlays follow the address: {moved:?}");
+    let refused = engine.networks().set_data_path(path("127.0.0.2", 4789)).await;
+    assert_code(&refused.unwrap_err(), "network_in_use");
     // It survives a crash and a reboot.
     engine.kill();
     engine.spawn().await;
     engine.reboot(false).await;
-    let same = engine.networks().set_data_path(path("127.0.0.1", 4790)).await;
+    let same = engine.networks().set_data_path(path("127.0.0.2", 4790)).await;
     assert!(same.is_ok(), "{same:?}");
     let refused = engine.networks().set_data_path(path("127.0.0.1", 4789)).await;
     assert_code(&refused.unwrap_err(), "network_in_use");

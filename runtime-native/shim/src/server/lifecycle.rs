@@ -281,7 +281,7 @@ impl Server {
     /// Removes the cgroup and the runtime's files. What cannot be removed now is left to `cleanup`.
     fn remove_files(&mut self) {
         let _ = self.runtime.delete(&self.request.bundle);
-        let _ = fs::remove_dir_all(self.request.bundle.state_dir.join("exec"));
+        let _ = creel_runtime::remove_state_dir(&self.request.bundle.state_dir.join("exec"));
     }
 
     pub(super) fn leave(&mut self) {

@@ -33,6 +33,7 @@ fn group(seed: u64) -> Group {
         log_tail: 10,
         window_bytes: 1 << 20,
         min_free_bytes: 0,
+        reserve_bytes: 0,
         key: None,
         sole_address: None,
         election_seed: Some(seed),

@@ -24,6 +24,7 @@ fn open(disk: &MemoryDisk) -> Stepped {
         log_tail: 2,
         window_bytes: 1 << 20,
         min_free_bytes: 1,
+        reserve_bytes: 0,
         key: None,
         election_seed: Some(1),
         sole_address: None,

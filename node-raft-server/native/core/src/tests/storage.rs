@@ -22,7 +22,7 @@ fn peer(id: u64) -> Peer {
 }
 
 fn open(dir: &TempDir) -> LogStorage {
-    LogStorage::open(dir.path(), 1, &Start::Bootstrap(vec![peer(1), peer(2)]), None).expect("opens")
+    LogStorage::open(dir.path(), 1, &Start::Bootstrap(vec![peer(1), peer(2)]), None, 0).expect("opens")
 }
 
 fn entry(index: u64, term: u64, text: &str) -> Entry {
@@ -118,7 +118,7 @@ fn compacts_behind_a_snapshot_but_for_a_tail() {
 fn one_process_at_a_time() {
     let dir = TempDir::new();
     let storage = open(&dir);
-    let error = LogStorage::open(dir.path(), 1, &Start::Existing, None)
+    let error = LogStorage::open(dir.path(), 1, &Start::Existing, None, 0)
         .err()
         .expect("refused");
     assert_eq!(error.code, Code::Conflict);
@@ -198,7 +198,7 @@ fn a_torn_write_is_forgiven_and_damage_is_named() {
             .iter_mut()
             .for_each(|b| *b = if hurt.len() == 1 { *b ^ 1 } else { 0 });
         fs::write(&file, &bytes).unwrap();
-        let error = LogStorage::open(dir.path(), 1, &Start::Existing, None)
+        let error = LogStorage::open(dir.path(), 1, &Start::Existing, None, 0)
             .err()
             .expect("refused");
         assert_eq!(error.code, Code::StorageDamaged);
@@ -229,7 +229,7 @@ fn a_cut_snapshot_is_named() {
 fn a_log_of_a_newer_version_is_refused() {
     let dir = TempDir::new();
     drop(open(&dir));
-    let disk = EngineDisk::open(dir.path(), Arc::new(Cipher::new(None))).unwrap();
+    let disk = EngineDisk::open(dir.path(), Arc::new(Cipher::new(None)), 0).unwrap();
     let mut identity = disk.value(KEY_IDENTITY).unwrap();
     identity[0] += 1;
     let batch = Batch {
@@ -239,7 +239,7 @@ fn a_log_of_a_newer_version_is_refused() {
     };
     disk.write(batch, true).unwrap();
     drop(disk);
-    let error = LogStorage::open(dir.path(), 1, &Start::Existing, None)
+    let error = LogStorage::open(dir.path(), 1, &Start::Existing, None, 0)
         .err()
         .unwrap();
     assert_eq!(error.code, Code::DataFormatNewer);

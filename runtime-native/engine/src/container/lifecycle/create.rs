@@ -1,6 +1,5 @@
 //! Creates containers. A creation that fails leaves nothing behind.
 
-use std::fs;
 use std::sync::Arc;
 
 use creel_runtime::kernel_features::KernelFeatures;
@@ -119,10 +118,10 @@ impl Containers {
             blocking(move || {
                 let paths = containers.runtime_paths(&container);
                 secrets::unmount(&paths.secrets_dir);
-                let _ = paths.state_dir.parent().map(fs::remove_dir_all);
+                let _ = paths.state_dir.parent().map(creel_runtime::remove_state_dir);
                 let _ = containers.storage.remove(&container.id);
                 let _ = mounts::images::remove(&*containers.storage, &container.definition());
-                let _ = fs::remove_dir_all(container.dir.path());
+                let _ = creel_runtime::remove_state_dir(container.dir.path());
                 Ok(())
             })
             .await?;

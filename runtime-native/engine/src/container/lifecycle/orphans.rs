@@ -48,7 +48,7 @@ impl RunFiles {
 
     /// Removes the run's directory, and the container's if it is empty then.
     fn remove_dirs(&self) {
-        let _ = fs::remove_dir_all(&self.state_dir);
+        let _ = creel_runtime::remove_state_dir(&self.state_dir);
         let _ = self.state_dir.parent().map(fs::remove_dir);
     }
 }

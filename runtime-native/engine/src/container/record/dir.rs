@@ -68,7 +68,7 @@ impl ContainerDir {
         for name in [PENDING_VOLUMES, DEFINITION] {
             let _ = fs::remove_file(self.file(name));
         }
-        match fs::remove_dir_all(&self.0) {
+        match creel_runtime::remove_state_dir(&self.0) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => {
                 Err(EngineError::io(format_args!("remove {}", self.0.display()), e))
             }
