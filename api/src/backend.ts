@@ -90,6 +90,8 @@ export interface RestoreRequest {
   unlockKey: string;
   /** Of the repository that the backup is from; empty for a file of `creel cluster backup`. */
   password: string;
+  /** For practice: the cluster only reads its repository, and runs no schedule, alert or certificate order. */
+  rehearsal: boolean;
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
@@ -260,12 +262,14 @@ export interface VolumeBackend {
   volumes(sizes: boolean): Promise<ClusterVolume[]>;
   removeVolume(name: string, nodeId: string): Promise<void>;
   move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted>;
-  status(): Promise<BackupStatus>;
+  status(survey?: boolean): Promise<BackupStatus>;
   /** Resolves with warnings. */
   init(request: InitBackupsRequest): Promise<string[]>;
   changeSettings(change: SettingsChange): Promise<void>;
   snapshots(): Promise<BackupSnapshot[]>;
-  run(kind: "backup" | "verify" | "prune", volumes: string[]): Promise<OperationsStarted>;
+  run(kind: "backup" | "verify" | "prune", volumes: string[], accept?: boolean): Promise<OperationsStarted>;
+  changePassword(password: string): Promise<OperationsStarted>;
+  undo(volume: string): Promise<OperationsStarted>;
   restore(request: RestoreVolumeRequest): Promise<OperationsStarted>;
   operations(): Promise<VolumeOperation[]>;
   operation(id: string): Promise<VolumeOperation>;

@@ -18,7 +18,7 @@ export { listRoutes } from "./sites/list.ts";
 export type { ManagerDependencies } from "./startup/dependencies.ts";
 export { type NewCluster, type NewClusterOptions, newCluster } from "./startup/new-cluster.ts";
 export type { ManagerOptions } from "./startup/options.ts";
-export { type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
+export { checkState, type RestoredCluster, restoreCluster } from "./startup/restored-cluster.ts";
 export type { Monitor } from "./status/monitor.ts";
 export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";

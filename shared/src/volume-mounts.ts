@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import type { Mount } from "./gen/creel/engine/v1/container.ts";
 
 /** A node reports at most this many volumes to the managers. */
@@ -26,3 +27,15 @@ export function sharedVolume(a: readonly Mount[] = [], b: readonly Mount[] = [])
 export const PATH_LABEL = "creel.path";
 /** The label of a volume that `creel up` has named, so that it outlasts its task. Its value is where that mounts it. */
 export const ANONYMOUS_LABEL = "creel.anonymous";
+
+/** Whether the name of something that is backed up is that of a folder or file on a node: its path, which no volume can have. */
+export function isFolder(name: string): boolean {
+  return name.startsWith("/");
+}
+
+/** The path on the node that a mount gives a task: of a bind mount, or of a local volume with `o: bind`. */
+export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount): string | undefined {
+  const isBound = ["", "local"].includes(volumeDriver) && /(^|,)r?bind(,|$)/.test(volumeOptions.o ?? "");
+  const path = type === "bind" ? source : type === "volume" && isBound ? volumeOptions.device : undefined;
+  return path !== undefined && isFolder(path) ? posix.resolve(path) : undefined;
+}

@@ -9,7 +9,7 @@ export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBacken
     scope.user.role === "viewer"
       ? {
           volumes: (sizes) => admin.volumes(sizes),
-          status: () => admin.status(),
+          status: (survey) => admin.status(survey),
           operations: () => admin.operations(),
           operation: (id) => admin.operation(id),
           snapshots: () => admin.snapshots(),
@@ -21,7 +21,7 @@ export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBacken
             checkVolume(scope, "remove the volume", name);
             await admin.removeVolume(name, nodeId);
           },
-          status: async () => ({ ...(await admin.status()), Problems: [] }),
+          status: async () => ({ ...(await admin.status()), Places: [], Problems: [] }),
           operations: async () =>
             (await admin.operations()).filter(({ Volumes }) =>
               Volumes.some((name) => ownsVolume(scope, name)),

@@ -13,19 +13,21 @@ export function backupRoutes(routes: RouteTable, { cluster }: ApiContext): void 
     reply.type("application/octet-stream").send(Buffer.from(await cluster.backup())),
   );
 
-  routes.add("POST /creel/restore", { access: "admin:cluster", streamsBody: true }, async (request) => {
-    const { query, headers, body } = request;
-    const key = headers["x-unlock-key"];
-    const id = await cluster.restore({
-      backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
-      unlockKey: typeof key === "string" ? key : "",
-      password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),
-      listenAddr: text(query, "listenAddr"),
-      advertiseAddr: text(query, "advertiseAddr"),
-      dataPathAddr: text(query, "dataPathAddr"),
+  for (const route of ["POST /creel/restore", "POST /creel/rehearse"] as const)
+    routes.add(route, { access: "admin:cluster", streamsBody: true }, async (request) => {
+      const { query, headers, body } = request;
+      const key = headers["x-unlock-key"];
+      const id = await cluster.restore({
+        backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
+        unlockKey: typeof key === "string" ? key : "",
+        password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),
+        rehearsal: route === "POST /creel/rehearse",
+        listenAddr: text(query, "listenAddr"),
+        advertiseAddr: text(query, "advertiseAddr"),
+        dataPathAddr: text(query, "dataPathAddr"),
+      });
+      return { NodeID: id };
     });
-    return { NodeID: id };
-  });
 }
 
 async function readAll(body: Readable): Promise<Buffer> {

@@ -1,8 +1,10 @@
 import {
+  BackupPasswordSchema,
   InitBackupsSchema,
   RestoreVolumeSchema,
   RunBackupsSchema,
   SettingsChangeSchema,
+  UndoRestoreSchema,
 } from "@creel/shared/api/backups";
 import { MoveVolumeSchema } from "@creel/shared/api/cluster-volumes";
 import type { ApiContext } from "../context.ts";
@@ -14,6 +16,8 @@ import { bodyOf } from "../schema/body.ts";
 const readMove = bodyOf(MoveVolumeSchema);
 const readInit = bodyOf(InitBackupsSchema);
 const readSettings = bodyOf(SettingsChangeSchema);
+const readPassword = bodyOf(BackupPasswordSchema);
+const readUndo = bodyOf(UndoRestoreSchema);
 const readRun = bodyOf(RunBackupsSchema);
 const readRestore = bodyOf(RestoreVolumeSchema);
 
@@ -40,7 +44,9 @@ export function clusterVolumeRoutes(routes: RouteTable, { cluster }: ApiContext)
     });
   });
 
-  routes.add("GET /creel/backups", "read:backup", async () => (await admin()).status());
+  routes.add("GET /creel/backups", "read:backup", async ({ query }) =>
+    (await admin()).status(flag(query, "survey")),
+  );
 
   routes.add("GET /creel/backups/snapshots", "read:backup", async () => (await admin()).snapshots());
 
@@ -54,8 +60,17 @@ export function clusterVolumeRoutes(routes: RouteTable, { cluster }: ApiContext)
     return reply.code(204).send();
   });
 
-  routes.add("POST /creel/backups/run", "admin:backup", async ({ body }) =>
-    (await admin()).run("backup", readRun(body).Volumes ?? []),
+  routes.add("POST /creel/backups/run", "admin:backup", async ({ body }) => {
+    const { Volumes, Accept } = readRun(body);
+    return (await admin()).run("backup", Volumes ?? [], Accept === true);
+  });
+
+  routes.add("POST /creel/backups/password", "admin:backup", async ({ body }) =>
+    (await admin()).changePassword(readPassword(body).Password),
+  );
+
+  routes.add("POST /creel/backups/undo", "admin:backup", async ({ body }) =>
+    (await admin()).undo(readUndo(body).Volume),
   );
 
   routes.add("POST /creel/backups/verify", "admin:backup", async ({ body }) =>

@@ -341,7 +341,11 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
       this.#requireInactive();
       const { nodeId, state } = decodeBackup(request.backup, request.unlockKey.trim(), request.password);
       const addresses = await this.#resolveAddresses(request);
-      const restore = await restoreCluster(state, { addr: addresses.advertise, nodeId }, this.#dependencies);
+      const restore = await restoreCluster(
+        state,
+        { addr: addresses.advertise, nodeId, rehearsal: request.rehearsal },
+        this.#dependencies,
+      );
       const { dataPathPort } = restore.cluster;
       await this.#createMembership(
         { addresses, dataPathPort, managers: [addresses.advertise] },

@@ -1,11 +1,10 @@
 import { join } from "node:path";
-import type { Manager } from "@creel/manager";
-import { CreelError } from "@creel/shared";
-import { hasRegistry } from "@creel/shared/image-reference";
+import { checkState, type Manager } from "@creel/manager";
+import { CreelError, messageOf } from "@creel/shared";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS } from "@creel/shared/kinds/backups";
 import type { ClusterServer, IdentitySource } from "@creel/shared/tls";
 import { serveVolumes } from "@creel/worker";
-import { encodeBackup } from "./backup-file.ts";
+import { decodeBackup, encodeBackup } from "./backup-file.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import type { ImageExchange } from "./image-exchange.ts";
 
@@ -42,22 +41,25 @@ export function serveVolumeSteps(dependencies: NodeDependencies, parts: MemberPa
     if (!found) throw new CreelError("worker_not_manager");
     return found;
   };
+  const password = () => manager().view().of(BACKUP_CONFIGS).get(BACKUP_CONFIG_ID)?.password ?? "";
   const environment = {
     ...{ engine, identity, describeNode, clock, random, dir: volumes.dir, runDir: volumes.runDir },
     logger: logger.child({ part: "volumes" }),
     ensureImage: images.ensure,
     // every node that has a volume can read the repository, and must not get the cluster's keys
-    clusterState: () =>
-      clusterBackup(
-        manager(),
-        clock.now(),
-        manager().view().of(BACKUP_CONFIGS).get(BACKUP_CONFIG_ID)!.password,
-      ),
-    isOnlyInCluster: async (ref: string) => {
+    clusterState: () => clusterBackup(manager(), clock.now(), password()),
+    checkState(file: Buffer) {
+      try {
+        checkState(decodeBackup(file, manager().view().cluster().unlockKey, password()).state);
+      } catch (error) {
+        const message = `the cluster's state does not open: ${messageOf(error)}; creel backup run makes a new backup`;
+        throw new CreelError("operation_failed", { message });
+      }
+    },
+    mayBeOnlyInCluster: async (ref: string) => {
       const { found } = await images.findOnAllNodes(manager(), ref);
-      // Only registries have images for several platforms. A copy from another node counts as pulled too.
-      const single = found.filter(({ image }) => !/^$|index|list/.test(image.mediaType));
-      return single.some(({ pulled }) => !pulled || !hasRegistry(ref));
+      // Only registries have images for several platforms. That one was pulled says nothing: it may be a copy from another node.
+      return found.some(({ image }) => !/^$|index|list/.test(image.mediaType));
     },
   };
   return serveVolumes(server, environment, volumes.recovered());

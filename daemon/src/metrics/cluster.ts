@@ -70,10 +70,13 @@ export function addClusterMetrics(scrape: Scrape, monitor: Monitor): void {
 
 /** The cluster's own state has empty labels. What has no backup yet has the time 0. */
 function addBackups(scrape: Scrape, view: StoreView): void {
-  const { Repository, State } = backupStatus(view);
+  const { Repository, State, Places = [] } = backupStatus(view, 0);
   if (Repository === "") return;
   const included = describeVolumes(view).filter(({ Included }) => Included);
-  const all = [{ Name: "", Node: "", Backup: State }, ...included];
+  const folders = Places.flatMap(({ Name, Node, Kind, Backup, NotBackedUp }) =>
+    Kind === "folder" && Backup && !NotBackedUp ? { Name, Node, Backup } : [],
+  );
+  const all = [{ Name: "", Node: "", Backup: State }, ...included, ...folders];
   const each = (time: "At" | "VerifiedAt") =>
     all.map(({ Name, Node, Backup }): Sample => [{ volume: Name, node: Node }, secondsOf(Backup[time])]);
   scrape.gauge("creel_backup_last_success_timestamp_seconds", "When a volume was last backed up", each("At"));

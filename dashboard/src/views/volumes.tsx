@@ -85,7 +85,7 @@ const OPERATION_COLUMNS: Column<VolumeOperation>[] = [
 export function VolumesView() {
   const { value, error } = useRead("GET /creel/volumes", {});
   const measured = useRead("GET /creel/volumes", { sizes: true }, SIZES_MS).value ?? [];
-  const backups = useRead("GET /creel/backups", undefined).value;
+  const backups = useRead("GET /creel/backups", {}).value;
   const operations = useRead("GET /creel/operations", undefined).value ?? [];
   const volumes = searched(
     value ?? [],

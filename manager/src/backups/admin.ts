@@ -20,9 +20,14 @@ import { isReady, type StoreView } from "../store/mod.ts";
 import { createdOn, ended, isActive, notStartedText, operationsIn } from "../volumes/mod.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { recordedHoldings } from "./inventory.ts";
-import { backupsOf, draft, moveOf, numbered, requireIdle, restoreOf, verificationsOf } from "./requests.ts";
+import { MOMENTS } from "./moments.ts";
+import { requireWriting } from "./recovery.ts";
+import { backupsOf, draft, moveOf, numbered, requireIdle, verificationsOf } from "./requests.ts";
+import { restoreOf } from "./restore.ts";
 import { configIn, defaultConfig, requireConfig, withSettings } from "./settings.ts";
 import { doStep } from "./steps.ts";
+import { findAnonymous } from "./survey.ts";
+import { undoOf } from "./undo.ts";
 
 const ATTEMPTS = 10;
 const MEASURE_TIMEOUT_MS = 30_000;
@@ -83,8 +88,11 @@ export class VolumeAdmin {
     return this.#start((view) => [moveOf(view, name, nodes, this.#options.clock.now())]);
   }
 
-  async status(): Promise<BackupStatus> {
-    return backupStatus(await this.#options.view());
+  /** With `survey`, the nodes are asked for the anonymous volumes of their tasks. */
+  async status(survey = false): Promise<BackupStatus> {
+    const { peers, clock } = this.#options;
+    const view = await this.#options.view();
+    return backupStatus(view, clock.now(), survey ? await findAnonymous(peers, view) : undefined);
   }
 
   /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
@@ -92,8 +100,7 @@ export class VolumeAdmin {
     const { clock, nodeId } = this.#options;
     const repository: Repository = {
       location: request.Repository,
-      password:
-        request.Password && createHmac("sha256", request.Password).update("creel nodes").digest("hex"),
+      password: nodesPassword(request.Password),
       keyId: "",
       env: request.Env ?? {},
       sshKey: request.SSHKey ?? "",
@@ -104,10 +111,16 @@ export class VolumeAdmin {
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
     const before = await this.#options.view();
     requireFeatures([STORED_KINDS], before.nodes());
+    requireWriting(before);
+    if (request.KeepAll) requireFeatures([MOMENTS], before.nodes());
     configOf(before);
     const open = async (id: string, userPassword = "") =>
-      (await this.#inRepository(before, id, repository, { $case: "openRepository", value: { userPassword } }))
-        .message;
+      (
+        await this.#inRepository(before, id, repository, {
+          $case: "openRepository",
+          value: { userPassword, formerPassword: "" },
+        })
+      ).message;
     repository.keyId = await open(nodeId(), request.Password);
     const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId());
     const warnings = await Promise.all(
@@ -133,6 +146,7 @@ export class VolumeAdmin {
   changeSettings(change: SettingsChange): Promise<void> {
     return this.#write((view) => {
       const config = requireConfig(view);
+      if (change.KeepAll) requireFeatures([MOMENTS], view.nodes());
       return [
         BACKUP_CONFIGS.put(withSettings(config, change, this.#options.clock.now()), config.meta?.version),
       ];
@@ -140,15 +154,57 @@ export class VolumeAdmin {
   }
 
   async snapshots(): Promise<BackupSnapshot[]> {
-    return (await this.#snapshots()).map(describeSnapshot);
+    const [snapshots, view] = [await this.#snapshots(), await this.#options.view()];
+    return snapshots.map((snapshot) => describeSnapshot(view, snapshot));
+  }
+
+  /**
+   * Gives the repository, the nodes' key and the cluster's state another password, which the repository may have already. The former
+   * keys are removed only once the state is backed up with it, so that one of the two passwords recovers the cluster at every moment.
+   */
+  async changePassword(password: string): Promise<OperationsStarted> {
+    const before = await this.#options.view();
+    requireWriting(before);
+    requireFeatures([MOMENTS], before.nodes());
+    const old = requireConfig(before);
+    const repository = { ...old.repository!, password: nodesPassword(password), keyId: "" };
+    checkRepository(repository);
+    const open = async (as: Repository, userPassword = "", formerPassword = "") =>
+      (
+        await this.#inRepository(before, this.#options.nodeId(), as, {
+          $case: "openRepository",
+          value: { userPassword, formerPassword },
+        })
+      ).message;
+    repository.keyId = await open(repository, password, old.repository!.password);
+    const formerIds = password === old.password ? [] : [old.repository!.keyId];
+    try {
+      if (formerIds.length > 0)
+        formerIds.push(await open({ ...repository, password: old.password, keyId: "" }));
+    } catch (error) {
+      // restic has changed it already
+      if (!isCreelError(error, "repository_password_wrong")) throw error;
+    }
+    const current = [repository.keyId, await open({ ...repository, password, keyId: "" })];
+    await this.#write((view) => {
+      const config = requireConfig(view);
+      if (config.repository?.keyId !== old.repository?.keyId)
+        throw new CreelError("conflict", { message: "the repository was changed meanwhile" });
+      const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter((id) => !current.includes(id));
+      return [BACKUP_CONFIGS.put({ ...config, repository, password, formerKeyIds }, config.meta?.version)];
+    });
+    return await this.#start(() => [draft("backup"), draft("verify")]);
   }
 
   /** Starts backups, verifications or the removal of old backups. No `names`: all. */
-  run(kind: "backup" | "verify" | "prune", names: string[]): Promise<OperationsStarted> {
+  run(kind: "backup" | "verify" | "prune", names: string[], accept = false): Promise<OperationsStarted> {
     return this.#start((view) => {
       requireConfig(view);
+      if (kind !== "verify") requireWriting(view);
+      if (accept && names.length === 0)
+        throw new CreelError("invalid_parameter", { message: "name the volumes or folders to accept" });
       if (kind === "prune") return [draft("prune")];
-      const drafts = kind === "backup" ? backupsOf(view, names) : verificationsOf(view, names);
+      const drafts = kind === "backup" ? backupsOf(view, names, accept) : verificationsOf(view, names);
       if (drafts.length === 0)
         throw new CreelError("no_such_backup", { message: "the cluster has made no backup yet" });
       return drafts;
@@ -159,6 +215,11 @@ export class VolumeAdmin {
   async restore(request: RestoreVolumeRequest): Promise<OperationsStarted> {
     const snapshots = await this.#snapshots();
     return await this.#start((view) => [restoreOf(view, request, snapshots, this.#options.clock.now())]);
+  }
+
+  /** Gives a volume back what its last restore has replaced. */
+  undo(name: string): Promise<OperationsStarted> {
+    return this.#start((view) => [undoOf(view, name)]);
   }
 
   /** Newest first. */
@@ -237,6 +298,11 @@ export class VolumeAdmin {
       }
     }
   }
+}
+
+/** The password of the nodes' key, from which they cannot tell the user's. */
+function nodesPassword(password: string): string {
+  return password && createHmac("sha256", password).update("creel nodes").digest("hex");
 }
 
 function operationIn(view: StoreView, id: string): Operation {

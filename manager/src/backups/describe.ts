@@ -1,23 +1,26 @@
 // Volumes, backups and operations as the REST API shows them.
-import type { BackupMethod, BackupResult, BackupSnapshot, BackupStatus } from "@creel/shared/api/backups";
+import type { Millis } from "@creel/shared";
+import type { BackupMethod, BackupSnapshot, BackupStatus } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import { timeText } from "@creel/shared/cron";
-import { type Operation, Phase, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import {
+  type AnonymousVolume,
+  type Operation,
+  Phase,
+  type RepositorySnapshot,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { shownRepository } from "@creel/shared/repository";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import { concerns, isActive, operationsIn } from "../volumes/mod.ts";
-import { allRecordedHoldings, type Holding, isPerNodeHolding, otherHoldings } from "./inventory.ts";
-import { configIn, dueTimes, PRUNE_RECORD, STATE_SERIES, settingsOf } from "./settings.ts";
-
-/** A backup, a verification or a removal of old backups whose last attempt has failed. */
-export interface BackupProblem {
-  /** Undefined if it concerns the cluster. */
-  holding: Holding | undefined;
-  at: number;
-  text: string;
-}
+import type { Holding } from "./holding.ts";
+import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
+import { placesOf } from "./places.ts";
+import { failures, gaps, twins } from "./problems.ts";
+import { isOwn, isRehearsal, snapshotText } from "./recovery.ts";
+import { hasSize, resultOf } from "./results.ts";
+import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 
 const PHASE_TEXTS: Partial<Record<Phase, string>> = {
   [Phase.PHASE_WAITING]: "waiting for earlier operations",
@@ -70,41 +73,21 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
     });
 }
 
-/** The settings of backups and their problems, without credentials. */
-export function backupStatus(view: StoreView): BackupStatus {
+/** The settings of backups, what they cover, and their problems; without credentials. `anonymous`: as for {@link placesOf}. */
+export function backupStatus(view: StoreView, now: Millis, anonymous?: AnonymousVolume[]): BackupStatus {
   const config = configIn(view);
-  const due = config && dueTimes(config);
+  const due = config && !isRehearsal(view) ? dueTimes(config) : undefined;
+  const Places = placesOf(view, anonymous);
   return {
     Repository: shownRepository(config?.repository?.location ?? ""),
     ...(config && { Settings: settingsOf(config) }),
     ...(due?.backup !== undefined && { NextRun: timeText(due.backup) }),
     ...(due?.verify !== undefined && { NextVerify: timeText(due.verify) }),
+    Rehearsal: isRehearsal(view),
     State: resultOf(view, STATE_SERIES),
-    Problems: backupProblems(view).map(({ text }) => text),
+    Places,
+    Problems: [...failures(view), ...gaps(view, Places, now), ...twins(view)].map(({ text }) => text),
   };
-}
-
-/** What has failed at its last attempt, of all that is backed up regularly. */
-export function backupProblems(view: StoreView): BackupProblem[] {
-  const records = view.of(BACKUP_RECORDS);
-  if (!records.list().some(({ failure, verifyFailure }) => failure || verifyFailure)) return [];
-  const problem = (
-    holding: Holding | undefined,
-    failure: { at: number; message: string } | undefined,
-    text: string,
-  ) => (failure ? [{ holding, at: failure.at, text: `${text}: ${failure.message}` }] : []);
-  const subjects = [...allRecordedHoldings(view).filter(({ included }) => included), undefined];
-  return [
-    ...subjects.flatMap((holding) => {
-      const record = records.get(holding?.series ?? STATE_SERIES);
-      const subject = holding ? `volume ${holding.name}` : "the cluster's state";
-      return [
-        ...problem(holding, record?.failure, `the last backup of ${subject} failed`),
-        ...problem(holding, record?.verifyFailure, `the backup of ${subject} did not restore on trial`),
-      ];
-    }),
-    ...problem(undefined, records.get(PRUNE_RECORD)?.failure, "old backups could not be removed"),
-  ];
 }
 
 /** An operation in the API's form. */
@@ -122,34 +105,21 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,
+    ...(operation.pausedFor > 0 && { PausedMs: operation.pausedFor }),
+    ...(operation.snapshot && { Source: snapshotText(view, operation.snapshot) }),
   };
 }
 
 /** A snapshot in the API's form. */
-export function describeSnapshot({
-  id,
-  time,
-  volume,
-  hostname,
-  method,
-  clusterId,
-}: RepositorySnapshot): BackupSnapshot {
+export function describeSnapshot(view: StoreView, snapshot: RepositorySnapshot): BackupSnapshot {
   return {
-    ID: id,
-    Time: timeText(time),
-    Volume: volume,
-    Node: hostname,
-    Method: method as BackupMethod,
-    ClusterID: clusterId,
-  };
-}
-
-function resultOf(view: StoreView, series: string): BackupResult {
-  const record = view.of(BACKUP_RECORDS).get(series);
-  return {
-    ...(record?.last && { At: timeText(record.last.time), Method: record.last.method as BackupMethod }),
-    Error: record?.failure?.message ?? "",
-    ...(record?.verifiedAt && { VerifiedAt: timeText(record.verifiedAt) }),
-    VerifyError: record?.verifyFailure?.message ?? "",
+    ID: snapshot.id,
+    Time: timeText(snapshot.time),
+    Volume: snapshot.volume,
+    Node: snapshot.hostname,
+    Method: snapshot.method as BackupMethod,
+    ClusterID: snapshot.clusterId,
+    Own: isOwn(view, snapshot),
+    ...(hasSize(snapshot) && { Size: snapshot.bytes }),
   };
 }

@@ -1,28 +1,12 @@
-import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
-import type { Node, Service, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
-import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
-import { isDown, isPerNode, isReady, type StoreView } from "../store/mod.ts";
+import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { isPerNode, type StoreView } from "../store/mod.ts";
 import { createdOn, Locations, seriesOf, stateOf } from "../volumes/mod.ts";
-import { isExcluded, mountsOf } from "./labels.ts";
-
-/** A named volume of one node, with all that the managers know of it. */
-export interface Holding {
-  name: string;
-  nodeId: string;
-  hostname: string;
-  /** Undefined for a volume that no service has used there. */
-  copy: VolumeCopy | undefined;
-  /** As `VolumeCopy.createdAt`. */
-  createdAt: number;
-  state: ClusterVolumeState;
-  services: Service[];
-  /** Whether the regular backups include it. */
-  included: boolean;
-  /** The name of its backups. */
-  series: string;
-}
+import { folderHoldings } from "./folders.ts";
+import { type Holding, stateOn } from "./holding.ts";
+import { exclusionBy, mountsOf } from "./labels.ts";
 
 /** The copies of a volume that hold the data of services. */
 export function recordedHoldings(view: StoreView, name: string): Holding[] {
@@ -45,7 +29,7 @@ export function recordedHoldings(view: StoreView, name: string): Holding[] {
       included:
         services.length > 0 &&
         !(services.some(isPerNode) && !view.node(copy.nodeId)) &&
-        !isExcluded(services, name),
+        exclusionBy(services, name) === "",
       series: seriesOf(view, name, copy.hostname),
     };
   });
@@ -56,20 +40,35 @@ export function allRecordedHoldings(view: StoreView): Holding[] {
   return [...Locations.of(view).names()].sort().flatMap((name) => recordedHoldings(view, name));
 }
 
+const known = new WeakMap<StoreView, Holding[]>();
+
+/** The recorded volumes, and the services' own folders. */
+export function allHoldings(view: StoreView): Holding[] {
+  const all = known.get(view) ?? [...allRecordedHoldings(view), ...folderHoldings(view)];
+  known.set(view, all);
+  return all;
+}
+
+/** Those that the regular backups include. */
+export function includedHoldings(view: StoreView): Holding[] {
+  return allHoldings(view).filter(({ included }) => included);
+}
+
 /** The volumes that nodes report beside the recorded ones. */
 export function otherHoldings(view: StoreView, recorded: Holding[]): Holding[] {
-  const known = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
+  const isKnown = new Set(recorded.map(({ name, nodeId }) => `${nodeId} ${name}`));
   return view
     .nodes()
     .flatMap((node) =>
       (node.description?.volumes ?? [])
-        .filter((name) => !known.has(`${node.id} ${name}`))
+        .filter((name) => !isKnown.has(`${node.id} ${name}`))
         .map((name) => otherHolding(node, name)),
     );
 }
 
 /** What a user means by a volume's name: its recorded copies, or else the volumes that nodes have under it. */
 export function holdingsNamed(view: StoreView, name: string): Holding[] {
+  if (isFolder(name)) return folderHoldings(view).filter((each) => each.name === name);
   const recorded = recordedHoldings(view, name);
   if (recorded.length > 0 || name.startsWith(SCRATCH_PREFIX)) return recorded;
   const nodes = view.nodes().filter((node) => createdOn(node, name) !== undefined);
@@ -98,7 +97,7 @@ export function companionsOf(view: StoreView, holding: Holding): Holding[] {
   const belongTogether = (a: Holding, b: Holding) =>
     shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));
   const found = new Set([holding]);
-  for (const known of found) for (const other of all) if (belongTogether(known, other)) found.add(other);
+  for (const each of found) for (const other of all) if (belongTogether(each, other)) found.add(other);
   return [...found].slice(1);
 }
 
@@ -114,9 +113,4 @@ function otherHolding(node: Node, name: string): Holding {
     included: false,
     series: `${name}@${hostnameOf(node)}`,
   };
-}
-
-function stateOn(node: Node | undefined, state: ClusterVolumeState): ClusterVolumeState {
-  if (!node || isReady(node)) return state;
-  return isDown(node) ? "node down" : "unknown";
 }

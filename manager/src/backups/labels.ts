@@ -1,27 +1,72 @@
-// What the labels of services say about the backups of their volumes.
-import { CreelError } from "@creel/shared";
+// What the labels of services say about the backups of their volumes and folders.
+import { posix } from "node:path";
+import { CreelError, type Millis, messageOf } from "@creel/shared";
+import { checkTimes } from "@creel/shared/cron";
+import { isWithin } from "@creel/shared/data-files";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
 import { dataMounts, isTemplate } from "../volumes/mod.ts";
 
 const LABEL = "creel.backup";
 const [DUMP, RESTORE, PATH] = [`${LABEL}.dump`, `${LABEL}.restore`, `${LABEL}.path`];
+const [EXCLUDE, SCHEDULE, VERIFY] = [`${LABEL}.exclude`, `${LABEL}.schedule`, `${LABEL}.verify`];
 
-/** The service's mounts that mean this volume. */
+/** The service's mounts that mean this volume, or this folder or a part of it. */
 export function mountsOf({ spec }: Service, name: string): Mount[] {
+  if (isFolder(name))
+    return (spec?.task?.container?.mounts ?? []).filter((mount) => isWithin(name, hostPathOf(mount) ?? ""));
   return dataMounts(spec).filter(
     ({ source }) => source === name || (isTemplate(source) && fits(source, name)),
   );
 }
 
-/** Whether a label of one of these services, or of the volume as they mount it, leaves it out of the regular backups. */
-export function isExcluded(services: Service[], name: string): boolean {
-  return services.some(
-    (service) =>
-      labelsOf(service.spec!)[LABEL] === "false" ||
-      mountsOf(service, name).some(({ volumeLabels }) => volumeLabels[LABEL] === "false"),
+/** Those of the services that can write to the volume or folder. */
+export function writersOf(services: Service[], name: string): Service[] {
+  return services.filter((service) => mountsOf(service, name).some(({ readOnly }) => !readOnly));
+}
+
+/** The label by which a service leaves what it has at this place out of the backups; empty if there is none. */
+export function exclusionOf({ spec }: Service, mount: Pick<Mount, "target"> & Partial<Mount>): string {
+  const labels = labelsOf(spec!);
+  if ([labels[LABEL], mount.volumeLabels?.[LABEL]].includes("false")) return `${LABEL}=false`;
+  return excludedPaths(labels).includes(posix.resolve("/", mount.target)) ? EXCLUDE : "";
+}
+
+/** Whether a label asks for backups of what would otherwise have none. */
+export function isAskedFor({ spec }: Service, { volumeLabels }: Mount): boolean {
+  return [labelsOf(spec!)[LABEL], volumeLabels[LABEL]].includes("true");
+}
+
+/**
+ * The label that leaves a volume or folder out of the regular backups: its own, or that of every service that writes to it. Empty if
+ * there is none.
+ */
+export function exclusionBy(services: Service[], name: string): string {
+  const all = services.flatMap((service) => mountsOf(service, name).map((mount) => ({ service, mount })));
+  if (all.some(({ mount }) => mount.volumeLabels[LABEL] === "false")) return `${LABEL}=false`;
+  const writing = all.filter(({ mount }) => !mount.readOnly);
+  const labels = (writing.length > 0 ? writing : all).map(({ service, mount }) =>
+    exclusionOf(service, mount),
   );
+  return labels.includes("") ? "" : (labels[0] ?? "");
+}
+
+/** The times that a label of the volume, or of one of its services, gives its backups; undefined for those of the cluster. */
+export function ownScheduleOf(services: Service[], name: string): string | undefined {
+  const writers = writersOf(services, name);
+  return [
+    ...services
+      .flatMap((service) => mountsOf(service, name))
+      .map(({ volumeLabels }) => volumeLabels[SCHEDULE]),
+    ...(writers.length > 0 ? writers : services).map(({ spec }) => labelsOf(spec!)[SCHEDULE]),
+  ].find((pattern) => pattern !== undefined && scheduleProblem(pattern) === undefined);
+}
+
+/** Whether a verification may start the service on a copy of its data. */
+export function mayBeTried({ spec }: Service): boolean {
+  return labelsOf(spec!)[VERIFY] !== "files";
 }
 
 /** The commands with which one of these services dumps and restores the volume. */
@@ -36,6 +81,24 @@ export function dumpOf(services: Service[], name: string): Dump | undefined {
   return undefined;
 }
 
+/** What a node needs to restore a dump of the volume. The dump has its command with it, unless release 0.3.0 has made it. */
+export function restorerOf(services: Service[], name: string): Dump | undefined {
+  const container = writersOf(services, name)[0]?.spec?.task?.container;
+  return dumpOf(services, name) ?? (container && { ...Dump.fromPartial({}), container });
+}
+
+/** Whether the dump stands for the whole volume: its service has all of it, and no other one writes to it. */
+export function isWholeDump(
+  { serviceId, container, target }: Dump,
+  services: Service[],
+  name: string,
+): boolean {
+  const isPart = container?.mounts.some((mount) => mount.target === target && mount.subpath !== "");
+  const mountsTwice = (each: Service) => mountsOf(each, name).some((mount) => mount.target !== target);
+  const others = services.filter((each) => each.id !== serviceId || mountsTwice(each));
+  return (isPart ? others : writersOf(others, name)).length === 0;
+}
+
 /** Refuses wrong labels, unless the service has had the same ones. */
 export function checkBackupLabels(spec: ServiceSpec, existing: ServiceSpec | undefined): void {
   const message = problemOf(spec);
@@ -45,18 +108,39 @@ export function checkBackupLabels(spec: ServiceSpec, existing: ServiceSpec | und
 
 function problemOf(spec: ServiceSpec): string | undefined {
   const labels = labelsOf(spec);
-  const known = [DUMP, RESTORE, PATH];
+  const known = [DUMP, RESTORE, PATH, EXCLUDE, SCHEDULE, VERIFY];
   const unknown = Object.keys(labels).find((key) => key.startsWith(`${LABEL}.`) && !known.includes(key));
   if (unknown) return `there is no label ${unknown}: there are ${known.join(", ")}`;
-  const values = [labels[LABEL], ...dataMounts(spec).map(({ volumeLabels }) => volumeLabels[LABEL])];
-  if (values.some((value) => ![undefined, "true", "false"].includes(value)))
+  const all = [labels, ...dataMounts(spec).map(({ volumeLabels }) => volumeLabels)];
+  if (all.some((each) => ![undefined, "true", "false"].includes(each[LABEL])))
     return `${LABEL} must be true or false`;
-  if (known.every((key) => labels[key] === undefined)) return undefined;
+  const [wrongTimes] = all.flatMap((each) =>
+    each[SCHEDULE] === undefined ? [] : (scheduleProblem(each[SCHEDULE]) ?? []),
+  );
+  if (wrongTimes) return wrongTimes;
+  if (![undefined, "files", "start"].includes(labels[VERIFY])) return `${VERIFY} must be files or start`;
+  if (labels[EXCLUDE]?.split(",").some((path) => !path.trim().startsWith("/")))
+    return `${EXCLUDE} must list paths in the container, such as /cache,/tmp`;
+  if ([DUMP, RESTORE, PATH].every((key) => labels[key] === undefined)) return undefined;
   if (!labels[DUMP] || !labels[RESTORE])
     return `a dump needs both labels: ${DUMP}, a command that prints it, and ${RESTORE}, one that fills an empty volume from it`;
   return dumpedMount(spec)
     ? undefined
     : `${DUMP} needs one named volume; of several, the label ${PATH} names the one by where it is mounted`;
+}
+
+function scheduleProblem(pattern: string): string | undefined {
+  const anyTime: Millis = 0;
+  try {
+    checkTimes(SCHEDULE, { pattern, timeZone: "UTC" }, anyTime);
+    return undefined;
+  } catch (error) {
+    return messageOf(error);
+  }
+}
+
+function excludedPaths(labels: Record<string, string>): string[] {
+  return labels[EXCLUDE]?.split(",").map((path) => posix.resolve("/", path.trim())) ?? [];
 }
 
 function dumpedMount(spec: ServiceSpec): Mount | undefined {

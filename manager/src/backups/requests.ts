@@ -1,25 +1,19 @@
 // Checks requests for backups, restores and moves, and makes their operations.
 import { CreelError, type Millis } from "@creel/shared";
-import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
-import { isReady, type StoreView } from "../store/mod.ts";
-import { isActive, Locations, operationsIn, replacementOf, replacementText } from "../volumes/mod.ts";
-import {
-  allRecordedHoldings,
-  companionsOf,
-  type Holding,
-  holdingsNamed,
-  isPerNodeHolding,
-} from "./inventory.ts";
-import { dumpOf } from "./labels.ts";
+import { isFolder } from "@creel/shared/volume-mounts";
+import type { StoreView } from "../store/mod.ts";
+import { isActive, operationsIn, replacementOf, replacementText } from "../volumes/mod.ts";
+import { type Holding, holdingText } from "./holding.ts";
+import { companionsOf, holdingsNamed, includedHoldings, isPerNodeHolding } from "./inventory.ts";
+import { doesMoments, momentsOf } from "./moments.ts";
 import { STATE_SERIES } from "./settings.ts";
 import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
 
 const MAX_ACTIVE = 5_000;
-const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
 /** Gives new operations the next numbers. Their writes conflict with those of any request that was checked against the same view. */
 export function numbered(
@@ -37,8 +31,8 @@ export function numbered(
 }
 
 /** Backups of these volumes. Without names: of all that are included and of the cluster's state, and the removal of old ones. */
-export function backupsOf(view: StoreView, names: string[]): Operation[] {
-  const volumes = selected(view, names).map((holding) => operationOn("backup", holding));
+export function backupsOf(view: StoreView, names: string[], accept = false): Operation[] {
+  const volumes = operationsOn(view, "backup", selected(view, names)).map((each) => ({ ...each, accept }));
   return names.length > 0 ? volumes : [...volumes, draft("backup"), draft("prune")];
 }
 
@@ -47,11 +41,23 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
   const hasBackup = (series: string) => view.of(BACKUP_RECORDS).get(series)?.last !== undefined;
   const holdings = selected(view, names);
   const without = names.length > 0 && holdings.find(({ series }) => !hasBackup(series));
-  if (without) throw new CreelError("no_such_backup", { message: `volume ${without.name} has no backup` });
+  if (without)
+    throw new CreelError("no_such_backup", { message: `${holdingText(without.name)} has no backup` });
+  const groups = momentsOf(view, holdings).map((group) => group.filter(({ series }) => hasBackup(series)));
   return [
-    ...holdings.filter(({ series }) => hasBackup(series)).map((holding) => operationOn("verify", holding)),
+    ...groups.filter((group) => group.length > 0).map((group) => operationOn("verify", group)),
     ...(names.length === 0 && hasBackup(STATE_SERIES) ? [draft("verify")] : []),
   ];
+}
+
+/** An operation for each group of holdings that belong to one moment. */
+export function operationsOn(view: StoreView, kind: string, holdings: Holding[]): Operation[] {
+  return momentsOf(view, holdings).map((group) => operationOn(kind, group));
+}
+
+/** Without the folders that an older release cannot back up, which are named as gaps. */
+export function supported(view: StoreView, holdings: Holding[]): Holding[] {
+  return holdings.filter(({ name, nodeId }) => !isFolder(name) || doesMoments(view, nodeId));
 }
 
 /** An operation without volumes. */
@@ -67,7 +73,7 @@ export function moveOf(
   now: Millis,
 ): Operation {
   requireIdle(view, name);
-  const holding = oneOf(holdingsNamed(view, name), name, nodes.from);
+  const holding = isFolder(name) ? undefined : oneOf(holdingsNamed(view, name), name, nodes.from);
   if (!holding) throw new CreelError("no_such_volume", { name });
   const all = [holding, ...companionsOf(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId)];
   for (const each of all) {
@@ -87,81 +93,8 @@ export function moveOf(
   return Operation.fromPartial({ kind: "move", volumes, fromNodeId: holding.nodeId, toNodeId });
 }
 
-/** The restore of one of the repository's snapshots. `request.Node` is a node's id. */
-export function restoreOf(
-  view: StoreView,
-  request: RestoreVolumeRequest,
-  snapshots: RepositorySnapshot[],
-  now: Millis,
-): Operation {
-  const name = request.To || request.Volume;
-  if (!VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
-  requireIdle(view, name);
-  const snapshot = snapshotFor(view, request, snapshots);
-  const originals = holdingsNamed(view, request.Volume);
-  const services = [
-    ...originals.flatMap((each) => each.services),
-    ...Locations.of(view).servicesOf(request.Volume),
-  ];
-  if (snapshot.method === "dump" && !dumpOf(services, request.Volume))
-    throw refusal(
-      `the backup of volume ${request.Volume} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
-    );
-  const existing = holdingsNamed(view, name);
-  const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
-  const companions = replaced ? companionsOf(view, replaced) : [];
-  // where the other volumes of its tasks are, or are being restored
-  const beside = companions
-    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (each.state === "present" ? each.nodeId : ""))
-    .find((id) => id !== "");
-  const usual = (replaced ? [replaced] : originals).find(({ nodeId }) => isReady(view.node(nodeId)))?.nodeId;
-  const needs = replaced ?? { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
-  const toNodeId =
-    request.Node ||
-    beside ||
-    (replaced || needs.services.length === 0 ? usual : "") ||
-    chooseTarget(view, [needs], now);
-  if (beside && beside !== toNodeId)
-    throw refusal(
-      `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
-    );
-  if (toNodeId !== replaced?.nodeId || !isReady(view.node(toNodeId)))
-    requireTarget(view, toNodeId, [needs], now);
-  requireSteps(view.node(toNodeId)!);
-  return Operation.fromPartial({
-    kind: "restore",
-    volumes: [{ name }],
-    fromNodeId: replaced?.nodeId,
-    toNodeId,
-    snapshot,
-  });
-}
-
-/** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */
-function snapshotFor(
-  view: StoreView,
-  request: RestoreVolumeRequest,
-  all: RepositorySnapshot[],
-): RepositorySnapshot {
-  const { Volume: name, Snapshot: id, From: from } = request;
-  const missing = (message: string) => new CreelError("no_such_backup", { message });
-  const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
-  if (id) {
-    const [found, ...others] = ofVolume.filter((snapshot) => snapshot.id.startsWith(id));
-    if (!found || others.length > 0)
-      throw missing(`volume ${name} has ${found ? "several backups" : "no backup"} ${id}`);
-    return found;
-  }
-  const own = ofVolume.filter(({ clusterId }) => clusterId === view.cluster().id);
-  const last = (own.length > 0 ? own : ofVolume).at(-1);
-  if (!last) throw missing(`the repository has no backup of volume ${name}${from ? ` from ${from}` : ""}`);
-  if (!from && last.series !== name)
-    throw refusal(`several nodes have had a volume ${name}: choose one with --from`);
-  return last;
-}
-
 function selected(view: StoreView, names: string[]): Holding[] {
-  if (names.length === 0) return allRecordedHoldings(view).filter(({ included }) => included);
+  if (names.length === 0) return supported(view, includedHoldings(view));
   return [...new Set(names)].flatMap((name) => {
     const holdings = holdingsNamed(view, name);
     if (holdings.length === 0) throw new CreelError("no_such_volume", { name });
@@ -169,12 +102,16 @@ function selected(view: StoreView, names: string[]): Holding[] {
   });
 }
 
-function operationOn(kind: string, { name, nodeId }: Holding): Operation {
-  return Operation.fromPartial({ kind, volumes: [{ name }], fromNodeId: nodeId });
+function operationOn(kind: string, group: Holding[]): Operation {
+  return Operation.fromPartial({
+    kind,
+    volumes: group.map(({ name }) => ({ name })),
+    fromNodeId: group[0]?.nodeId,
+  });
 }
 
 /** The one of the holdings that is on the node with this host name or id, which only several need. */
-function oneOf(holdings: Holding[], name: string, from: string | undefined): Holding | undefined {
+export function oneOf(holdings: Holding[], name: string, from: string | undefined): Holding | undefined {
   const found = holdings.filter(({ hostname, nodeId }) => !from || from === hostname || from === nodeId);
   if (found.length === 1 || holdings.length === 0) return found[0];
   throw refusal(
@@ -191,6 +128,7 @@ export function requireIdle(view: StoreView, name: string): void {
     );
 }
 
-function refusal(message: string): CreelError {
+/** The error for a request that does not fit the cluster's state. */
+export function refusal(message: string): CreelError {
   return new CreelError("conflict", { message });
 }

@@ -10,7 +10,8 @@ export const STATE_SERIES = "@cluster";
 /** The id of the record of the last removal of old backups. */
 export const PRUNE_RECORD = "@prune";
 
-const OFF = "off";
+/** As a schedule: never. */
+export const OFF = "off";
 
 /** The settings of a new repository. */
 export function defaultConfig(now: Millis): BackupConfig {
@@ -47,6 +48,7 @@ export function withSettings(config: BackupConfig, change: SettingsChange, now: 
     verifySchedule: change.VerifySchedule ?? config.verifySchedule,
     timeZone: change.TimeZone ?? config.timeZone,
     maxPause: change.MaxPauseMs ?? config.maxPause,
+    keepAll: change.KeepAll ?? config.keepAll,
     keep: {
       last: change.Keep?.Last ?? keep.last,
       daily: change.Keep?.Daily ?? keep.daily,
@@ -71,6 +73,7 @@ export function settingsOf({
   verifySchedule,
   timeZone,
   keep,
+  keepAll,
   maxPause,
 }: BackupConfig): BackupSettings {
   return {
@@ -78,6 +81,7 @@ export function settingsOf({
     VerifySchedule: verifySchedule,
     TimeZone: timeZone,
     Keep: { Last: keep!.last, Daily: keep!.daily, Weekly: keep!.weekly, Monthly: keep!.monthly },
+    KeepAll: keepAll,
     MaxPauseMs: maxPause,
   };
 }

@@ -1,26 +1,48 @@
-import { minOf } from "@creel/shared";
+import { type Millis, minOf } from "@creel/shared";
+import { plural } from "@creel/shared/amounts";
+import type { ProblemKind } from "@creel/shared/api/status";
 import type { Finding } from "../causes/finding.ts";
 import type { StoreView } from "../store/mod.ts";
 import { isActive, operationsIn, replacementOf, replacesData } from "../volumes/mod.ts";
-import { backupProblems } from "./describe.ts";
-import { allRecordedHoldings } from "./inventory.ts";
+import { allHoldings } from "./inventory.ts";
+import { placesOf } from "./places.ts";
+import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
+import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
 /** Backups that fail for one reason do so one after the other. */
 const PATIENCE_MS = 10_000;
 
-/** All failed backups are one problem, as a repository that is away lets each of them fail. */
-export function backupFindings(view: StoreView): Finding[] {
-  const problems = backupProblems(view);
+/** All failed backups are one problem, as a repository that is away lets each of them fail; so are all gaps. */
+export function backupFindings(view: StoreView, now: Millis): Finding[] {
+  if (!configIn(view)) return [];
+  const [failed, missing] = [failures(view), gaps(view, placesOf(view), now)];
+  const count = failed.length === 1 ? "a backup has" : `${failed.length} backups have`;
+  return [
+    ...findingOf(failed, "backups", "backup-failed", `${count} failed`),
+    ...findingOf(
+      missing,
+      "backups/missing",
+      "backup-missing",
+      `the backups have ${plural(missing.length, "gap")}`,
+    ),
+    ...findingOf(
+      twins(view),
+      "backups/twin",
+      "cluster-twin",
+      "another cluster with this one's id makes backups",
+    ),
+  ];
+}
+
+function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Summary: string): Finding[] {
   if (problems.length === 0) return [];
   const more = problems.length > MAX_CAUSES ? [`and ${problems.length - MAX_CAUSES} more`] : [];
   return [
     {
-      ID: "backups",
-      Kind: "backup-failed",
+      ...{ ID, Kind, Summary },
       Severity: "warning",
       Subject: { Kind: "backups", ID: "", Name: "backups" },
-      Summary: problems.length === 1 ? "a backup has failed" : `${problems.length} backups have failed`,
       since: minOf(problems.map(({ at }) => at)),
       patience: PATIENCE_MS,
       causes: () => [...problems.slice(0, MAX_CAUSES).map(({ text }) => text), ...more],
@@ -32,6 +54,6 @@ export function backupFindings(view: StoreView): Finding[] {
 export function servicesOnHold(view: StoreView): Set<string> {
   if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation)))
     return new Set();
-  const held = allRecordedHoldings(view).filter(({ name }) => replacementOf(view, name));
+  const held = allHoldings(view).filter(({ name }) => replacementOf(view, name));
   return new Set(held.flatMap(({ services }) => services.map(({ id }) => id)));
 }

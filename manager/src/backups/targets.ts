@@ -8,7 +8,7 @@ import { joinedServices } from "@creel/shared/stack";
 import { explainTask } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
 import { isActive, Locations, operationsIn } from "../volumes/mod.ts";
-import type { Holding } from "./inventory.ts";
+import type { Holding } from "./holding.ts";
 
 /** The feature level from which nodes do the steps of operations. */
 const STEPS_LEVEL = 2;

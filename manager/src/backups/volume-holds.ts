@@ -5,12 +5,14 @@ import { type Operation, type OperationVolume, Phase } from "@creel/shared/gen/c
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFailure } from "@creel/shared/verdict";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOf } from "../causes/verdict.ts";
 import { newCause, setDesiredState } from "../loops/actions.ts";
 import type { Loop } from "../loops/loop.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
+import { mountsFolder } from "../volumes/folder-homes.ts";
 import {
   createdOn,
   dataVolumes,
@@ -23,7 +25,10 @@ import {
   putVolume,
   replacedCopies,
   replacementText,
+  userName,
 } from "../volumes/mod.ts";
+import { allHoldings } from "./inventory.ts";
+import { switchFolders } from "./switch-folders.ts";
 
 /** For the tasks to stop, and to start again. */
 const PHASE_TIMEOUT_MS = 15 * 60_000;
@@ -72,6 +77,10 @@ function stop(view: StoreView, operation: Operation, now: Millis): Next {
       toNodeId,
       ...replacedCopies(operation, locations.copiesOf(name)).map(({ nodeId }) => nodeId),
     ];
+    if (isFolder(name))
+      return [...new Set([toNodeId, fromNodeId])]
+        .flatMap((id) => (id === "" ? [] : view.recordsOnNode(id)))
+        .filter((task) => occupiesNode(task) && mountsFolder(task, name));
     return locations.tasksOf(name).filter((task) => occupiesNode(task) && nodes.includes(task.nodeId));
   });
   const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
@@ -88,12 +97,15 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
   const isSwitched = ({ name, toCreatedAt }: OperationVolume) =>
     copiesOf(name).some((copy) => copy.nodeId === node?.id && copy.settled && copy.createdAt === toCreatedAt);
-  const rest = operation.volumes.filter((volume) => !isSwitched(volume));
+  const volumes = operation.volumes.filter(({ name }) => !isFolder(name));
+  const rest = volumes.filter((volume) => !isSwitched(volume));
+  const ofFolders = node && rest.length === 0 ? switchFolders(view, operation, node) : [];
+  if (ofFolders.length > 0) return { actions: ofFolders };
   if (rest.length === 0) return enter(operation, Phase.PHASE_STARTING, now);
   const isReported = ({ name, toCreatedAt }: OperationVolume) =>
     createdOn(node!, name) === toCreatedAt || hasUnreportedVolumes(node!);
   // the volumes of one operation stay together
-  const hasBegun = node !== undefined && rest.length < operation.volumes.length;
+  const hasBegun = node !== undefined && rest.length < volumes.length;
   if (!hasBegun && (isDown(node) || !rest.every(isReported))) {
     const end = operation.phaseSince + PHASE_TIMEOUT_MS;
     if (!isDown(node) && now < end) return { wakeAt: end };
@@ -154,8 +166,19 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
   const waiting = [TaskState.TASK_STATE_NEW, TaskState.TASK_STATE_PENDING].flatMap((state) =>
     view.recordsInState(state),
   );
-  return [...view.recordsOnNode(toNodeId), ...waiting.filter(({ nodeId }) => nodeId === "")].filter((task) =>
-    dataVolumes(view, task).some((name) => names.includes(name)),
+  const uses = (task: TaskRecord, name: string) =>
+    isFolder(name) ? mountsFolder(task, name) : dataVolumes(view, task).includes(name);
+  // another replica, or a task with a further volume, waits for a restore of its own
+  const lost = allHoldings(view).filter(({ state }) => state !== "present");
+  const awaitsOther = (task: TaskRecord) => {
+    const service = view.service(task.serviceId);
+    return lost.some(
+      ({ name, copy }) => uses(task, name) && (!copy || (service && userName(service, task) in copy.users)),
+    );
+  };
+  const unplaced = waiting.filter((task) => task.nodeId === "" && !awaitsOther(task));
+  return [...view.recordsOnNode(toNodeId), ...unplaced].filter((task) =>
+    names.some((name) => uses(task, name)),
   );
 }
 

@@ -3,8 +3,10 @@ import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { newCause } from "../causes/format.ts";
 import type { StoreView } from "../store/mod.ts";
 import { replacementOf, replacementText, restoreOffer } from "../volumes/mod.ts";
-import { backupProblems, describeOperation } from "./describe.ts";
-import { allRecordedHoldings, type Holding } from "./inventory.ts";
+import { describeOperation } from "./describe.ts";
+import type { Holding } from "./holding.ts";
+import { allHoldings } from "./inventory.ts";
+import { failures } from "./problems.ts";
 
 /** Of the volumes that `isMeant` accepts: moves and restores under way, failed backups, and the backups of those that are lost. */
 export function volumeCauses(
@@ -12,7 +14,7 @@ export function volumeCauses(
   isMeant: (holding: Holding | undefined) => boolean,
 ): WhyCause[] {
   if (view.of(OPERATIONS).size + view.of(BACKUP_RECORDS).size === 0) return [];
-  const holdings = allRecordedHoldings(view).filter(isMeant);
+  const holdings = allHoldings(view).filter(isMeant);
   const operations = new Set(holdings.flatMap(({ name }) => replacementOf(view, name) ?? []));
   const lost = holdings.filter(
     ({ name, state }) => state !== "present" && state !== "unknown" && !replacementOf(view, name),
@@ -23,12 +25,12 @@ export function volumeCauses(
       return newCause("volume-operation", operation.phaseSince, text);
     }),
     ...lost.flatMap(({ name, copy }) => {
-      const offer = restoreOffer(view, name, copy!);
+      const offer = copy && restoreOffer(view, name, copy);
       return offer
         ? newCause("volume-lost", 0, `if the data of volume ${name} is lost for good, ${offer}`)
         : [];
     }),
-    ...backupProblems(view)
+    ...failures(view)
       .filter(({ holding }) => isMeant(holding))
       .map(({ at, text }) => newCause("backup-failed", at, text)),
   ];

@@ -47,7 +47,8 @@ function namedBy(specs: Iterable<TaskSpec>): Map<string, DataKey> {
   return named;
 }
 
-function assignedData(key: DataKey, view: StoreView): AssignedData | undefined {
+/** The value of a secret, a config or sent files, as nodes get it. */
+export function assignedData(key: DataKey, view: StoreView): AssignedData | undefined {
   const sent = key.revision === 0 ? view.of(STACK_VALUES).get(key.id) : undefined;
   if (sent) return { key, template: false, data: sent.data };
   const object = view.secret(key.id) ?? view.config(key.id);

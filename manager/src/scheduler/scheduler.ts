@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { joinedServices } from "@creel/shared/stack";
 import {
@@ -74,6 +74,7 @@ export function scheduler(): Scheduler {
 function mayFreeResources(changed: ChangeSet): boolean {
   if (changed.full || changed.nodes.size > 0 || changed.volumes.size > 0) return true;
   if (changesOf(STACK_RECORDS, changed).length > 0) return true;
+  if (changesOf(BACKUP_RECORDS, changed).some(({ before }) => before?.home)) return true;
   const holds = (operation: Operation | undefined) => operation !== undefined && isHolding(operation);
   if (changesOf(OPERATIONS, changed).some(({ before, after }) => holds(before) !== holds(after))) return true;
   // the label of volumes that are only caches may have been added

@@ -30,6 +30,7 @@ import {
 import { fitsSpec } from "./filters.ts";
 import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";
+import { folderNodes } from "./restored-folders.ts";
 
 /** Clients create the services of a stack one after another: after this pause, the last one is taken to exist. */
 const STACK_PAUSE_MS = 1_500;
@@ -58,6 +59,7 @@ export class VolumePlacement {
     return commonNodes([
       this.#nodesOfVolumes(task),
       service && this.#paths.nodesFor(service, task),
+      folderNodes(this.#view, task),
       isNew && task.nodeId === "" ? nodeOfAnonymousVolumes(this.#view, task) : undefined,
     ]);
   }

@@ -43,7 +43,7 @@ export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health 
     ...ofServices,
     ...siteFindings(view, services, now),
     ...routeFindings(view, now),
-    ...backupFindings(view),
+    ...backupFindings(view, now),
   ]);
   // a node that was drained before it went down is no problem itself
   const ids = new Set(findings.map(({ ID }) => ID));

@@ -4,7 +4,8 @@ import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { describeVolumes } from "../../src/backups/describe.ts";
-import { backupsOf, moveOf, numbered, restoreOf } from "../../src/backups/requests.ts";
+import { backupsOf, moveOf, numbered } from "../../src/backups/requests.ts";
+import { restoreOf } from "../../src/backups/restore.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
 import { createdOn } from "../../src/volumes/mod.ts";
 import { Sim } from "../support/sim.ts";
@@ -51,6 +52,9 @@ const snapshot = (volume: string, more = {}): RepositorySnapshot => ({
   hostname: "",
   method: "pause",
   clusterId: "c",
+  writer: "",
+  moment: "",
+  bytes: 0,
   ...more,
 });
 

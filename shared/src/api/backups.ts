@@ -1,5 +1,14 @@
 import { maybe, type Static, StringMap, Type } from "./schema.ts";
 
+/** Whether a volume's data can be used. `unknown`: its node has not connected to the managers yet. */
+export type ClusterVolumeState =
+  | "present"
+  | "unknown"
+  | "node down"
+  | "node removed"
+  | "missing"
+  | "replaced";
+
 /** How a backup was made of one moment. `idle`: no container wrote to the volume. */
 export type BackupMethod = "snapshot" | "dump" | "pause" | "idle" | "state";
 
@@ -8,6 +17,8 @@ export interface BackupResult {
   /** Of the last one that succeeded. */
   At?: string;
   Method?: BackupMethod;
+  /** The bytes of its files, if they are known. */
+  Size?: number;
   /** Why the last attempt failed; empty if it did not. */
   Error: string;
   /** When one was last restored on trial, with success. */
@@ -31,6 +42,8 @@ export interface BackupSettings {
   VerifySchedule: string;
   TimeZone: string;
   Keep: Retention;
+  /** The retention is off: nothing is removed from the repository. */
+  KeepAll?: boolean;
   /** The longest that a task is paused for a backup. */
   MaxPauseMs: number;
 }
@@ -50,6 +63,7 @@ export const SettingsChangeSchema = Type.Object({
       Monthly: Count,
     }),
   ),
+  KeepAll: maybe(Type.Boolean()),
   MaxPauseMs: maybe(Type.Integer({ minimum: 1_000, maximum: 24 * 3_600_000 })),
 });
 export type SettingsChange = Static<typeof SettingsChangeSchema>;
@@ -68,7 +82,27 @@ export const InitBackupsSchema = Type.Object({
 });
 export type InitBackupsRequest = Static<typeof InitBackupsSchema>;
 
-/** The answer of `GET /creel/backups`. It has no credentials, and asks neither nodes nor the repository. */
+/** A place that tasks write to, apart from their containers' own files. */
+export interface BackupPlace {
+  /** A volume's name, the path of a folder or file on a node, or else the path in the container. */
+  Name: string;
+  /** `copy`: of a file that was sent with the stack. */
+  Kind: "volume" | "folder" | "anonymous" | "memory" | "copy";
+  /** The host name; empty if it is not known. */
+  Node: string;
+  State?: ClusterVolumeState;
+  Services: string[];
+  /** Where it is mounted, if it is one mount. */
+  Target?: string;
+  PerNode: boolean;
+  Backup?: BackupResult;
+  /** Why the regular backups leave it out; empty if they do not. */
+  NotBackedUp: string;
+  /** It is not backed up, and nobody has chosen that. */
+  Gap: boolean;
+}
+
+/** The answer of `GET /creel/backups`. It has no credentials, and does not ask the repository. */
 export interface BackupStatus {
   /** Empty while backups are not set up. */
   Repository: string;
@@ -77,7 +111,11 @@ export interface BackupStatus {
   NextVerify?: string;
   /** Of the cluster's own state; those of volumes are in `GET /creel/volumes`. */
   State: BackupResult;
-  /** A sentence for each backup, verification or removal of old backups whose last attempt failed. */
+  /** The cluster was restored for practice, and only reads the repository. */
+  Rehearsal?: boolean;
+  /** Absent in the answers of release 0.3.0. */
+  Places?: BackupPlace[];
+  /** A sentence for each last attempt that failed, and for each gap. */
   Problems: string[];
 }
 
@@ -90,10 +128,25 @@ export interface BackupSnapshot {
   Node: string;
   Method: BackupMethod;
   ClusterID: string;
+  /** This cluster has made it, or one that this was restored from, before that. */
+  Own?: boolean;
+  /** The bytes of its files, if they are known. */
+  Size?: number;
 }
 
 /** No volumes: all that are included, and the cluster's state. */
-export const RunBackupsSchema = Type.Object({ Volumes: maybe(Type.Array(Type.String())) });
+export const RunBackupsSchema = Type.Object({
+  /** Names of volumes, and paths of folders. */
+  Volumes: maybe(Type.Array(Type.String())),
+  /** For backups: they are right as they are, though nearly empty or lost. */
+  Accept: maybe(Type.Boolean()),
+});
+
+/** The password that the repository and the cluster's state get. */
+export const BackupPasswordSchema = Type.Object({ Password: Type.String() });
+
+/** The volume or folder whose last restore is undone. */
+export const UndoRestoreSchema = Type.Object({ Volume: Type.String() });
 
 /** What to restore, and where. */
 export const RestoreVolumeSchema = Type.Object({
@@ -105,5 +158,7 @@ export const RestoreVolumeSchema = Type.Object({
   Node: maybe(Type.String()),
   /** The host name of the node whose data is meant, if several have had data under this name. */
   From: maybe(Type.String()),
+  /** Without the other volumes of its tasks that were backed up at the same moment. */
+  Only: maybe(Type.Boolean()),
 });
 export type RestoreVolumeRequest = Static<typeof RestoreVolumeSchema>;

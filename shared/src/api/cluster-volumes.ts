@@ -1,22 +1,18 @@
 import type {
+  BackupPasswordSchema,
   BackupResult,
   BackupSnapshot,
   BackupStatus,
+  ClusterVolumeState,
   InitBackupsRequest,
   RestoreVolumeRequest,
   RunBackupsSchema,
   SettingsChange,
+  UndoRestoreSchema,
 } from "./backups.ts";
 import { maybe, type Static, Type } from "./schema.ts";
 
-/** Whether a volume's data can be used. `unknown`: its node has not connected to the managers yet. */
-export type ClusterVolumeState =
-  | "present"
-  | "unknown"
-  | "node down"
-  | "node removed"
-  | "missing"
-  | "replaced";
+export type { ClusterVolumeState };
 
 /** A named volume of one node: an item of `GET /creel/volumes` (`?sizes=1` has the nodes measure them). */
 export interface ClusterVolume {
@@ -64,6 +60,10 @@ export interface VolumeOperation {
   EndedAt?: string;
   /** How long the services stood still. */
   StoppedMs: number;
+  /** How long a backup has paused them. */
+  PausedMs?: number;
+  /** Of a restore: whose backup it takes, and of when. */
+  Source?: string;
 }
 
 /** The answer of routes that start operations. */
@@ -79,14 +79,18 @@ export interface ClusterVolumeRoutes {
   "DELETE /creel/volumes/:name": { query: { node?: string }; status: 204 };
   /** Starts to move a volume, and those that the same tasks mount, to another node. */
   "POST /creel/volumes/:name/move": { body: Static<typeof MoveVolumeSchema>; response: OperationsStarted };
-  /** The settings of backups, and what has failed. */
-  "GET /creel/backups": { response: BackupStatus };
+  /** The settings of backups, what they cover, and what has failed. With `survey`, the nodes are asked for anonymous volumes. */
+  "GET /creel/backups": { query: { survey?: boolean }; response: BackupStatus };
   /** Lists the backups in the repository. */
   "GET /creel/backups/snapshots": { response: BackupSnapshot[] };
   /** Opens or creates the repository. There is a warning for each node that cannot use it. */
   "POST /creel/backups/init": { body: InitBackupsRequest; response: { Warnings: string[] } };
   /** Changes schedules and retention. */
   "POST /creel/backups/settings": { body: SettingsChange; status: 204 };
+  /** Changes the password, and starts a backup of the cluster's state with it. */
+  "POST /creel/backups/password": { body: Static<typeof BackupPasswordSchema>; response: OperationsStarted };
+  /** Starts to undo the last restore of a volume. */
+  "POST /creel/backups/undo": { body: Static<typeof UndoRestoreSchema>; response: OperationsStarted };
   /** Starts backups. */
   "POST /creel/backups/run": { body: Static<typeof RunBackupsSchema>; response: OperationsStarted };
   /** Starts to restore the last backups on trial. */

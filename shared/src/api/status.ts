@@ -14,6 +14,8 @@ export type ProblemKind =
   | "deployment-failed"
   | "job-failed"
   | "backup-failed"
+  | "backup-missing"
+  | "cluster-twin"
   | "route-failed"
   | "site-failing"
   | "certificate-failed";

@@ -127,4 +127,10 @@ export interface SwarmRoutes {
     upload: "application/octet-stream";
     response: { NodeID: string };
   };
+  /** The same for practice: the cluster only reads its repository, reaches none of the former nodes, and runs no schedule, alert or certificate order. */
+  "POST /creel/rehearse": {
+    query: { listenAddr?: string; advertiseAddr?: string; dataPathAddr?: string };
+    upload: "application/octet-stream";
+    response: { NodeID: string };
+  };
 }

@@ -445,6 +445,9 @@ export const ERRORS = {
     hint: "wait until they have moved, then try again",
   },
   operation_failed: { status: 409, grpc: PRECONDITION, text: "{message}" },
+  backup_damaged: { status: 409, grpc: PRECONDITION, text: "{message}" },
+  repository_missing: { status: 409, grpc: PRECONDITION, text: "{message}" },
+  repository_password_wrong: { status: 409, grpc: PRECONDITION, text: "{message}" },
   no_such_operation: { status: 404, grpc: NOT_FOUND, text: "no such operation: {id}" },
   no_such_backup: {
     status: 404,

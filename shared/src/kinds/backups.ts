@@ -1,4 +1,4 @@
-import { BackupConfig, BackupRecord, Operation } from "../gen/creel/cluster/v1/volumes.ts";
+import { BackupConfig, BackupRecord, Operation, Recovery } from "../gen/creel/cluster/v1/volumes.ts";
 import { defineKind } from "../kind.ts";
 
 /** Backups, restores and moves: those under way, and the last ones that have ended. */
@@ -12,3 +12,6 @@ export const BACKUP_CONFIG_ID = "default";
 
 /** The last results of backups. */
 export const BACKUP_RECORDS = defineKind("backup-record", BackupRecord);
+
+/** That the cluster was restored from a backup, under the id {@link BACKUP_CONFIG_ID}. */
+export const RECOVERIES = defineKind("recovery", Recovery);

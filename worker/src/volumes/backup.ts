@@ -1,155 +1,150 @@
-import { createWriteStream, mkdirSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
+// Backs up volumes and folders as they are at one moment.
+
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { pipeline } from "node:stream/promises";
-import { append } from "@creel/shared";
+import { messageOf } from "@creel/shared";
 import type {
-  BackUpState,
   BackUpVolume,
+  BackUpVolumes,
   Repository,
-  RepositorySnapshot,
+  StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import { removeTree } from "@creel/shared/remove-tree";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { removeSnapshot, takeSnapshot } from "./btrfs.ts";
-import { DUMP_FILE, writeDump } from "./dump.ts";
+import { DUMP_FILE, RECIPE_FILE, recipeOf, writeDump } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
+import { dataFolder } from "./folders.ts";
+import { Mirror, trimMirrors } from "./mirror.ts";
+import { Moment } from "./moment.ts";
 import { whileStill } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
-import { store, Unconfirmed } from "./repository.ts";
-import { dataVolume, usersOf, withinRoom } from "./volume.ts";
+import { dataVolume, type Place, SERVICE_LABEL, usersOf, withinRoom } from "./volume.ts";
 
-const SERVICE_LABEL = "com.docker.swarm.service.id";
-
-/** Backs up a volume as it is at one moment: by a snapshot of its file system, else by a dump, else by a pause. */
-export function backUpVolume(
-  context: StepContext,
-  repository: Repository,
-  request: BackUpVolume,
-): Promise<RepositorySnapshot> {
-  return withdrawing(context, repository, async () => {
-    const volume = await dataVolume(context, request.as!.volume, request.createdAt);
-    return (
-      (await bySnapshot(context, repository, request, volume)) ??
-      (await byDump(context, repository, request, volume)) ??
-      (await byPause(context, repository, request, volume))
-    );
-  });
+/** A volume or folder to back up. */
+interface Source extends Place {
+  request: BackUpVolume;
 }
 
-/** Backs up the managers' state, and the services' images that no registry has. */
-export function backUpState(
-  context: StepContext,
-  repository: Repository,
-  { as, images }: BackUpState,
-): Promise<RepositorySnapshot> {
-  return withdrawing(context, repository, async () => {
-    const path = emptyFolder(context);
-    writeFileSync(join(path, "cluster.backup"), await context.clusterState(), { mode: 0o600 });
-    const own: string[] = [];
-    for (const ref of images) if (await context.isOnlyInCluster(ref)) own.push(ref);
-    if (own.length > 0)
-      await withinRoom(context, (inner) => saveImages(inner, own, join(path, "images.tar")));
-    return await store(context, repository, { as: { ...as!, method: "state" }, path, content: true });
-  });
-}
+type Result = Partial<StepResult>;
 
-async function bySnapshot(
+/** By a snapshot of their file system; else each by its dump if it has one, and the others with one pause. */
+export async function backUpVolumes(
   context: StepContext,
   repository: Repository,
-  { as }: BackUpVolume,
-  volume: Volume,
-) {
+  { volumes, keepAll }: BackUpVolumes,
+): Promise<Result> {
+  const sources: Source[] = [];
+  for (const request of volumes) sources.push({ ...(await placeOf(context, request)), request });
+  const moment = new Moment(context, repository);
   try {
-    const path = await takeSnapshot(context, volume.mountpoint);
-    return path === undefined
-      ? path
-      : await store(context, repository, { as: { ...as!, method: "snapshot" }, path });
+    let result: Result = {};
+    if (!(await bySnapshot(context, moment, sources))) {
+      const rest: Source[] = [];
+      for (const source of sources) if (!(await byDump(context, moment, source))) rest.push(source);
+      if (rest.length > 0) result = await byPause(context, moment, rest);
+    }
+    return { ...result, snapshots: await moment.confirm() };
+  } catch (error) {
+    if (!keepAll) await moment.withdraw();
+    throw error;
+  }
+}
+
+async function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): Promise<Place> {
+  const name = as?.volume ?? "";
+  return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
+}
+
+async function bySnapshot(context: StepContext, moment: Moment, sources: Source[]): Promise<boolean> {
+  if (sources.some(({ name }) => isFolder(name))) return false;
+  try {
+    const time = context.clock.now();
+    const paths = await takeSnapshot(
+      context,
+      sources.map(({ mountpoint }) => mountpoint),
+    );
+    for (const [i, path] of paths?.entries() ?? [])
+      await moment.store(context, { as: labelled(sources[i]!, "snapshot"), path, time });
+    return paths !== undefined;
   } finally {
     await removeSnapshot(context);
   }
 }
 
-async function byDump(
-  context: StepContext,
-  repository: Repository,
-  { as, dump }: BackUpVolume,
-  volume: Volume,
-) {
-  if (!dump) return undefined;
-  const container = (await usersOf(context, volume)).find(
+async function byDump(context: StepContext, moment: Moment, source: Source): Promise<boolean> {
+  const { dump } = source.request;
+  if (!dump) return false;
+  const container = (await usersOf(context, source)).find(
     ({ spec, state }) => spec?.labels[SERVICE_LABEL] === dump.serviceId && state?.status === "running",
   );
-  if (!container) return undefined;
-  const path = emptyFolder(context);
+  if (!container) return false;
+  const path = mkdtempSync(join(context.tempDir, "dump-"));
   context.progress("dumping");
   // not through a pipe: restic takes any end of its input for the end of the dump
   await withinRoom(context, (inner) => writeDump(inner, container.id, dump, join(path, DUMP_FILE)));
-  return await store(context, repository, { as: { ...as!, method: "dump" }, path, content: true });
+  writeFileSync(join(path, RECIPE_FILE), recipeOf(dump));
+  await moment.store(context, { as: labelled(source, "dump"), path, content: true });
+  await removeTree(path);
+  return true;
 }
 
-async function byPause(context: StepContext, repository: Repository, request: BackUpVolume, volume: Volume) {
-  const path = volume.mountpoint;
-  const began = context.clock.now() - FILE_TIME_LAG_MS;
-  await flush(context, path);
-  await store(context, repository, { as: request.as!, path, draft: true });
-  return await whileStill(context, volume, request.maxPause, async (inner, { paused, confirm }) => {
-    // Two changes within one tick of the clock leave the same times, and restic may have read between them. A chmod that changes
-    // no bit has it read these files again.
-    await outputOf(inner, [
-      "find",
-      path,
-      "-type",
-      "f",
-      ...changedAfter(began),
-      "-exec",
-      "chmod",
-      "u+",
-      "{}",
-      "+",
-    ]);
-    return await store(inner, repository, {
-      as: { ...request.as!, method: paused ? "pause" : "idle" },
-      path,
-      urgent: true,
-      async confirm() {
-        await confirm();
-        await dataVolume(context, volume.name, request.createdAt);
-      },
-    });
-  });
-}
-
-async function saveImages(context: StepContext, refs: string[], path: string): Promise<void> {
-  const { engine, signal } = context;
-  context.progress("saving images");
-  const tags: string[] = [];
-  for (const ref of refs) {
-    await context.ensureImage(ref, undefined, signal);
-    append(tags, (await engine.images.inspect({ ref })).repoTags);
-  }
-  for await (const { kind } of engine.images.save({ refs: [...refs, ...tags] }, { signal }))
-    if (kind?.$case === "socket")
-      await pipeline(connect(kind.value), createWriteStream(path, { mode: 0o600 }), { signal }).catch(
-        (error: unknown) => Promise.reject(signal.reason ?? error),
-      );
-  signal.throwIfAborted();
-}
-
-/** Leaves no snapshot of a failed backup in the repository. By then no task is paused any more. */
-async function withdrawing<T>(
-  context: StepContext,
-  repository: Repository,
-  work: () => Promise<T>,
-): Promise<T> {
+/** The tasks are paused only while their last changes are copied to mirrors, which are stored afterwards. */
+async function byPause(context: StepContext, moment: Moment, sources: Source[]): Promise<Result> {
+  const mirrors = sources.map(({ mountpoint }) => new Mirror(context, mountpoint));
   try {
-    return await work();
+    context.progress("copying");
+    await withinRoom(context, async (inner) => {
+      for (const mirror of mirrors) await mirror.fill(inner);
+    });
   } catch (error) {
-    throw error instanceof Unconfirmed ? await error.withdraw(context, repository) : error;
+    await trimMirrors(context);
+    context.signal.throwIfAborted();
+    const message = `the pause had to wait for the repository (${messageOf(error)})`;
+    const result = await withoutMirrors(context, moment, sources);
+    return { ...result, message: result.paused ? message : "" };
+  }
+  try {
+    const time = context.clock.now();
+    const pause = await whileStill(context, sources, maxPauseOf(sources), (still) =>
+      withinRoom(still, async (inner) => {
+        for (const mirror of mirrors) await mirror.finish(inner);
+      }),
+    );
+    for (const { request } of sources) await placeOf(context, request);
+    try {
+      for (const [i, { path }] of mirrors.entries())
+        await moment.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
+    } finally {
+      for (const mirror of mirrors) await mirror.keep();
+    }
+    return pause;
+  } finally {
+    await trimMirrors(context);
   }
 }
 
-function emptyFolder({ tempDir }: StepContext): string {
-  const path = join(tempDir, "files");
-  mkdirSync(path);
-  return path;
+/** For a node without room or rsync: the files are stored while the tasks run, and what has changed once more while they are paused. */
+async function withoutMirrors(context: StepContext, moment: Moment, sources: Source[]): Promise<Result> {
+  const began = context.clock.now() - FILE_TIME_LAG_MS;
+  for (const source of sources) {
+    await flush(context, source.mountpoint);
+    await moment.storeDraft(labelled(source, ""), source.mountpoint);
+  }
+  const pause = await whileStill(context, sources, maxPauseOf(sources), async (inner, paused) => {
+    for (const source of sources) {
+      // Two changes within one tick of the clock leave the same times, and restic may have read between them. A chmod that changes
+      // no bit has it read these files again.
+      const path = source.mountpoint;
+      const chmod = ["-exec", "chmod", "u+", "{}", "+"];
+      await outputOf(inner, ["find", path, "-type", "f", ...changedAfter(began), ...chmod]);
+      await moment.store(inner, { as: labelled(source, methodOf({ paused })), path, urgent: true });
+    }
+  });
+  for (const { request } of sources) await placeOf(context, request);
+  return pause;
 }
+
+const labelled = ({ request }: Source, method: string) => ({ ...request.as!, method });
+const methodOf = ({ paused }: { paused: boolean }): string => (paused ? "pause" : "idle");
+const maxPauseOf = ([first]: Source[]): number => first?.request.maxPause ?? 0;

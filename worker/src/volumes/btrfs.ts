@@ -1,5 +1,6 @@
 import { existsSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
+import { isWithin } from "@creel/shared/data-files";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
 import { isInstalled, lastLines, runProgram } from "./programs.ts";
 
@@ -10,11 +11,12 @@ const ROOT_INODE = 256;
 type Environment = Pick<VolumeEnvironment, "dir" | "clock">;
 
 /**
- * Takes a snapshot of the btrfs subvolume that holds a folder, and returns the folder's path in it; undefined if that cannot be
+ * Takes a snapshot of the btrfs subvolume that holds the folders, and returns their paths in it; undefined if that cannot be
  * done. {@link removeSnapshot} removes it.
  */
-export async function takeSnapshot(context: StepContext, folder: string): Promise<string | undefined> {
-  const path = realpathSync(folder);
+export async function takeSnapshot(context: StepContext, folders: string[]): Promise<string[] | undefined> {
+  const paths = folders.map((folder) => realpathSync(folder));
+  const [path = ""] = paths;
   if (statfsSync(path).type >>> 0 !== BTRFS || !isInstalled("btrfs")) return undefined;
   const { dev } = statSync(path);
   let root = path;
@@ -22,6 +24,7 @@ export async function takeSnapshot(context: StepContext, folder: string): Promis
     if (root === "/" || statSync(dirname(root)).dev !== dev) return undefined;
     root = dirname(root);
   }
+  if (!paths.every((each) => isWithin(root, each) && statSync(each).dev === dev)) return undefined;
   await removeSnapshot(context);
   const snapshot = snapshotPath(context);
   const { code, errors } = await runProgram(context, [
@@ -34,9 +37,9 @@ export async function takeSnapshot(context: StepContext, folder: string): Promis
   ]);
   if (code !== 0) context.logger.warn({ error: lastLines(errors) }, "could not take a snapshot for a backup");
   // A snapshot lacks the subvolumes below its root, and a volume that is one would lose its name.
-  const nested = ["find", path, "-inum", String(ROOT_INODE), "-print", "-quit"];
+  const nested = ["find", ...paths, "-inum", String(ROOT_INODE), "-print", "-quit"];
   if (code !== 0 || (await runProgram(context, nested)).output?.length) return undefined;
-  return join(snapshot, relative(root, path));
+  return paths.map((each) => join(snapshot, relative(root, each)));
 }
 
 /** Removes the snapshot, if there is one. */

@@ -1,9 +1,9 @@
 // A service's own commands that write its data as one file, and read that file.
-import { chmodSync, mkdirSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { isCreelError } from "@creel/shared";
-import type { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ContainerSpec, ExecCreateRequest, LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { framesOf } from "../engine/frames.ts";
@@ -12,8 +12,12 @@ import { lastLines } from "./programs.ts";
 
 /** The name of the file in a snapshot. */
 export const DUMP_FILE = "dump";
+/** The name of the file beside it that says how it is restored. */
+export const RECIPE_FILE = "restore.json";
 const SILENCE_MS = 600_000;
 const MAX_RESTORE_MS = 24 * 3_600_000;
+/** On trial, a restore command has this long, and a millisecond more for each of so many bytes. */
+const TRIAL = { ms: 30 * 60_000, bytesPerMs: 1_000 };
 /** Runs the command in `$0`. Where the shell can, a pipeline fails if one of its commands does. */
 const RUN = '(set -o pipefail) 2>/dev/null && set -o pipefail; (eval "$0")';
 const STDOUT = 1;
@@ -63,14 +67,42 @@ export async function writeDump(
   }
 }
 
+/** What is stored with a dump. It leaves out the environment, which has passwords, since every node can read it. */
+export function recipeOf({ restoreCommand, target, container }: Dump): string {
+  const subpath = container?.mounts.find((mount) => mount.target === target)?.subpath;
+  return JSON.stringify({ restoreCommand, target, subpath, image: container?.image, user: container?.user });
+}
+
+/** How to restore the dump in a folder: by the command that was stored with it, in the service's container if there still is one. */
+export function restorerOf(folder: string, current: Dump | undefined): Dump | undefined {
+  const path = join(folder, RECIPE_FILE);
+  if (!existsSync(path)) return current?.restoreCommand ? current : undefined;
+  const stored: Record<string, unknown> = JSON.parse(readFileSync(path, "utf8"));
+  const [restoreCommand, target, subpath, image, user] = [
+    "restoreCommand",
+    "target",
+    "subpath",
+    "image",
+    "user",
+  ].map((key) => String(stored[key] ?? ""));
+  const mounts = [{ type: "volume", target, subpath }];
+  return Dump.fromPartial({
+    restoreCommand,
+    target,
+    container: { image, user, ...current?.container, mounts },
+  });
+}
+
 /** Fills an empty volume by the restore command, in a container of the service's image that has nothing else. */
 export async function readDump(
   context: StepContext,
   dump: Dump,
   path: string,
   volume: Volume,
+  trial: boolean,
 ): Promise<void> {
   const { engine, signal } = context;
+  const timeoutMs = trial ? Math.round(TRIAL.ms + statSync(path).size / TRIAL.bytesPerMs) : MAX_RESTORE_MS;
   const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container!;
   const mount = mounts.find(({ target }) => target === dump.target)!;
   await context.ensureImage(image, registryAuth, signal);
@@ -93,23 +125,37 @@ export async function readDump(
   const { id } = await engine.containers.create({ name: restoreContainerName(context), spec });
   try {
     await engine.containers.start({ id });
+    const late = AbortSignal.timeout(timeoutMs);
     const wait = engine.containers.wait(
       { id, condition: "not-running" },
-      { signal, timeoutMs: MAX_RESTORE_MS },
+      { signal: AbortSignal.any([signal, late]), timeoutMs: 2 * timeoutMs },
     );
     let exitCode = -1;
-    for await (const { kind } of wait) if (kind?.$case === "result") exitCode = kind.value.exitCode;
+    try {
+      for await (const { kind } of wait) if (kind?.$case === "result") exitCode = kind.value.exitCode;
+    } catch (error) {
+      if (!late.aborted) throw error;
+    }
     signal.throwIfAborted();
     if (exitCode === 0) return;
-    const { socket } = await engine.containers.logs(
-      LogsRequest.fromPartial({ id, stdout: true, stderr: true, tail: 5 }),
-    );
-    let said = "";
-    for await (const [, data] of framesOf(socket, signal)) said += data;
-    throw failure(`the restore command failed with exit ${exitCode}${said && `: ${lastLines(said)}`}`);
+    const said = await lastOutput(context, id);
+    const how = late.aborted
+      ? `timed out after ${Math.round(timeoutMs / 60_000)} minutes`
+      : `failed with exit ${exitCode}`;
+    throw failure(`the restore command ${how}${said && `: ${said}`}`);
   } finally {
     await removeRestoreContainer(context);
   }
+}
+
+/** The end of a container's output, in one line. */
+export async function lastOutput({ engine, signal }: StepContext, id: string): Promise<string> {
+  const { socket } = await engine.containers.logs(
+    LogsRequest.fromPartial({ id, stdout: true, stderr: true, tail: 5 }),
+  );
+  let said = "";
+  for await (const [, data] of framesOf(socket, signal)) said += data;
+  return lastLines(said, 4);
 }
 
 /** Removes the container of the operation's restore command, if there is one. */
@@ -121,6 +167,7 @@ export async function removeRestoreContainer(context: StepContext): Promise<void
     });
 }
 
-function restoreContainerName({ operationId }: StepContext): string {
+/** The name of the container in which the operation runs a restore command, or tries a service. */
+export function restoreContainerName({ operationId }: StepContext): string {
   return `creel-restore-${operationId}`;
 }

@@ -16,8 +16,10 @@ export interface VolumeEnvironment {
   describeNode(): void;
   /** On a manager: the file of `creel cluster backup`. */
   clusterState(): Promise<Uint8Array>;
-  /** On a manager: whether nodes have the image, and it may have been built on them. */
-  isOnlyInCluster(ref: string): Promise<boolean>;
+  /** On a manager: throws unless the cluster could be restored from such a file. */
+  checkState(file: Buffer): void;
+  /** On a manager: whether nodes have the image, and nothing shows that a registry has it too. */
+  mayBeOnlyInCluster(ref: string): Promise<boolean>;
   clock: Clock;
   random: Random;
   logger: Logger;

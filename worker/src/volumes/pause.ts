@@ -1,10 +1,9 @@
-// Keeps a volume still by pausing the containers that write to it.
+// Keeps volumes still by pausing the containers that write to them.
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, isCreelError, sleep } from "@creel/shared";
-import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
-import { usersOf } from "./volume.ts";
+import { type Place, usersOf } from "./volume.ts";
 
 const LOOK_MS = 500;
 const RESUME_RETRY_MS = 1_000;
@@ -12,23 +11,20 @@ const RESUME_ATTEMPTS = 600;
 
 type Environment = Pick<VolumeEnvironment, "engine" | "dir" | "clock">;
 
-/** The time in which nothing writes to a volume. */
-export interface Stillness {
-  /** Whether containers were paused for it. */
-  paused: boolean;
-  /** Throws if something may have written since it began. */
-  confirm(): Promise<void>;
-}
-
-/** Runs `work` while the volume's writers are paused, for at most `limitMs`. */
-export async function whileStill<T>(
+/** Runs `work` while all that write to these places are paused, for at most `limitMs`. Throws if something may have written meanwhile. */
+export async function whileStill(
   context: StepContext,
-  volume: Volume,
+  places: Place[],
   limitMs: number,
-  work: (context: StepContext, stillness: Stillness) => Promise<T>,
-): Promise<T> {
+  work: (context: StepContext, paused: boolean) => Promise<void>,
+): Promise<{ paused: boolean; pausedFor: number }> {
   const { engine, clock } = context;
-  const writers = await usersOf(context, volume, true);
+  const names = places.map(({ name }) => name).join(", ");
+  const findWriters = async () => {
+    const all = (await Promise.all(places.map((place) => usersOf(context, place, true)))).flat();
+    return [...new Map(all.map((each) => [each.id, each])).values()];
+  };
+  const writers = await findWriters();
   const running = writers.filter(({ state }) => state?.status === "running").map(({ id }) => id);
   const before = new Map(
     writers.map(({ id, state }) => [
@@ -37,33 +33,33 @@ export async function whileStill<T>(
     ]),
   );
   const confirm = async () => {
-    const now = await usersOf(context, volume, true);
+    const now = await findWriters();
     const changed = now.find(
       ({ id, state }) =>
         state?.status !== "created" && before.get(id) !== `${state?.status} ${state?.startedNanos}`,
     );
     if (changed || running.some((id) => !now.some((each) => each.id === id)))
       throw new CreelError("conflict", {
-        message: `a container of volume ${volume.name} started or stopped during its backup`,
+        message: `a container of volume ${names} started or stopped during its backup`,
       });
   };
-  const end = clock.now() + limitMs;
+  const [began, paused] = [clock.now(), running.length > 0];
   const check = () => {
-    if (running.length === 0 || clock.now() < end) return confirm();
+    if (!paused || clock.now() < began + limitMs) return confirm();
     throw failure(
-      `the last pass over volume ${volume.name} took longer than the ${limitMs / 1000} s for which tasks may be paused: give the service a dump command, or raise --max-pause`,
+      `the last pass over volume ${names} took longer than the ${limitMs / 1000} s for which tasks may be paused: give the service a dump command, or raise --max-pause`,
     );
   };
   // first, so that the next creeld resumes them if this one dies
-  if (running.length > 0) writeFileSync(journalOf(context), running.join("\n"));
+  if (paused) writeFileSync(journalOf(context), running.join("\n"));
   try {
     for (const id of running) await engine.containers.pause({ id });
-    return await watched(context, LOOK_MS, check, (inner) =>
-      work(inner, { paused: running.length > 0, confirm }),
-    );
+    await watched(context, LOOK_MS, check, (inner) => work(inner, paused));
+    await confirm();
   } finally {
     await resumePaused(context);
   }
+  return { paused, pausedFor: paused ? clock.now() - began : 0 };
 }
 
 /** Resumes the containers that a backup has paused, also one of an earlier creeld. */

@@ -111,7 +111,11 @@ export async function runProgram(
 }
 
 /** Runs a program that has to succeed; returns its output. */
-export async function outputOf(context: StepContext, command: string[], cwd?: string): Promise<string> {
+export async function outputOf(
+  context: Pick<StepContext, "signal" | "clock">,
+  command: string[],
+  cwd?: string,
+): Promise<string> {
   const { code, output, errors } = await runProgram(context, command, cwd ? { cwd } : {});
   if (code !== 0)
     throw failure(`${command[0]} failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
@@ -136,6 +140,6 @@ export const FILE_TIME_LAG_MS = 1_000;
  * Writes the changes of a file system to its disk. A file that is mapped into memory gets a new time only at the first change after
  * that.
  */
-export async function flush(context: StepContext, path: string): Promise<void> {
+export async function flush(context: Pick<StepContext, "signal" | "clock">, path: string): Promise<void> {
   await outputOf(context, ["sync", "-f", path]);
 }

@@ -2,17 +2,24 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { messageOf } from "@creel/shared";
-import type { Prune, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { isCreelError } from "@creel/shared";
+import type { OpenRepository, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { failure, type StepContext } from "./environment.ts";
 import { lastLines } from "./programs.ts";
-import { isMissingRepository, isWrongPassword, restic } from "./restic.ts";
+import { restic } from "./restic.ts";
 
+/** The tag of a backup. One that also has the tag `moment` counts only with its confirmation. */
+export const BACKUP = "creel";
+/** The tag of the snapshot that confirms those of its moment, and has their sizes. */
+export const CONFIRMATION = "creel-confirmation";
 /** The tag of a first pass over files that were changing: it only makes the next pass short. */
-const DRAFT = "creel-unfinished";
+export const DRAFT = "creel-unfinished";
+
+/** What restic says if the previous snapshot refers to data that a repair has taken out. */
+const LOST_PARTS = /not found in the repository index|could not be loaded/;
 
 /** A snapshot as restic lists it. */
-interface Listed {
+export interface Listed {
   id: string;
   time: string;
   hostname: string;
@@ -21,52 +28,68 @@ interface Listed {
 
 /** How to store a folder. */
 export interface StoreOptions {
-  /** Without `id` and `time`. */
+  /** Without `id`, `time` and `bytes`. */
   as: RepositorySnapshot;
   /** The snapshot has this folder under its own name, or with `content` only what is in it. */
   path: string;
   content?: boolean;
+  /** When the files were as they are; default: now. */
+  time?: number;
   /** Files may change or vanish meanwhile. The result is no backup. */
   draft?: boolean;
   /** Tasks wait for it. */
   urgent?: boolean;
-  /** Throws if the stored files were not of one moment. */
-  confirm?(): Promise<void>;
+  /** Instead of those of a backup. */
+  tags?: string[];
+  /** Called once restic has opened the repository: from then on it may leave a snapshot. */
+  onWork?(): void;
+}
+
+/** The repository's keys. */
+export async function keysOf(
+  context: StepContext,
+  repository: Repository,
+): Promise<{ id: string; current: boolean }[]> {
+  return JSON.parse(await restic(context, repository, ["key", "list", "--json", "--no-lock"]));
 }
 
 /** The id of the key that opens the repository. With the user's password, the repository and that key are made if need be. */
 export async function openRepository(
   context: StepContext,
   repository: Repository,
-  userPassword: string,
+  { userPassword, formerPassword: opener }: OpenRepository,
 ): Promise<string> {
-  const keyOf = async (opened: Repository): Promise<string> => {
-    const keys: { id: string; current: boolean }[] = JSON.parse(
-      await restic(context, opened, ["key", "list", "--json", "--no-lock"]),
-    );
-    return keys.find(({ current }) => current)!.id;
-  };
+  const keyOf = async (opened: Repository): Promise<string> =>
+    (await keysOf(context, opened)).find(({ current }) => current)!.id;
   if (userPassword === "") return await keyOf(repository);
   const asUser = { ...repository, password: userPassword };
   try {
-    await keyOf(asUser);
+    await keyOf(asUser).catch(async (error: unknown) => {
+      if (!isCreelError(error, "repository_password_wrong") || opener === "") throw error;
+      await addKey(context, { ...repository, password: opener }, userPassword, "creel");
+    });
     return await keyOf(repository).catch(async (error: unknown) => {
-      if (!isWrongPassword(error)) throw error;
+      if (!isCreelError(error, "repository_password_wrong")) throw error;
       return await addKey(context, asUser, repository.password).then(() => keyOf(repository));
     });
   } catch (error) {
-    if (!isMissingRepository(error)) throw error;
+    if (!isCreelError(error, "repository_missing")) throw error;
   }
   await restic(context, asUser, ["init"]);
   await addKey(context, asUser, repository.password);
   return await keyOf(repository);
 }
 
-async function addKey(context: StepContext, repository: Repository, password: string): Promise<void> {
+async function addKey(
+  context: StepContext,
+  repository: Repository,
+  password: string,
+  user = "creel-nodes",
+): Promise<void> {
   const file = join(context.runDir, basename(context.tempDir));
   writeFileSync(file, password, { mode: 0o600 });
   try {
-    await restic(context, repository, ["key", "add", "--user", "creel-nodes", "--new-password-file", file]);
+    await restic(context, repository, ["key", "add", "--user", user, "--new-password-file", file]);
   } finally {
     rmSync(file);
   }
@@ -77,113 +100,110 @@ export async function listSnapshots(
   context: StepContext,
   repository: Repository,
 ): Promise<RepositorySnapshot[]> {
-  return (await list(context, repository, "creel")).map(({ id, time, hostname: series, tags = [] }) => {
-    const tag = (key: string) => tags.find((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
-    const [volume, method, clusterId] = [tag("volume"), tag("method"), tag("cluster")];
-    return { id, time: Date.parse(time), series, volume, hostname: tag("node"), method, clusterId };
+  return backupsAmong(await list(context, repository, [BACKUP, CONFIRMATION]));
+}
+
+/** Those of the snapshots that are backups. */
+export function backupsAmong(all: Listed[]): RepositorySnapshot[] {
+  const confirmations = new Map(
+    all.filter(({ tags }) => tags?.includes(CONFIRMATION)).map((each) => [tagOf(each, "moment"), each]),
+  );
+  return all.flatMap((each) => {
+    const tag = (key: string) => tagOf(each, key);
+    const confirmation = confirmations.get(tag("moment"));
+    const size = confirmation ? tagOf(confirmation, sizeKey(each.id)) : tag("bytes");
+    if (!each.tags?.includes(BACKUP) || (tag("moment") !== "" && size === "")) return [];
+    const [writer, moment] = [tag("writer"), tag("moment")];
+    return {
+      ...{ id: each.id, time: Date.parse(each.time), writer, moment, bytes: Number(size) },
+      series: unescaped(writer ? each.hostname.slice(0, -writer.length - 1) : each.hostname),
+      volume: unescaped(tag("volume")),
+      hostname: tag("node"),
+      method: tag("method"),
+      clusterId: tag("cluster"),
+    };
   });
 }
 
-/** Stores a folder. A snapshot that is not whole is removed again. */
+/** The value of a tag `key=value`; empty if the snapshot has none. */
+export function tagOf({ tags = [] }: Listed, key: string): string {
+  return tags.find((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
+}
+
+/** The tags of the snapshot that confirms these. */
+export function confirmationTags(snapshots: RepositorySnapshot[]): string[] {
+  return [CONFIRMATION, ...snapshots.map(({ id, bytes }) => `${sizeKey(id)}=${bytes}`)];
+}
+
+const sizeKey = (id: string): string => `bytes-${id.slice(0, 8)}`;
+/** restic separates tags by commas, and trims them. */
+const escaped = (text: string): string => text.replace(/[%,\s]/g, encodeURIComponent);
+const unescaped = (text: string): string =>
+  text.replace(/(%[\dA-F]{2})+/g, (code) => Buffer.from(code.replaceAll("%", ""), "hex").toString());
+
+/** Stores a folder as a snapshot. */
 export async function store(
   context: StepContext,
   repository: Repository,
   options: StoreOptions,
 ): Promise<RepositorySnapshot> {
-  const { as, path, content, draft, urgent } = options;
-  const time = context.clock.now();
-  const attempt = `attempt=${Buffer.from(context.random.bytes(4)).toString("hex")}`;
+  const { as, path, content, draft, urgent, time = context.clock.now() } = options;
   const what = [
-    as.volume ? `volume=${as.volume}` : "state",
+    as.volume ? `volume=${escaped(as.volume)}` : "state",
     `node=${as.hostname}`,
     `method=${as.method}`,
-    attempt,
   ];
-  const tags = [...(draft ? [DRAFT] : ["creel", ...what]), `cluster=${as.clusterId}`];
+  const tags = [
+    ...(options.tags ?? (draft ? [DRAFT] : [BACKUP, ...what])),
+    `cluster=${as.clusterId}`,
+    ...(as.writer ? [`writer=${as.writer}`] : []),
+    ...(as.moment ? [`moment=${as.moment}`] : []),
+    ...(as.bytes && !options.tags ? [`bytes=${as.bytes}`] : []),
+  ];
   let lines = "";
-  let id = "";
-  let worked = false;
   const onOutput = (text: string) => {
-    worked = true;
+    options.onWork?.();
     lines = (lines + text).slice(-65_536);
-    id = /"snapshot_id":"(\w+)"/.exec(lines)?.[1] ?? id;
     const done = /"percent_done":([\d.]+)/.exec(text)?.[1];
     if (done && !urgent) context.progress(`uploading: ${Math.floor(100 * Number(done))} %`);
   };
-  const args = [
-    "backup",
-    "--json",
-    "--host",
-    as.series,
-    "--tag",
-    tags.join(),
-    content ? "." : basename(path),
-  ];
-  const run = { cwd: content ? path : dirname(path), lowPriority: !urgent, onOutput };
-  try {
-    await locking(context, repository, () => restic(context, repository, args, run));
-    if (id === "") throw failure(`restic has stored nothing: ${lastLines(lines, 1)}`);
-    await options.confirm?.();
-  } catch (error) {
-    if (draft && id !== "") return { ...as, id, time };
-    if (draft || !(worked || urgent)) throw error;
-    throw new Unconfirmed(error, attempt);
-  }
-  return { ...as, id, time };
-}
-
-/** A failure after which the repository may have a snapshot that is not whole. */
-export class Unconfirmed extends Error {
-  readonly #tag: string;
-
-  constructor(cause: unknown, tag: string) {
-    super(messageOf(cause), { cause });
-    this.#tag = tag;
-  }
-
-  /** Removes that snapshot, also if the step was ended; returns the error to report. */
-  async withdraw(context: StepContext, repository: Repository): Promise<unknown> {
-    const own = { ...context, signal: new AbortController().signal };
-    const found = await list(own, repository, this.#tag).catch(() => []);
-    try {
-      await forget(own, repository, found);
-      return this.cause;
-    } catch (error) {
-      const ids = found.map(({ id }) => id.slice(0, 8)).join(" ");
-      return failure(
-        `${this.message}; do not restore snapshot ${ids}, which could not be removed: ${messageOf(error)}`,
-      );
-    }
-  }
-}
-
-/** Removes the cluster's backups that its retention does not keep, and frees their room. */
-export async function prune(
-  context: StepContext,
-  repository: Repository,
-  { clusterId, keep }: Prune,
-): Promise<void> {
-  const policy = Object.entries(keep!).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
-  const args = ["forget", "--tag", `creel,cluster=${clusterId}`, "--group-by", "host", ...policy];
-  await locking(context, repository, async () => {
-    await forget(context, repository, await list(context, repository, `${DRAFT},cluster=${clusterId}`));
-    await restic(context, repository, args, { lowPriority: true });
-    await restic(context, repository, ["prune", "--cleanup-cache"], { lowPriority: true });
+  // each cluster with this id has series of its own, so that no retention counts another's snapshots
+  const host = `${escaped(as.series)}${as.writer && `~${as.writer}`}`;
+  const args = ["backup", "--json", "--host", host, "--tag", tags.join()];
+  if (options.time) args.push("--time", new Date(time).toISOString().slice(0, 19).replace("T", " "));
+  args.push(content ? "." : `./${basename(path)}`);
+  const env: Record<string, string> = options.time ? { TZ: "UTC" } : {};
+  const run = { cwd: content ? path : dirname(path), lowPriority: !urgent, env, onOutput };
+  const summary = (key: string) => new RegExp(`"${key}":"?(\\w+)`).exec(lines)?.[1] ?? "";
+  const backUp = async () => {
+    let hasLostParts = false;
+    const onErrors = (text: string) => {
+      hasLostParts ||= LOST_PARTS.test(text);
+    };
+    await restic(context, repository, args, { ...run, onErrors }).catch((error: unknown) => {
+      if (!hasLostParts) throw error;
+      lines = "";
+      return restic(context, repository, [...args, "--force"], run);
+    });
+  };
+  await locking(context, repository, backUp).catch((error: unknown) => {
+    // files may vanish under a draft
+    if (!draft || summary("snapshot_id") === "") throw error;
   });
+  if (summary("snapshot_id") === "") throw failure(`restic has stored nothing: ${lastLines(lines, 1)}`);
+  return { ...as, id: summary("snapshot_id"), time, bytes: Number(summary("total_bytes_processed")) };
 }
 
-async function list(context: StepContext, repository: Repository, tags: string): Promise<Listed[]> {
-  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", "--tag", tags]);
+/** The snapshots that have one of these tags, oldest first. */
+export async function list(context: StepContext, repository: Repository, tags: string[]): Promise<Listed[]> {
+  const filters = tags.flatMap((tag) => ["--tag", tag]);
+  const json = await restic(context, repository, ["snapshots", "--json", "--no-lock", ...filters]);
   const snapshots: Listed[] = JSON.parse(json) ?? [];
   return snapshots.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
 }
 
-async function forget(context: StepContext, repository: Repository, snapshots: Listed[]): Promise<void> {
-  if (snapshots.length > 0) await restic(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
-}
-
 /** Runs work that locks the repository. Only this node can tell at once that the lock of an earlier attempt is stale. */
-async function locking(
+export async function locking(
   context: StepContext,
   repository: Repository,
   work: () => Promise<unknown>,

@@ -1,16 +1,21 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import { CreelError } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { removeTreeSync } from "@creel/shared/remove-tree";
 import { shownRepository } from "@creel/shared/repository";
 import { failure, type StepContext, watched } from "./environment.ts";
-import { lastLines, type ProgramOptions, runProgram } from "./programs.ts";
+import { type Ended, lastLines, outputOf, type ProgramOptions, runProgram } from "./programs.ts";
 
 /** restic tries a repository that is away for many minutes. It is ended when it has done next to nothing for so long. */
 const STALL_MS = 45_000;
 const MIN_BYTES = 64 << 10;
 const MIN_BUSY_MS = 5_000;
 const LOOK_MS = 3_000;
+/** What restic says of data that is missing in the repository, or is not what was stored. */
+const DAMAGE =
+  /ciphertext verification|invalid data returned|does not match|not found in (the )?(repository|index)|unknown blob|<data\/\w+>.*(no such file|does not exist|EOF|too short)/i;
 
 /** Runs restic on the repository; returns its output. A lock that a dead restic has left is removed. */
 export async function restic(
@@ -19,24 +24,40 @@ export async function restic(
   args: string[],
   options: ProgramOptions = {},
 ): Promise<string> {
-  let ended = await attempt(context, repository, args, options);
-  if (ended.code !== 0 && /already locked/.test(ended.errors)) {
-    await attempt(context, repository, ["unlock"], {});
-    ended = await attempt(context, repository, args, options);
+  const { code, output, errors } = await runRestic(context, repository, args, options);
+  if (code !== 0) {
+    const [cause, text] = causeOf(repository, errors || `exit ${code}`);
+    const isDamaged = args[0] === "restore" && DAMAGE.test(errors);
+    const message = text + (await versionHint(context, repository));
+    throw new CreelError(isDamaged ? "backup_damaged" : cause, { message });
   }
-  if (ended.code !== 0) throw failure(causeOf(repository, ended.errors || `exit ${ended.code}`));
-  if (!ended.output) throw failure(`restic ${args[0]} printed more than Creel reads`);
-  return ended.output.toString();
+  if (!output) throw failure(`restic ${args[0]} printed more than Creel reads`);
+  return output.toString();
 }
 
-/** Whether the error of {@link restic} says that the location has no repository. */
-export function isMissingRepository(error: unknown): boolean {
-  return error instanceof Error && error.message.startsWith("there is no repository");
+/** Like {@link restic}, for a command whose failure is an answer. */
+export async function runRestic(
+  context: StepContext,
+  repository: Repository,
+  args: string[],
+  options: ProgramOptions,
+): Promise<Ended> {
+  const ended = await attempt(context, repository, args, options);
+  if (ended.code === 0 || !/already locked/.test(ended.errors)) return ended;
+  await attempt(context, repository, ["unlock"], {});
+  return await attempt(context, repository, args, options);
 }
 
-/** Whether it says that no key has the password. */
-export function isWrongPassword(error: unknown): boolean {
-  return error instanceof Error && error.message.startsWith("the password of");
+/** Whether this node's restic is 0.`minor` or newer. */
+export async function isAtLeast(context: StepContext, minor: number): Promise<boolean> {
+  const found = /^restic 0\.(\d+)/.exec(await outputOf(context, ["restic", "version"]));
+  return !found || Number(found[1]) >= minor;
+}
+
+async function versionHint(context: StepContext, { env }: Repository): Promise<string> {
+  const names = Object.keys(env).filter((name) => name.startsWith("RESTIC_REST_"));
+  if (names.length === 0 || (await isAtLeast(context, 16))) return "";
+  return `; ${names.join(" and ")} need restic 0.16 or newer, which ${hostname()} does not have: upgrade it, or write rest:https://USER:PASSWORD@HOST/`;
 }
 
 async function attempt(
@@ -49,6 +70,7 @@ async function attempt(
   const keys = mkdtempSync(join(context.runDir, "restic-"));
   const env = {
     ...repository.env,
+    ...options.env,
     HOME: process.env.HOME ?? "/root",
     TMPDIR: context.tempDir,
     RESTIC_REPOSITORY: repository.location,
@@ -67,10 +89,16 @@ async function attempt(
     if (now.at - last.at < STALL_MS) return;
     const where = `the repository ${shownRepository(repository.location)}`;
     const cause = said && `: ${withoutSecrets(repository, lastLines(said, 1))}`;
-    throw failure(`${where} has not worked for ${STALL_MS / 1000} s on ${hostname()}${cause}`);
+    const message = `${where} has not worked for ${STALL_MS / 1000} s on ${hostname()}${cause}`;
+    // restic also tries again and again to read a damaged file
+    throw args[0] === "restore" && DAMAGE.test(said)
+      ? new CreelError("backup_damaged", { message })
+      : failure(message);
   };
   try {
-    const command = ["restic", ...sshOptions(repository, keys), ...args];
+    // restic reads this variable only from 0.16 on
+    const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
+    const command = ["restic", ...sshOptions(repository, keys), ...roots, ...args];
     return await watched(context, LOOK_MS, check, (inner) =>
       runProgram(inner, command, {
         ...options,
@@ -85,7 +113,7 @@ async function attempt(
       }),
     );
   } finally {
-    rmSync(keys, { recursive: true, force: true });
+    removeTreeSync(keys);
   }
 }
 
@@ -132,18 +160,28 @@ function sshOptions({ location, sshKey, sshKnownHosts }: Repository, dir: string
   return ["-o", `"sftp.command=${command.filter(Boolean).join(" ").replaceAll('"', '""')}"`];
 }
 
-function causeOf(repository: Repository, errors: string): string {
+type Cause = "operation_failed" | "repository_missing" | "repository_password_wrong";
+
+function causeOf(repository: Repository, errors: string): [Cause, string] {
   const where = shownRepository(repository.location);
   const said = withoutSecrets(repository, errors);
-  if (/wrong password/.test(said)) return `the password of the repository ${where} is wrong`;
+  const failed = (text: string): [Cause, string] => ["operation_failed", text];
+  if (/wrong password/.test(said))
+    return ["repository_password_wrong", `the password of the repository ${where} is wrong`];
   if (/no space left|disk quota exceeded/i.test(said))
-    return `no room for restic on ${hostname()} or in the repository ${where}: ${lineWith(said, /no space left|disk quota/i)}`;
+    return failed(
+      `no room for restic on ${hostname()} or in the repository ${where}: ${lineWith(said, /no space left|disk quota/i)}`,
+    );
   if (/already locked/.test(said))
-    return `the repository ${where} is locked: ${lineWith(said, /already locked/).replace(/^.*already locked /, "")}; the lock of a restic that has died ends after 30 minutes`;
+    return failed(
+      `the repository ${where} is locked: ${lineWith(said, /already locked/).replace(/^.*already locked /, "")}; the lock of a restic that has died ends after 30 minutes`,
+    );
   const config = lineWith(said, /unable to open config file/);
   if (/no such file|does not exist|not found/i.test(config))
-    return `there is no repository at ${where}, as ${hostname()} sees it`;
-  return `restic failed on ${hostname()}: ${config || lastLines(said.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`;
+    return ["repository_missing", `there is no repository at ${where}, as ${hostname()} sees it`];
+  return failed(
+    `restic failed on ${hostname()}: ${config || lastLines(said.replace(/^(github\.com|main\.|runtime\.|\t).*$/gm, ""))}`,
+  );
 }
 
 function lineWith(text: string, pattern: RegExp): string {

@@ -1,20 +1,22 @@
 // A restore or a move fills a scratch volume. Its folder becomes that of the real volume only when it is whole.
 import { createHash } from "node:crypto";
-import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { hostname } from "node:os";
-import { dirname } from "node:path";
 import type { Install, Release, StepResult, Tidy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
-import { SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
+import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { removeRestoreContainer } from "./dump.ts";
 import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
+import { installFolder, tidyFolder } from "./folders.ts";
 import { changedAfter, outputOf } from "./programs.ts";
 import {
   creationTime,
   dataVolume,
   findVolume,
+  hasContent,
   isActive,
+  move,
   removeVolume,
   requireUnused,
   usersOf,
@@ -22,6 +24,8 @@ import {
 
 /** The label with the name of the volume that a scratch volume is for. */
 const FOR = "creel.scratch-for";
+/** The label with the name of the volume whose former content a volume has. */
+const REPLACED = "creel.replaced";
 
 /** The operation's scratch volume for a volume; it is created if need be. With `empty`, what it has is removed. */
 export async function scratchFor(
@@ -39,34 +43,61 @@ export async function scratchFor(
 /** Gives volumes the folders of their scratch volumes. Returns when each was created, and where its former content is. */
 export async function install(context: StepContext, request: Install): Promise<Partial<StepResult>> {
   const numbers: Record<string, number> = {};
-  const kept: string[] = [];
+  const kept: Record<string, string> = {};
+  // before any is changed, so that they stay of one moment
   for (const name of request.volumes) {
-    const scratch = await findVolume(context, scratchName(context, name));
-    if (!scratch) throw failure(`the new copy of volume ${name} was removed from ${hostname()}`);
-    const keptName = `${name.slice(0, 200)}.${request.suffix}`;
-    if (existsSync(scratch.mountpoint)) {
-      const { [FOR]: _, ...labels } = scratch.labels;
-      await create(context, name, { ...request.labels, ...labels });
-      const volume = await dataVolume(context, name, 0);
-      const keep = hasContent(volume)
-        ? await create(context, keptName, { "creel.replaced": name })
-        : undefined;
-      await requireUnused(context, volume);
-      context.signal.throwIfAborted();
-      // Each replaces an empty folder or none. Between them the volume has none, so that no task can start with it.
-      if (keep) move(volume.mountpoint, keep.mountpoint);
-      move(scratch.mountpoint, volume.mountpoint);
-    }
-    numbers[name] = creationTime(await dataVolume(context, name, 0));
-    if (await findVolume(context, keptName)) kept.push(keptName);
+    const place = isFolder(name) ? { name, mountpoint: name } : await findVolume(context, name);
+    if (place && request.volumes.length > 1) await requireUnused(context, place);
+  }
+  for (const name of request.volumes) {
+    const taken = Object.hasOwn(request.take, name) ? request.take[name] : undefined;
+    // by it, tidy finds the folder
+    if (isFolder(name)) await scratchFor(context, name, {});
+    const where = isFolder(name)
+      ? await installFolder(context, name, request.suffix, taken)
+      : await installVolume(context, name, request, taken);
+    if (where !== "") kept[name] = where;
+    if (!isFolder(name)) numbers[name] = creationTime(await dataVolume(context, name, 0));
   }
   context.describeNode();
-  return { numbers, message: kept.join(", ") };
+  return { numbers, kept, message: Object.values(kept).join(", ") };
+}
+
+/** Returns the volume with its former content, if it had any. */
+async function installVolume(
+  context: StepContext,
+  name: string,
+  request: Install,
+  taken: string | undefined,
+): Promise<string> {
+  const keptName = `${name.slice(0, 200)}.${request.suffix}`;
+  const scratch = await findVolume(context, taken ?? scratchName(context, name));
+  const isDone = taken !== undefined && !scratch && (await findVolume(context, keptName));
+  if (isDone) return keptName;
+  if (!scratch)
+    throw failure(
+      `${taken ? `volume ${taken}` : `the new copy of volume ${name}`} was removed from ${hostname()}`,
+    );
+  if (existsSync(scratch.mountpoint)) {
+    const { [FOR]: _, [REPLACED]: __, ...labels } = scratch.labels;
+    await create(context, name, { ...request.labels, ...labels });
+    const volume = await dataVolume(context, name, 0);
+    const keep = hasContent(volume) ? await create(context, keptName, { [REPLACED]: name }) : undefined;
+    await requireUnused(context, volume);
+    await requireUnused(context, scratch);
+    context.signal.throwIfAborted();
+    // Each replaces an empty folder or none. Between them the volume has none, so that no task can start with it.
+    if (keep) move(volume.mountpoint, keep.mountpoint);
+    move(scratch.mountpoint, volume.mountpoint);
+  }
+  if (taken && (await usersOf(context, scratch)).length === 0) await removeVolume(context, taken);
+  return (await findVolume(context, keptName)) ? keptName : "";
 }
 
 /** Completes the installation that an earlier creeld was in the middle of. */
 export async function completeInstalls(environment: Pick<VolumeEnvironment, "engine">): Promise<void> {
   for (const scratch of await scratchVolumes(environment, SCRATCH_PREFIX)) {
+    if (isFolder(scratch.labels[FOR]!)) continue;
     const volume = await findVolume(environment, scratch.labels[FOR]!);
     if (volume?.driver === "local" && !existsSync(volume.mountpoint) && existsSync(scratch.mountpoint))
       move(scratch.mountpoint, volume.mountpoint);
@@ -79,6 +110,7 @@ export async function tidy(context: StepContext, { uninstall }: Tidy): Promise<v
   await completeInstalls(context);
   for (const scratch of await scratchVolumes(context, `${SCRATCH_PREFIX}${context.operationId}-`)) {
     const name = scratch.labels[FOR]!;
+    if (isFolder(name)) await tidyFolder(context, name);
     const volume =
       uninstall.includes(name) && !existsSync(scratch.mountpoint) && (await findVolume(context, name));
     if (volume && (await usersOf(context, volume)).length === 0) await removeVolume(context, name);
@@ -124,27 +156,4 @@ async function scratchVolumes(
 /** Creates a volume, or returns the one that has the name. */
 function create({ engine }: StepContext, name: string, labels: Record<string, string>): Promise<Volume> {
   return engine.volumes.create(Volume.fromPartial({ name, labels }));
-}
-
-/** Whether the volume has any file. */
-export function hasContent({ mountpoint }: Volume): boolean {
-  if (!existsSync(mountpoint)) return false;
-  const folder = opendirSync(mountpoint);
-  try {
-    return folder.readSync() !== null;
-  } finally {
-    folder.closeSync();
-  }
-}
-
-function move(from: string, to: string): void {
-  renameSync(from, to);
-  for (const path of [to, from]) {
-    const folder = openSync(dirname(path), "r");
-    try {
-      fsyncSync(folder);
-    } finally {
-      closeSync(folder);
-    }
-  }
 }

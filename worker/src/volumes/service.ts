@@ -1,5 +1,4 @@
 import { mkdirSync, mkdtempSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { CreelError, messageOf, Semaphore, toGrpc } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -9,15 +8,21 @@ import {
   type Step,
   StepResult,
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { removeTree } from "@creel/shared/remove-tree";
 import type { ClusterServer } from "@creel/shared/tls";
-import { backUpState, backUpVolume } from "./backup.ts";
+import { listAnonymous } from "./anonymous.ts";
+import { backUpVolumes } from "./backup.ts";
 import { removeSnapshot } from "./btrfs.ts";
 import { copy } from "./copy.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
+import { trimMirrors } from "./mirror.ts";
 import { Offers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
-import { listSnapshots, openRepository, prune } from "./repository.ts";
+import { listSnapshots, openRepository } from "./repository.ts";
+import { prune, removeKeys, repair } from "./retention.ts";
 import { completeInstalls, install, release, tidy } from "./scratch.ts";
+import { backUpState } from "./state.ts";
+import { tryService } from "./trial.ts";
 import { unpack } from "./unpack.ts";
 import { removeVolume } from "./volume.ts";
 
@@ -25,12 +30,14 @@ const PROGRESS_MS = 1_000;
 const MEASURE_TIMEOUT_MS = 30_000;
 const MAX_REMEMBERED = 1_000;
 const MAX_QUEUED = 100;
+/** How often mirrors are checked for room that tasks need. */
+const TRIM_MS = 60_000;
 
 /** Undoes what a creeld that died in a step has left: paused tasks, a volume without its folder, temporary files. */
 export async function recoverVolumes(
   environment: Pick<VolumeEnvironment, "engine" | "dir" | "runDir" | "clock" | "logger">,
 ): Promise<void> {
-  const remove = (path: string) => rm(path, { recursive: true, force: true });
+  const remove = (path: string) => removeTree(path);
   const steps = [
     () => resumePaused(environment),
     () => completeInstalls(environment),
@@ -90,10 +97,25 @@ class Steps {
   /** Backups share the journal of paused tasks and the place for a snapshot. */
   readonly #backups = new Semaphore(1, MAX_QUEUED);
 
+  #trimmer: { cancel(): void } | undefined;
+
   constructor(environment: VolumeEnvironment, recovered: Promise<void>) {
     this.#environment = environment;
     this.#recovered = recovered;
     this.offers = new Offers(environment);
+    this.#trimLater();
+  }
+
+  #trimLater(): void {
+    const { clock, logger } = this.#environment;
+    this.#trimmer = clock.after(TRIM_MS, async () => {
+      await this.#backups
+        .run(() => trimMirrors(this.#environment))
+        .catch((error: unknown) =>
+          logger.warn({ error: messageOf(error) }, "could not remove a volume's mirror"),
+        );
+      if (this.#trimmer) this.#trimLater();
+    });
   }
 
   do(step: Step, abort: AbortController, progress: (text: string) => void): Promise<Result> {
@@ -110,6 +132,8 @@ class Steps {
   }
 
   async stop(): Promise<void> {
+    this.#trimmer?.cancel();
+    this.#trimmer = undefined;
     this.offers.close();
     for (const abort of this.#running.keys()) abort.abort(new CreelError("stopped", { what: "creeld" }));
     await Promise.all(this.#running.values());
@@ -129,7 +153,7 @@ class Steps {
         progress,
       });
     } finally {
-      await rm(tempDir, { recursive: true, force: true });
+      await removeTree(tempDir);
     }
   }
 
@@ -147,15 +171,27 @@ class Steps {
         await removeVolume(context, kind.value);
         return void context.describeNode();
       case "openRepository":
-        return { message: await openRepository(context, repository!, kind.value.userPassword) };
+        return { message: await openRepository(context, repository!, kind.value) };
       case "listSnapshots":
         return { snapshots: await listSnapshots(context, repository!) };
       case "backUpVolume":
-        return { snapshots: [await inTurn(() => backUpVolume(context, repository!, kind.value))] };
+        return await inTurn(() =>
+          backUpVolumes(context, repository!, { volumes: [kind.value], keepAll: false }),
+        );
+      case "backUpVolumes":
+        return await inTurn(() => backUpVolumes(context, repository!, kind.value));
+      case "listAnonymous":
+        return { anonymous: await listAnonymous(context) };
+      case "tryService":
+        return await tryService(context, kind.value);
+      case "repair":
+        return { message: await inTurn(() => repair(context, repository!)) };
+      case "removeKeys":
+        return await inTurn(() => removeKeys(context, repository!, kind.value.ids));
       case "backUpState":
-        return { snapshots: [await inTurn(() => backUpState(context, repository!, kind.value))] };
+        return await inTurn(() => backUpState(context, repository!, kind.value));
       case "prune":
-        return void (await inTurn(() => prune(context, repository!, kind.value)));
+        return await inTurn(() => prune(context, repository!, kind.value));
       case "unpack":
         return void (await unpack(context, repository!, kind.value));
       case "offer":

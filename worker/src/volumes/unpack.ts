@@ -1,26 +1,46 @@
-import { existsSync, renameSync, rmSync } from "node:fs";
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { DUMP_FILE, readDump, removeRestoreContainer } from "./dump.ts";
+import { removeTree } from "@creel/shared/remove-tree";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { DUMP_FILE, readDump, removeRestoreContainer, restorerOf } from "./dump.ts";
 import { failure, type StepContext } from "./environment.ts";
+import { stageOf } from "./folders.ts";
+import { DATA } from "./mirror.ts";
 import { flush, outputOf } from "./programs.ts";
 import { restic } from "./restic.ts";
-import { hasContent, scratchFor } from "./scratch.ts";
-import { withinRoom } from "./volume.ts";
+import { scratchFor } from "./scratch.ts";
+import { STATE_FILE } from "./state.ts";
+import { hasContent, withinRoom } from "./volume.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
   return withinRoom(outer, async (context) => {
-    const { snapshot, dump, trial } = request;
+    const { snapshot, trial } = request;
     const { id, method } = snapshot!;
     // the data is worth having also while a registry is away
     await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
     const scratch = await scratchFor(context, request.volume, { empty: true });
-    const isFolder = method !== "dump" && method !== "state";
+    const isFiles = method !== "dump" && method !== "state";
     // beside the volume's folder, so that it goes with the volume whatever happens
-    const target = join(dirname(scratch.mountpoint), "unpacked");
+    const isStaged = isFolder(request.volume) && !trial;
+    const target = isStaged
+      ? stageOf(context, request.volume)
+      : join(dirname(scratch.mountpoint), "unpacked");
+    if (isStaged && !isFiles) throw failure(`snapshot ${id.slice(0, 8)} is a dump: restore it into a volume`);
+    await removeTree(target);
+    mkdirSync(target, { recursive: true, mode: 0o700 });
     const hasHoles = (await outputOf(context, ["restic", "restore", "--help"])).includes("--sparse");
     const options = [...(hasHoles ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
     context.progress("downloading");
@@ -32,25 +52,30 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
         lowPriority: trial,
       },
     );
-    const expected = isFolder
-      ? basename(scratch.mountpoint)
-      : method === "dump"
-        ? DUMP_FILE
-        : "cluster.backup";
+    // a folder that was stored without a mirror has its own name
+    const stored = readdirSync(target).includes(DATA) ? DATA : basename(snapshot!.volume);
+    const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
     const path = join(target, expected);
-    if (!existsSync(path)) throw failure(`snapshot ${id.slice(0, 8)} has no ${expected}`);
-    if (isFolder) renameSync(path, scratch.mountpoint);
+    if (!existsSync(path) || lstatSync(path).isSymbolicLink())
+      throw failure(`snapshot ${id.slice(0, 8)} has no ${expected}`);
+    if (isFiles && !isStaged && !lstatSync(path).isDirectory()) {
+      if (!trial) throw failure(`${snapshot!.volume} is a file: restore it to a path`);
+      rmdirSync(scratch.mountpoint);
+    }
+    if (isFiles) renameSync(path, isStaged ? join(target, DATA) : scratch.mountpoint);
+    if (method === "state") context.checkState(readFileSync(path));
     if (method === "dump") {
+      const dump = restorerOf(target, request.dump);
       if (!dump)
         throw failure(
           `snapshot ${id.slice(0, 8)} is a dump, and no service of its volume has the label creel.backup.restore`,
         );
       context.progress("running the restore command");
-      await readDump(context, dump, path, scratch);
+      await readDump(context, dump, path, scratch, trial);
       if (!hasContent(scratch)) throw failure(`the restore command has written nothing to ${dump.target}`);
       rmSync(path);
     }
-    if (!trial) await flush(context, scratch.mountpoint);
+    if (!trial) await flush(context, target);
   });
 }
 

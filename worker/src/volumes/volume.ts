@@ -1,10 +1,12 @@
 // A node's volumes, the containers that use them, and the room for them.
-import { statfsSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync, statfsSync } from "node:fs";
 import { hostname } from "node:os";
+import { dirname } from "node:path";
 import { isCreelError } from "@creel/shared";
-import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import { isWithin } from "@creel/shared/data-files";
+import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
-import { isNamedVolume } from "@creel/shared/volume-mounts";
+import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
 import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
 
 /** So much of a disk stays free for the node's tasks: a twentieth, and at most this. */
@@ -12,6 +14,12 @@ const MAX_RESERVE = 1 << 30;
 const ROOM_CHECK_MS = 200;
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
+
+/** The label of a task's container with its service's id. */
+export const SERVICE_LABEL = "com.docker.swarm.service.id";
+
+/** A volume, or a folder of the node, whose name is its path. */
+export type Place = Pick<Volume, "name" | "mountpoint">;
 
 type WithEngine = Pick<VolumeEnvironment, "engine">;
 
@@ -47,15 +55,15 @@ export async function removeVolume({ engine }: WithEngine, name: string): Promis
   await engine.volumes.remove({ name, force: true }, { timeoutMs: REMOVE_TIMEOUT_MS });
 }
 
-/** The containers that mount the volume; with `writing`, only those that can change it. */
-export async function usersOf({ engine }: WithEngine, volume: Volume, writing = false): Promise<Container[]> {
+/** The containers that mount the volume, or the folder or a part of it; with `writing`, only those that can change it. */
+export async function usersOf({ engine }: WithEngine, place: Place, writing = false): Promise<Container[]> {
   const { containers } = await engine.containers.list({ all: true, labels: {} });
+  const paths = [place.mountpoint, ...(isFolder(place.name) ? [place.name] : [])];
+  const isOfPlace = (mount: Mount) =>
+    (isNamedVolume(mount) && mount.source === place.name) ||
+    paths.some((path) => isWithin(path, mount.source) || isWithin(path, hostPathOf(mount) ?? ""));
   return containers.filter(({ spec, mounts }) =>
-    [...(spec?.mounts ?? []), ...mounts].some(
-      (mount) =>
-        (mount.source === volume.mountpoint || (isNamedVolume(mount) && mount.source === volume.name)) &&
-        !(writing && mount.readOnly),
-    ),
+    [...(spec?.mounts ?? []), ...mounts].some((mount) => isOfPlace(mount) && !(writing && mount.readOnly)),
   );
 }
 
@@ -65,7 +73,7 @@ export function isActive({ state }: Container): boolean {
 }
 
 /** Throws if a container uses the volume now. */
-export async function requireUnused(context: WithEngine, volume: Volume): Promise<void> {
+export async function requireUnused(context: WithEngine, volume: Place): Promise<void> {
   const user = (await usersOf(context, volume)).find(isActive);
   if (user)
     throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
@@ -90,4 +98,28 @@ export function withinRoom<T>(context: StepContext, work: (context: StepContext)
 
 function megabytes(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`;
+}
+
+/** Whether the volume has any file. */
+export function hasContent({ mountpoint }: Pick<Place, "mountpoint">): boolean {
+  if (!existsSync(mountpoint)) return false;
+  const folder = opendirSync(mountpoint);
+  try {
+    return folder.readSync() !== null;
+  } finally {
+    folder.closeSync();
+  }
+}
+
+/** Renames, and writes that to the disk. */
+export function move(from: string, to: string): void {
+  renameSync(from, to);
+  for (const path of [to, from]) {
+    const folder = openSync(dirname(path), "r");
+    try {
+      fsyncSync(folder);
+    } finally {
+      closeSync(folder);
+    }
+  }
 }

@@ -2,7 +2,7 @@ import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { ago } from "../../output/format.ts";
+import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { type FollowOptions, follow, followOptions } from "../operation/follow.ts";
 
@@ -12,12 +12,21 @@ const view = (o: ListOptions): ListView<BackupSnapshot> => ({
     Volume: ({ Volume }) => Volume || "(cluster state)",
     Time: ({ Time }) => `${Time.slice(0, 19)}Z`,
     Age: ({ Time }) => ago(Time),
-    Node: ({ Node }) => Node,
+    Node: ({ Node, Own }) => (Own === false && !o.format ? `${Node} (another cluster)` : Node),
     Method: ({ Method }) => Method,
+    Size: ({ Size }) => (Size === undefined ? "-" : humanSize(Size)),
+    Own: ({ Own }) => Own !== false,
     Cluster: ({ ClusterID }) => ClusterID,
   },
-  headings: { Snapshot: "SNAPSHOT", Volume: "VOLUME", Time: "TIME", Node: "NODE", Method: "METHOD" },
-  columns: ["Snapshot", "Volume", "Time", "Node", "Method"],
+  headings: {
+    Snapshot: "SNAPSHOT",
+    Volume: "VOLUME",
+    Time: "TIME",
+    Node: "NODE",
+    Method: "METHOD",
+    Size: "SIZE",
+  },
+  columns: ["Snapshot", "Volume", "Time", "Node", "Method", "Size"],
   quiet: "Snapshot",
 });
 
@@ -35,13 +44,32 @@ export function ls(command: Command, bind: Bind): void {
 
 /** `creel backup run` */
 export function run(command: Command, bind: Bind): void {
-  start(command, bind, "POST /creel/backups/run");
-  examples(command, "creel backup run", "creel backup run db-data");
+  withNames(command)
+    .option("--accept", "they are right as they are, though nearly empty, or a folder that is lost")
+    .action(
+      bind(async (context: Context, Volumes: string[], o: FollowOptions & { accept?: boolean }) => {
+        const body = { Volumes, Accept: o.accept };
+        await follow(context, (await context.client.call("POST /creel/backups/run", { body })).Operations, o);
+        if (o.detach) return;
+        const { Problems } = await context.client.call("GET /creel/backups", { query: { survey: true } });
+        const isMeant = (text: string) => Volumes.length === 0 || Volumes.some((name) => text.includes(name));
+        for (const problem of Problems.filter(isMeant)) context.warn(`WARNING: ${problem}`);
+      }),
+    );
+  examples(command, "creel backup run", "creel backup run db-data", "creel backup run /srv/shop/uploads");
 }
 
 /** `creel backup verify` */
 export function verify(command: Command, bind: Bind): void {
-  start(command, bind, "POST /creel/backups/verify");
+  withNames(command).action(
+    bind(async (context: Context, Volumes: string[], o: FollowOptions) =>
+      follow(
+        context,
+        (await context.client.call("POST /creel/backups/verify", { body: { Volumes } })).Operations,
+        o,
+      ),
+    ),
+  );
   examples(command, "creel backup verify db-data");
 }
 
@@ -55,16 +83,9 @@ export function prune(command: Command, bind: Bind): void {
   examples(command, "creel backup prune");
 }
 
-function start(
-  command: Command,
-  bind: Bind,
-  route: "POST /creel/backups/run" | "POST /creel/backups/verify",
-): void {
-  followOptions(command)
-    .argument("[volume...]", "default: the volumes of all services, and the cluster's state")
-    .action(
-      bind(async (context: Context, Volumes: string[], o: FollowOptions) =>
-        follow(context, (await context.client.call(route, { body: { Volumes } })).Operations, o),
-      ),
-    );
+function withNames(command: Command): Command {
+  return followOptions(command).argument(
+    "[volume...]",
+    "or paths of folders (default: those of all services, and the cluster's state)",
+  );
 }

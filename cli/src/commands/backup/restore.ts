@@ -1,3 +1,4 @@
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -12,16 +13,18 @@ interface Options extends FollowOptions {
   node?: string;
   from?: string;
   lost?: boolean;
+  only?: boolean;
 }
 
 /** `creel backup restore` */
 export function restore(command: Command, bind: Bind): void {
   followOptions(command)
-    .argument("[volume]")
+    .argument("[volume]", "or the path of a folder")
     .option("--snapshot <id>", "a backup of creel backup ls (default: the last)")
     .option("--to <volume>", "restore into this volume, and leave the other as it is")
     .option("--node <node>", "default: the volume's node, or if that is gone, one that suits its services")
     .option("--from <node>", "the node whose data is meant, if several have had data under this name")
+    .option("--only", "without the other volumes of its tasks, which were backed up at the same moment")
     .option("--lost", "restore all volumes of services whose data is missing or on a node that is down")
     .action(
       bind(async (context: Context, Volume: string | undefined, o: Options) => {
@@ -31,12 +34,8 @@ export function restore(command: Command, bind: Bind): void {
           );
         if (o.lost) return await restoreLost(context, o);
         if (Volume === undefined) throw invalid("name a volume, or use --lost");
-        const body = { Volume, Snapshot: o.snapshot, To: o.to, Node: o.node, From: o.from };
-        await follow(
-          context,
-          (await context.client.call("POST /creel/backups/restore", { body })).Operations,
-          o,
-        );
+        const body = { Volume, Snapshot: o.snapshot, To: o.to, Node: o.node, From: o.from, Only: o.only };
+        await follow(context, await start(context, body, o), o);
       }),
     );
   examples(
@@ -47,13 +46,53 @@ export function restore(command: Command, bind: Bind): void {
   );
 }
 
-async function restoreLost(context: Context, o: Options): Promise<void> {
-  const { client } = context;
-  let volumes: ClusterVolume[] = [];
+/** `creel backup undo` */
+export function undo(command: Command, bind: Bind): void {
+  followOptions(command)
+    .argument("<volume>", "or the path of a folder")
+    .action(
+      bind(async (context: Context, Volume: string, o: FollowOptions) =>
+        follow(
+          context,
+          (await context.client.call("POST /creel/backups/undo", { body: { Volume } })).Operations,
+          o,
+        ),
+      ),
+    );
+  examples(command, "creel backup undo db-data");
+}
+
+/** Starts a restore, and says what it takes while it can still be cancelled. */
+async function start(
+  { client, print }: Context,
+  body: RestoreVolumeRequest,
+  o: Options,
+): Promise<VolumeOperation[]> {
+  const { Operations } = await client.call("POST /creel/backups/restore", { body });
+  for (const { Volumes, Source } of o.detach ? [] : Operations)
+    if (Source) print(`Restoring ${Volumes.join(" and ")} from ${Source}`);
+  return Operations;
+}
+
+/** What services have lost, or may have. */
+type Candidate = Pick<ClusterVolume, "Name" | "Node" | "State" | "PerNode">;
+
+async function candidates({ client }: Context): Promise<Candidate[]> {
+  const volumes = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
+  const { Places = [] } = await client.call("GET /creel/backups");
+  const folders = Places.flatMap(({ Kind, State, ...place }) =>
+    Kind === "folder" && State ? { ...place, State } : [],
+  );
+  return [...volumes, ...folders];
+}
+
+/** `creel backup restore --lost` */
+export async function restoreLost(context: Context, o: Options): Promise<void> {
+  let volumes: Candidate[] = [];
   await interruptible(context, "nothing was restored", async (signal) => {
     let said = false;
     volumes = await poll(signal, async () => {
-      const all = (await client.call("GET /creel/volumes")).filter(({ Services }) => Services.length > 0);
+      const all = await candidates(context);
       const awaited = all.find(({ State }) => State === "unknown");
       if (awaited && !said) context.warn(`Waiting to see whether ${awaited.Node} comes back.`);
       said = true;
@@ -66,11 +105,15 @@ async function restoreLost(context: Context, o: Options): Promise<void> {
   if (lost.length === 0) return context.print("No service has lost a volume.");
   const operations: VolumeOperation[] = [];
   let refused = false;
+  const taken = new Set<string>();
   for (const { Name, Node } of lost) {
+    // with another volume of its tasks
+    if (taken.has(`${Name} ${Node}`)) continue;
     const hasSeveral = volumes.filter((volume) => volume.Name === Name).length > 1;
     const body = { Volume: Name, Node: o.node, From: hasSeveral ? Node : undefined };
     try {
-      const { Operations } = await client.call("POST /creel/backups/restore", { body });
+      const Operations = await start(context, body, o);
+      for (const name of Operations.flatMap(({ Volumes }) => Volumes)) taken.add(`${name} ${Node}`);
       // a volume has one restore at a time
       if (hasSeveral) await follow(context, Operations);
       else operations.push(Operations[0]!);

@@ -1,19 +1,19 @@
 import type { SettingsChange } from "@creel/shared/api/backups";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { parseEnvFile } from "../../compose/env-file.ts";
 import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
-import { Exit } from "../../error.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
-import { ago } from "../../output/format.ts";
-import { backupText } from "../volume/cluster-list.ts";
+import { follow } from "../operation/follow.ts";
+import { printStatus } from "./status.ts";
 
 interface SettingsOptions {
   schedule?: string;
   verifySchedule?: string;
   timezone?: string;
+  retention?: "on" | "off";
   keepLast?: number;
   keepDaily?: number;
   keepWeekly?: number;
@@ -72,49 +72,26 @@ export function update(command: Command, bind: Bind): void {
   examples(command, "creel backup update --schedule '0 */6 * * *' --keep-daily 30");
 }
 
-/** `creel backup status` */
-export function status(command: Command, bind: Bind): void {
-  command.action(
-    bind(async (context: Context) => {
-      if (!(await printStatus(context))) throw new Exit(1);
-    }),
-  );
-  examples(command, "creel backup status");
-  command.addHelpText(
-    "after",
-    "\nExit status: 1 if backups are not set up, or the last attempt at one has failed.",
-  );
-}
-
-/** Returns whether all is well. */
-async function printStatus({ client, print }: Context): Promise<boolean> {
-  const {
-    Repository,
-    Settings,
-    NextRun,
-    NextVerify,
-    State,
-    Problems: problems,
-  } = await client.call("GET /creel/backups");
-  if (!Settings) {
-    print("Nothing is backed up: creel backup init sets a repository up.");
-    return false;
-  }
-  const { Last, Daily, Weekly, Monthly } = Settings.Keep;
-  const times = (pattern: string, next?: string) =>
-    next ? `${pattern} (${Settings.TimeZone}), next at ${next.slice(0, 19)}Z` : pattern;
-  print(`Repository:     ${Repository}`);
-  print(`Backups:        ${times(Settings.Schedule, NextRun)}`);
-  print(`Verification:   ${times(Settings.VerifySchedule, NextVerify)}`);
-  print(
-    `Kept:           the last ${Last}, and one for each of ${Daily} days, ${Weekly} weeks and ${Monthly} months`,
-  );
-  print(`Longest pause:  ${Settings.MaxPauseMs / 1000} s`);
-  print(
-    `Last backup:    ${backupText(State)}${State.VerifiedAt ? `, verified ${ago(State.VerifiedAt)}` : ""}`,
-  );
-  for (const problem of problems) print(`Problem:        ${problem}`);
-  return problems.length === 0;
+/** `creel backup password` */
+export function password(command: Command, bind: Bind): void {
+  command
+    .requiredOption(
+      "--password-file <file>",
+      "the new password, or the one that restic has given the repository",
+    )
+    .action(
+      bind(async (context: Context, o: { passwordFile: string }) => {
+        const body = { Password: readTextFile(o.passwordFile).trim() };
+        await follow(
+          context,
+          (await context.client.call("POST /creel/backups/password", { body })).Operations,
+        );
+        context.print(
+          "Keep the password in another place. Earlier backups of the cluster's state still need the former one.",
+        );
+      }),
+    );
+  examples(command, "creel backup password --password-file new-password");
 }
 
 function settingsOptions(command: Command): Command {
@@ -122,6 +99,12 @@ function settingsOptions(command: Command): Command {
     .option("--schedule <times>", 'when to back up, as in a crontab, or off (default: "0 3 * * *")')
     .option("--verify-schedule <times>", 'when to restore on trial, or off (default: "0 5 * * 0")')
     .option("--timezone <zone>", "time zone of the schedules (default: UTC)")
+    .addOption(
+      new Option(
+        "--retention <state>",
+        "off: remove nothing, as an append-only repository needs (default: on)",
+      ).choices(["on", "off"]),
+    )
     .option("--keep-last <count>", "keep the newest backups of each volume (default: 5)", parseWholeNumber)
     .option("--keep-daily <days>", "and one for each of so many days (default: 7)", parseWholeNumber)
     .option("--keep-weekly <weeks>", "and weeks (default: 4)", parseWholeNumber)
@@ -135,6 +118,7 @@ function changeOf(o: SettingsOptions): SettingsChange {
     VerifySchedule: o.verifySchedule,
     TimeZone: o.timezone,
     Keep: { Last: o.keepLast, Daily: o.keepDaily, Weekly: o.keepWeekly, Monthly: o.keepMonthly },
+    KeepAll: o.retention && o.retention === "off",
     MaxPauseMs: o.maxPause === undefined ? undefined : Math.round(o.maxPause / 1e6),
   };
 }
@@ -147,3 +131,5 @@ function variablesIn({ warn }: Context, path: string): Record<string, string> {
   for (const warning of problems.warnings) warn(warning);
   return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
 }
+
+export { status } from "./status.ts";

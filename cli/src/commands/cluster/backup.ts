@@ -15,8 +15,13 @@ import { invalid } from "../../invalid.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { readKey } from "../swarm/lock.ts";
 
+/** The help of `--rehearse`. */
+export const REHEARSE =
+  "for practice: only read the repository, and run no schedule, alert or certificate order";
+
 interface RestoreOptions {
   passwordFile?: string;
+  rehearse?: boolean;
   advertiseAddr?: string;
   listenAddr?: string;
   dataPathAddr?: string;
@@ -51,19 +56,32 @@ export function restore(command: Command, bind: Bind): void {
   command
     .argument("<file>", "written by creel cluster backup")
     .option("--password-file <file>", "for a file from a repository of creel backup: its password")
+    .option("--rehearse", REHEARSE)
     .option("--advertise-addr <address>", "address at which other nodes reach this node")
     .option("--listen-addr <address>", "address on which this node listens (default: 0.0.0.0:2377)")
     .option("--data-path-addr <address>", "address for the traffic between containers")
     .action(
-      bind(async ({ client, print }: Context, path: string, { passwordFile, ...o }: RestoreOptions) => {
-        const key: Record<string, string> = isLocked(path) ? { "x-unlock-key": await readKey() } : {};
-        if (passwordFile !== undefined)
-          key["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
-        const request = { query: o, body: createReadStream(path) };
-        const { NodeID } = await client.with(key).call("POST /creel/restore", request);
-        print(`Cluster restored: this node (${NodeID}) is its only manager.`);
-        print("Nodes that do not find it at a former manager's address have to leave and join again.");
-      }),
+      bind(
+        async (
+          { client, print }: Context,
+          path: string,
+          { passwordFile, rehearse, ...o }: RestoreOptions,
+        ) => {
+          const key: Record<string, string> = isLocked(path) ? { "x-unlock-key": await readKey() } : {};
+          if (passwordFile !== undefined)
+            key["x-backup-password"] = Buffer.from(readTextFile(passwordFile).trim()).toString("base64");
+          const request = { query: o, body: createReadStream(path) };
+          const { NodeID } = await client
+            .with(key)
+            .call(rehearse ? "POST /creel/rehearse" : "POST /creel/restore", request);
+          print(`Cluster restored: this node (${NodeID}) is its only manager.`);
+          print(
+            rehearse
+              ? "This is a rehearsal: it only reads the repository, and runs no schedule, alert or certificate order."
+              : "Nodes that do not find it at a former manager's address have to leave and join again.",
+          );
+        },
+      ),
     );
   examples(
     command,

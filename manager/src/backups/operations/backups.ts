@@ -1,125 +1,169 @@
 // The operations that change no volume: backup, verify, prune.
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, isCreelError, messageOf } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import { BackupRecord, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
-import { hostnameOf } from "@creel/shared/node-name";
-import { isReady } from "../../store/mod.ts";
+import { isFolder } from "@creel/shared/volume-mounts";
 import { ended } from "../../volumes/mod.ts";
-import { type Holding, holdingsNamed } from "../inventory.ts";
-import { dumpOf } from "../labels.ts";
+import { homeOn } from "../folders.ts";
+import { type Holding, holdingText } from "../holding.ts";
+import { holdingsNamed } from "../inventory.ts";
+import { dumpOf, isWholeDump } from "../labels.ts";
+import { doesMoments, requireMoments } from "../moments.ts";
+import { requireWriting, writerOf } from "../recovery.ts";
+import { hasSize } from "../results.ts";
 import { PRUNE_RECORD, requireConfig, STATE_SERIES } from "../settings.ts";
-import type { Work } from "./work.ts";
-
-/** What an attempt that has succeeded adds to the record, and says. */
-type Success = { record: Partial<BackupRecord>; message: string };
+import { backUpState, prune } from "./repository.ts";
+import { verify } from "./verify.ts";
+import { failure, type Outcome, type Work } from "./work.ts";
 
 const METHODS: Record<string, string> = {
   snapshot: "from a snapshot of its file system",
   dump: "by its dump command",
   pause: "with a pause of its tasks",
   idle: "while nothing wrote to it",
-  state: "with the images that no registry has",
 };
+/** A volume is nearly empty if it had at least so many bytes, and has less than this share of them. */
+const SHRINK = { bytes: 4 << 20, share: 0.1, regrown: 0.5 };
 
 /** Carries out a backup, a verification or a prune, and records the result with the end of the operation. */
 export async function runAndRecord(work: Work): Promise<void> {
-  const { kind, volumes } = work.operation;
-  const holding = holdingOf(work);
-  const id = kind === "prune" ? PRUNE_RECORD : (holding?.series ?? volumes[0]?.name ?? STATE_SERIES);
-  const attempt = () => {
-    if (volumes[0] && !holding) throw failure(`volume ${volumes[0].name} is gone`);
-    if (kind === "prune") return prune(work);
-    if (kind === "verify") return verify(work, id, holding);
-    return holding ? backUpVolume(work, holding) : backUpState(work);
-  };
+  const { kind, volumes, accept } = work.operation;
   const { clock } = work.context;
+  const holdings = holdingsOf(work);
+  const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
+  if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
+  const found = holdings.filter((holding) => holding !== undefined);
+  if (accept && found.length > 0 && found.every(({ name, state }) => isFolder(name) && state !== "present"))
+    return await giveUp(work, found);
+  const attempt = async (): Promise<Outcome> => {
+    const gone = volumes.find((_, i) => !holdings[i]);
+    if (gone) throw failure(`${holdingText(gone.name)} is gone`);
+    if (kind === "verify") return await verify(work, found);
+    requireWriting(work.view);
+    if (kind === "prune") return await prune(work);
+    return await (found.length > 0 ? backUp(work, found) : backUpState(work));
+  };
   const field = kind === "verify" ? "verifyFailure" : "failure";
-  const { record, message, succeeded } = await work.persist(attempt).then(
-    (success) => ({ ...success, record: { ...success.record, [field]: undefined }, succeeded: true }),
-    (error: unknown) => {
-      const text = messageOf(error);
-      return { record: { [field]: { at: clock.now(), message: text } }, message: text, succeeded: false };
-    },
+  const outcome = await work.persist(attempt).catch((error: unknown): Outcome => ({ error, message: "" }));
+  const message = [outcome.message, outcome.error ? messageOf(outcome.error) : ""]
+    .filter(Boolean)
+    .join(", but ");
+  const writes = (): ObjectWrite[] => [
+    ...ids.map((id) => {
+      const before = work.view.of(BACKUP_RECORDS).get(id) ?? BackupRecord.fromPartial({ id });
+      const failed = outcome.error ? failureOf(work, outcome.error, before[field]) : undefined;
+      return BACKUP_RECORDS.put({ ...before, ...outcome.records?.get(id), [field]: failed });
+    }),
+    ...(outcome.writes?.() ?? []),
+  ];
+  await work.update((operation) => ended(operation, !outcome.error, message, clock.now()), writes);
+}
+
+function failureOf({ context }: Work, error: unknown, before: Failure | undefined): Failure {
+  const damaged = isCreelError(error, "backup_damaged") || before?.damaged === true;
+  return { at: context.clock.now(), message: messageOf(error), count: (before?.count ?? 0) + 1, damaged };
+}
+
+/** The operation's volumes, which may have moved while it waited. */
+function holdingsOf({ operation, view }: Work): (Holding | undefined)[] {
+  return operation.volumes.map(({ name }) => {
+    const holdings = holdingsNamed(view, name);
+    return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
+  });
+}
+
+/** Forgets that lost folders have had data. Their backups stay in the repository. */
+async function giveUp(work: Work, holdings: Holding[]): Promise<void> {
+  const message = `the data that it had on ${holdings[0]!.hostname} is given up`;
+  await work.update(
+    (operation) => ended(operation, true, message, work.context.clock.now()),
+    () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)),
   );
-  const writes = (): ObjectWrite[] => {
-    const before = work.view.of(BACKUP_RECORDS).get(id) ?? BackupRecord.fromPartial({ id });
-    return [BACKUP_RECORDS.put({ ...before, ...record })];
-  };
-  await work.update((operation) => ended(operation, succeeded, message, clock.now()), writes);
 }
 
-/** The operation's volume, which may have moved while the operation waited. */
-function holdingOf({ operation, view }: Work): Holding | undefined {
-  const holdings = operation.volumes.flatMap(({ name }) => holdingsNamed(view, name));
-  return holdings.find(({ nodeId }) => holdings.length === 1 || nodeId === operation.fromNodeId);
+async function backUp(work: Work, holdings: Holding[]): Promise<Outcome> {
+  const { nodeId } = holdings[0]!;
+  const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
+  for (const { name, state, hostname, nodeId: other } of holdings) {
+    if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
+    if (isFolder(name)) requireMoments(work.view, nodeId);
+    if (isFolder(name) && ["missing", "node removed"].includes(state))
+      throw new CreelError("operation_failed", {
+        message: `the data of ${name} was on ${hostname}, whose disk the cluster has no more: run creel backup restore ${name}, or give it up with creel backup run --accept ${name}`,
+      });
+  }
+  const isDamaged = holdings.some((holding) => recordOf(holding)?.verifyFailure?.damaged);
+  const mayRepair = isDamaged && doesMoments(work.view, nodeId) && !requireConfig(work.view).keepAll;
+  const advice = mayRepair ? (await work.step(nodeId, { $case: "repair", value: {} })).message : "";
+  const { snapshots, message } = await store(work, holdings);
+  const records = new Map<string, Partial<BackupRecord>>();
+  for (const [i, holding] of holdings.entries()) {
+    const last = snapshots[i]!;
+    const shrink = work.operation.accept ? undefined : shrinkOf(recordOf(holding), last);
+    const node = work.view.node(nodeId);
+    records.set(holding.series, {
+      last,
+      shrink,
+      home: node && isFolder(holding.name) ? homeOn(node) : undefined,
+    });
+  }
+  if (!isDamaged) return { records, message };
+  // restic stores nothing again that it takes to be there, so the new backup may have the same damage
+  try {
+    const { records: verified, message: result } = await verify(work, holdings, snapshots);
+    for (const [id, record] of records)
+      records.set(id, { ...record, ...verified?.get(id), verifyFailure: undefined });
+    return { records, message: `${message}; ${result}` };
+  } catch (error) {
+    const text = `it does not restore: ${messageOf(error)}${advice && `; ${advice}`}`;
+    return { records, message, error: failure(text) };
+  }
 }
 
-async function backUpVolume(
+/** Has the node back the holdings up; the snapshots are in their order. */
+async function store(
   work: Work,
-  { name, nodeId, hostname, series, createdAt, services }: Holding,
-): Promise<Success> {
-  const as = RepositorySnapshot.fromPartial({
-    series,
-    volume: name,
-    hostname,
-    clusterId: work.view.cluster().id,
-  });
-  const value = { as, createdAt, maxPause: requireConfig(work.view).maxPause, dump: dumpOf(services, name) };
-  return backedUp(await work.step(nodeId, { $case: "backUpVolume", value }));
-}
-
-async function backUpState(work: Work): Promise<Success> {
+  holdings: Holding[],
+): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
   const { view } = work;
-  const node = aManager(work);
-  const as = RepositorySnapshot.fromPartial({
-    series: STATE_SERIES,
-    hostname: hostnameOf(node),
-    clusterId: view.cluster().id,
+  const { maxPause, keepAll } = requireConfig(view);
+  const notes: string[] = [];
+  const volumes = holdings.map(({ name, hostname, series, createdAt, services }) => {
+    const [clusterId, writer] = [view.cluster().id, writerOf(view)];
+    const as = RepositorySnapshot.fromPartial({ series, volume: name, hostname, clusterId, writer });
+    const dump = dumpOf(services, name);
+    const isWhole = dump && isWholeDump(dump, services, name);
+    if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
+    return { as, createdAt, maxPause, dump: isWhole ? dump : undefined };
   });
-  const images = [
-    ...new Set(view.services().flatMap(({ spec }) => spec?.task?.container?.image ?? [])),
-  ].sort();
-  return backedUp(await work.step(node.id, { $case: "backUpState", value: { as, images } }));
-}
-
-function backedUp({ snapshots: [last] }: { snapshots: RepositorySnapshot[] }): Success {
-  return { record: { last }, message: `backed up as ${last!.id.slice(0, 8)}, ${METHODS[last!.method]}` };
-}
-
-async function verify(work: Work, series: string, holding: Holding | undefined): Promise<Success> {
-  const snapshot = work.view.of(BACKUP_RECORDS).get(series)?.last;
-  if (!snapshot) throw failure("it has no backup");
-  const isUp = (id: string | undefined) => id && isReady(work.view.node(id)) && id;
-  // stored first, for the node to tidy up after a failure
-  const toNodeId = work.operation.toNodeId || isUp(holding?.nodeId) || aManager(work).id;
-  await work.update((operation) => ({ ...operation, toNodeId }));
-  const dump = holding && dumpOf(holding.services, holding.name);
-  await work.step(toNodeId, {
-    $case: "unpack",
-    value: { snapshot, volume: series, dump, trial: true, prefetch: [] },
-  });
-  await work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } });
+  const { nodeId } = holdings[0]!;
+  if (volumes.length > 1) requireMoments(view, nodeId);
+  const result = await work.step(
+    nodeId,
+    doesMoments(view, nodeId)
+      ? { $case: "backUpVolumes", value: { volumes, keepAll } }
+      : { $case: "backUpVolume", value: volumes[0]! },
+  );
+  const snapshots = holdings.flatMap(
+    ({ name }) => result.snapshots.find(({ volume }) => volume === name) ?? [],
+  );
+  const ids = snapshots.map(({ id }) => id.slice(0, 8)).join(", ");
+  const methods = [...new Set(snapshots.map(({ method }) => METHODS[method]))].join(" and ");
+  if (result.paused) notes.unshift(`the pause took ${(result.pausedFor / 1000).toFixed(1)} s`);
+  await work.update((operation) => ({ ...operation, pausedFor: result.pausedFor }));
   return {
-    record: { verifiedAt: work.context.clock.now() },
-    message: `backup ${snapshot.id.slice(0, 8)} restores`,
+    snapshots,
+    message: [`backed up as ${ids}, ${methods}`, ...notes, result.message].filter(Boolean).join("; "),
   };
 }
 
-async function prune(work: Work): Promise<Success> {
-  const value = { clusterId: work.view.cluster().id, keep: requireConfig(work.view).keep };
-  await work.step(aManager(work).id, { $case: "prune", value });
-  return { record: {}, message: "removed those that are not kept" };
-}
-
-/** The same one each time, if possible: it has restic's cache, and the images. */
-function aManager({ view }: Work) {
-  const managers = view.nodes().filter((node) => node.manager && isReady(node));
-  const [first] = managers.sort((a, b) => (a.meta?.createdAt ?? 0) - (b.meta?.createdAt ?? 0));
-  if (!first) throw new CreelError("no_leader");
-  return first;
-}
-
-function failure(message: string): CreelError {
-  return new CreelError("operation_failed", { message });
+/** Whether the new backup is nearly empty beside the last large one. A dump and files cannot be compared. */
+export function shrinkOf(record: BackupRecord | undefined, next: RepositorySnapshot): BackupRecord["shrink"] {
+  const from = record?.shrink?.from ?? record?.last;
+  if (!from || !hasSize(next) || (from.method === "dump") !== (next.method === "dump")) return record?.shrink;
+  if (record?.shrink) return next.bytes < SHRINK.regrown * from.bytes ? record.shrink : undefined;
+  return from.bytes >= SHRINK.bytes && next.bytes < SHRINK.share * from.bytes
+    ? { at: next.time, from }
+    : undefined;
 }

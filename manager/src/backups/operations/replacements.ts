@@ -6,13 +6,17 @@ import { nodeAddress } from "../../grpc/addresses.ts";
 import type { StoreView } from "../../store/mod.ts";
 import { nodeName } from "../../task-texts.ts";
 import { concerns, ended, Locations, operationsIn } from "../../volumes/mod.ts";
+import { holdingText } from "../holding.ts";
 import { holdingsNamed, recordedHoldings } from "../inventory.ts";
-import { dumpOf, mountsOf } from "../labels.ts";
+import { mountsOf, restorerOf } from "../labels.ts";
+import { snapshotText } from "../recovery.ts";
 import type { Work } from "./work.ts";
 
 /** While the tasks run, passes are repeated until one is this short, or not much shorter than the one before. */
 const SHORT_PASS_MS = 2_000;
 const MAX_PASSES = 6;
+/** A folder has no time of creation. */
+const INSTALLED_FOLDER = -1;
 
 const PHASES: Partial<Record<Phase, (work: Work) => Promise<void>>> = {
   [Phase.PHASE_RUNNING]: fill,
@@ -43,11 +47,12 @@ export async function runPhase(work: Work): Promise<void> {
 }
 
 async function fill(work: Work): Promise<void> {
-  const { kind, toNodeId, snapshot, volumes } = work.operation;
+  const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
-  if (kind === "restore") {
-    const dump = dumpOf(servicesOf(work.view, snapshot!.volume), snapshot!.volume);
-    const value = { snapshot, volume: volumes[0]!.name, dump, trial: false, prefetch: containersOf(work) };
+  for (const { name, take, snapshot = work.operation.snapshot } of kind === "restore" ? volumes : []) {
+    if (take !== "" || !snapshot) continue;
+    const dump = restorerOf(servicesOf(work.view, snapshot.volume), snapshot.volume);
+    const value = { snapshot, volume: name, dump, trial: false, prefetch: containersOf(work) };
     await work.persist(() => work.step(toNodeId, { $case: "unpack", value }));
   }
   for (let passes = 0, before = Number.POSITIVE_INFINITY; kind === "move" && passes < MAX_PASSES; passes++) {
@@ -97,15 +102,28 @@ async function install(work: Work): Promise<void> {
   const { kind, toNodeId, volumes, meta } = work.operation;
   const names = volumes.map(({ name }) => name);
   const suffix = `replaced-${timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
-  const mounts =
-    kind === "restore" ? servicesOf(work.view, names[0]!).flatMap((each) => mountsOf(each, names[0]!)) : [];
-  const value = { volumes: names, suffix, labels: mounts[0]?.volumeLabels ?? {} };
-  const { numbers, message: kept } = await work.persist(() =>
-    work.step(toNodeId, { $case: "install", value }),
+  const mountsAs = (name: string) => servicesOf(work.view, name).flatMap((each) => mountsOf(each, name));
+  const [first = {}, ...rest] =
+    kind === "restore" ? names.map((name) => mountsAs(name)[0]?.volumeLabels ?? {}) : [];
+  const labels = Object.fromEntries(
+    Object.entries(first).filter(([key, text]) => rest.every((each) => each[key] === text)),
   );
+  const take = Object.fromEntries(
+    volumes.filter((each) => each.take !== "").map((each) => [each.name, each.take]),
+  );
+  const value = { volumes: names, suffix, labels, take };
+  const {
+    numbers,
+    message: kept,
+    kept: keptBy,
+  } = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
   await work.enter(Phase.PHASE_SWITCHING, {
     kept,
-    volumes: volumes.map((each) => ({ ...each, toCreatedAt: numbers[each.name]! })),
+    volumes: volumes.map((each) => ({
+      ...each,
+      toCreatedAt: numbers[each.name] ?? INSTALLED_FOLDER,
+      kept: keptBy[each.name] ?? (volumes.length === 1 ? kept : ""),
+    })),
   });
 }
 
@@ -115,7 +133,8 @@ async function release(work: Work): Promise<void> {
   const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
   const untidy = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
-  const notes = kept ? [`what it has replaced is in volume ${kept} of ${to}`] : [];
+  const notes = kept ? [`what it has replaced is in ${holdingText(kept)} of ${to}`] : [];
+  if (kept && kind === "restore") notes.push(`creel backup undo ${volumes[0]!.name} brings that back`);
   if (kind === "move") {
     const problem = volumes.every(({ name }) => isSafeWithout(work.view, name, fromNodeId))
       ? await problemOf(work.persist(() => work.step(fromNodeId, { $case: "release", value: { volumes } })))
@@ -127,7 +146,9 @@ async function release(work: Work): Promise<void> {
   const done =
     kind === "move"
       ? `moved from ${from} to ${to}`
-      : `restored on ${to} from backup ${snapshot!.id.slice(0, 8)} of ${timeText(snapshot!.time).slice(0, 19)}Z`;
+      : snapshot
+        ? `restored on ${to} from ${snapshotText(work.view, snapshot)}`
+        : `undid the last restore on ${to}`;
   await work.update((operation) => ({
     ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
     untidyNodeIds: untidy ? [toNodeId] : [],

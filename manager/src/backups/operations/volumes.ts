@@ -6,7 +6,12 @@ import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { type ChangeSet, changesOf, isReady } from "../../store/mod.ts";
 import { concerns, isActive, operationsIn, replacesData } from "../../volumes/mod.ts";
-import { backupsOf, numbered, verificationsOf } from "../requests.ts";
+import type { Holding } from "../holding.ts";
+import { includedHoldings } from "../inventory.ts";
+import { ownScheduleOf } from "../labels.ts";
+import { isRehearsal } from "../recovery.ts";
+import { draft, numbered, operationsOn, supported, verificationsOf } from "../requests.ts";
+import { extraTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
 import { runAndRecord } from "./backups.ts";
 import { hasWork, runPhase, tidy } from "./replacements.ts";
@@ -17,7 +22,11 @@ const MAX_REPLACEMENTS = 4;
 /** Operations that have ended are kept for an hour, and the last ones for longer. */
 const KEPT_MS = 3_600_000;
 const KEPT_OPERATIONS = 100;
+/** A restore can be undone for so long. */
+const UNDO_MS = 30 * 24 * 3_600_000;
 const RETRY_MS = 10_000;
+/** For the folders of new tasks, whose services may have schedules of their own. */
+const LOOK_MS = 5 * 60_000;
 
 /** Starts the regular backups, and carries the operations on volumes through. */
 export class VolumeController implements Controller {
@@ -26,6 +35,7 @@ export class VolumeController implements Controller {
   /** When work that could not store its result is tried again. */
   readonly #retryAt = new Map<string, Millis>();
   #awaitsNodes = false;
+  #isSetUp = false;
 
   constructor(peers: NodeConnector) {
     this.#peers = peers;
@@ -33,6 +43,7 @@ export class VolumeController implements Controller {
 
   concerns(changes: ChangeSet): boolean {
     if (this.#awaitsNodes && changes.nodes.size > 0) return true;
+    if (this.#isSetUp && changes.services.size + changes.volumes.size > 0) return true;
     return (
       changes.objects.size > 0 &&
       changesOf(OPERATIONS, changes).length + changesOf(BACKUP_CONFIGS, changes).length > 0
@@ -40,6 +51,7 @@ export class VolumeController implements Controller {
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
+    this.#isSetUp = configIn(context.view()) !== undefined;
     const due = await startRegular(context);
     await admit(context, this.#working);
     await forgetOld(context);
@@ -85,21 +97,40 @@ function jobFor(
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }
 
-/** Adds the operations of the regular backup and verification that are due; returns when the next ones are. */
+/** Adds the operations that are due by a schedule, or after a failure; returns when the next ones are. */
 async function startRegular(context: ControllerContext): Promise<Millis[]> {
   const view = context.view();
   const config = configIn(view);
-  if (!config) return [];
+  if (!config || isRehearsal(view)) return [];
   const now = context.clock.now();
   const due = dueTimes(config);
   const [backup, verify] = [due.backup, due.verify].map((time) => time !== undefined && time <= now);
-  if (!backup && !verify) return [due.backup, due.verify].filter((time) => time !== undefined);
-  const queued = operationsIn(view).filter(({ phase }) => phase === Phase.PHASE_WAITING);
-  const key = ({ kind, volumes, fromNodeId }: Operation) => `${kind} ${volumes[0]?.name} ${fromNodeId}`;
-  const drafts = [...(backup ? backupsOf(view, []) : []), ...(verify ? verificationsOf(view, []) : [])];
+  const active = operationsIn(view).filter(isActive);
+  const isUnderWay = (holding: Holding | undefined) =>
+    active.some((each) =>
+      holding ? concerns(each, holding.name) && each.kind !== "verify" : each.kind === "backup",
+    );
+  const included = supported(view, includedHoldings(view));
+  const extras = [...included, undefined]
+    .filter((holding) => !isUnderWay(holding))
+    .map((holding) => ({ holding, at: extraTime(view, config, holding) ?? Number.POSITIVE_INFINITY }));
+  const extra = extras.filter(({ at }) => at <= now).map(({ holding }) => holding);
+  if (!backup && !verify && extra.length === 0)
+    return [due.backup ?? [], due.verify ?? [], extras.map(({ at }) => at), now + LOOK_MS].flat();
+  const isWanted = (holding: Holding) =>
+    extra.includes(holding) || (backup && ownScheduleOf(holding.services, holding.name) === undefined);
+  const drafts = [
+    ...operationsOn(view, "backup", included.filter(isWanted)),
+    ...(backup || extra.includes(undefined) ? [draft("backup")] : []),
+    ...(backup ? [draft("prune")] : []),
+    ...(verify ? verificationsOf(view, []) : []),
+  ];
+  const queued = active.filter(({ phase }) => phase === Phase.PHASE_WAITING);
+  const key = ({ kind, volumes, fromNodeId }: Operation) =>
+    `${kind} ${volumes.map(({ name }) => name).sort()} ${fromNodeId}`;
   const { writes } = numbered(
     view,
-    drafts.filter((draft) => !queued.some((other) => key(other) === key(draft))),
+    drafts.filter((each) => !queued.some((other) => key(other) === key(each))),
     now,
   );
   const handled = { ...config, ...(backup && { backedUpUntil: now }), ...(verify && { verifiedUntil: now }) };
@@ -132,20 +163,28 @@ async function admit(context: ControllerContext, working: ReadonlyMap<string, Wo
   if (writes.length > 0) await context.propose([write(writes)]);
 }
 
-/** Backups take turns, since restic removes snapshots only while nothing else locks the repository. Restores take no lock. */
-function excludes(a: Operation, b: Operation): boolean {
-  const kinds = [a.kind, b.kind];
+/**
+ * Whether `next` has to wait for `other`. Backups take turns, since restic removes snapshots only while nothing else locks the
+ * repository. A verification waits for the backups before it, but only the removal of snapshots waits for a verification.
+ */
+export function excludes(next: Operation, other: Operation): boolean {
+  if (other.kind === "verify") return next.kind === "verify" || next.kind === "prune";
+  const kinds = [next.kind, other.kind];
   return (
-    (!replacesData(a) && !replacesData(b)) ||
+    (!replacesData(next) && !replacesData(other)) ||
     (kinds.includes("prune") && kinds.includes("restore")) ||
-    a.volumes.some(({ name }) => concerns(b, name))
+    next.volumes.some(({ name }) => concerns(other, name))
   );
 }
 
 async function forgetOld({ view, clock, propose }: ControllerContext): Promise<void> {
   const old = operationsIn(view())
     .slice(0, -KEPT_OPERATIONS)
-    .filter((each) => !isActive(each) && each.phaseSince + KEPT_MS < clock.now())
+    .filter(
+      (each) =>
+        !isActive(each) &&
+        each.phaseSince + (each.kind === "restore" && each.kept ? UNDO_MS : KEPT_MS) < clock.now(),
+    )
     .filter(({ untidyNodeIds }) => !untidyNodeIds.some((id) => view().node(id)));
   if (old.length > 0) await propose([write(old.map(({ id }) => OPERATIONS.remove(id)))]);
 }

@@ -1,6 +1,13 @@
 import { CreelError, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { Operation, Phase, Step, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type {
+  BackupRecord,
+  Operation,
+  Phase,
+  Repository,
+  Step,
+  StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { OPERATIONS } from "@creel/shared/kinds/backups";
 import type { NodeConnector } from "@creel/shared/tls";
@@ -14,14 +21,48 @@ import { doStep } from "../steps.ts";
 const ATTEMPTS = 8;
 const RETRY_MS = 3_000;
 const PROGRESS_MS = 3_000;
-const NEED_REPOSITORY = ["backUpVolume", "backUpState", "prune", "unpack"];
+const NEED_REPOSITORY = [
+  "backUpVolume",
+  "backUpVolumes",
+  "backUpState",
+  "prune",
+  "unpack",
+  "repair",
+  "removeKeys",
+  "listSnapshots",
+];
+/** The failures that another attempt would not mend. */
+const FINAL = [
+  "operation_failed",
+  "backup_damaged",
+  "repository_missing",
+  "repository_password_wrong",
+  "nodes_outdated",
+  "managers_outdated",
+] as const;
+
+/** How a backup, a verification or a prune has ended. */
+export interface Outcome {
+  message: string;
+  /** What changes in the records, by their ids. */
+  records?: Map<string, Partial<BackupRecord>>;
+  /** It has failed, though it may have done a part. */
+  error?: unknown;
+  /** Further writes. */
+  writes?(): ObjectWrite[];
+}
+
+/** A failure that another attempt would not mend. */
+export function failure(message: string): CreelError {
+  return new CreelError("operation_failed", { message });
+}
 
 /** The leader's work on one operation in one phase. It ends when the operation leaves the phase, by whatever cause. */
 export class Work {
   readonly context: ControllerContext;
   readonly phase: Phase;
   readonly signal: AbortSignal;
-  readonly #peers: NodeConnector;
+  readonly peers: NodeConnector;
   readonly #id: string;
   readonly #abort = new AbortController();
   #reportedAt = 0;
@@ -30,7 +71,7 @@ export class Work {
     this.context = context;
     this.phase = phase;
     this.signal = AbortSignal.any([context.signal, this.#abort.signal]);
-    this.#peers = peers;
+    this.peers = peers;
     this.#id = id;
   }
 
@@ -78,8 +119,8 @@ export class Work {
     }));
   }
 
-  /** Has a node do a step, once. */
-  async step(nodeId: string, kind: NonNullable<Step["kind"]>): Promise<StepResult> {
+  /** Has a node do a step, once. `repository`: instead of the cluster's. */
+  async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
     const { id, meta } = this.operation;
     const node = this.view.node(nodeId);
     if (isDown(node))
@@ -88,10 +129,12 @@ export class Work {
       // numbers come again in a cluster that was restored
       operationId: `${id}-${(meta?.createdAt ?? 0).toString(36)}`,
       version: meta?.version ?? 0,
-      repository: NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined,
+      repository:
+        repository ??
+        (NEED_REPOSITORY.includes(kind.$case) ? requireConfig(this.view).repository : undefined),
       kind,
     };
-    return await doStep(this.#peers, node!, step, {
+    return await doStep(this.peers, node!, step, {
       signal: this.signal,
       onProgress: (text) => this.#report(text),
     });
@@ -103,7 +146,7 @@ export class Work {
       try {
         return await work();
       } catch (error) {
-        const isFinal = isCreelError(error, "operation_failed") || isCreelError(error, "nodes_outdated");
+        const isFinal = FINAL.some((code) => isCreelError(error, code));
         if (isFinal || attempt === ATTEMPTS || this.signal.aborted) throw error;
         this.context.logger.info(
           { operation: this.#id, error: messageOf(error) },

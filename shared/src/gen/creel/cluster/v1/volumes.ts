@@ -17,7 +17,8 @@ import {
   type Metadata,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ContainerSpec, Meta } from "./objects.ts";
+import { AssignedData } from "./dispatcher.ts";
+import { ContainerSpec, Meta, Task } from "./objects.ts";
 
 export const protobufPackage = "creel.cluster.v1";
 
@@ -137,7 +138,7 @@ export interface Operation {
     | undefined;
   /** backup, verify, prune, restore, move */
   kind: string;
-  /** several only for a move; none for the cluster's state and for prune */
+  /** none for the cluster's state and for prune */
   volumes: OperationVolume[];
   /** has the data now; empty: no node does */
   fromNodeId: string;
@@ -160,9 +161,14 @@ export interface Operation {
   untidyNodeIds: string[];
   /** the volumes that have what it has replaced */
   kept: string;
+  /** backup: the user has said that the data is right as it is */
+  accept: boolean;
+  /** backup: ms */
+  pausedFor: number;
 }
 
 export interface OperationVolume {
+  /** of a folder on a node: its path */
   name: string;
   /** as VolumeCopy.created_at */
   fromCreatedAt: number;
@@ -170,6 +176,14 @@ export interface OperationVolume {
   toCreatedAt: number;
   /** move: when the last whole pass began, by the clock of the node that has the data */
   copiedAt: number;
+  /** restore: what this volume gets; absent: the operation's */
+  snapshot:
+    | RepositorySnapshot
+    | undefined;
+  /** restore: the volume or folder that has what it has replaced */
+  kept: string;
+  /** restore that undoes another: what that one has kept, instead of a snapshot */
+  take: string;
 }
 
 /** The only object of its kind. Written by routes; the times by the controller. */
@@ -193,6 +207,32 @@ export interface BackupConfig {
   verifiedUntil: number;
   /** the user's, which stays on the managers: it also encrypts the cluster's state in the repository */
   password: string;
+  /** no retention: nothing is removed from the repository */
+  keepAll: boolean;
+  /** of an earlier password; removed once the state is backed up with the new one */
+  formerKeyIds: string[];
+}
+
+/** That this cluster was made from a backup. The only object of its kind; written when the cluster is restored. */
+export interface Recovery {
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** tells this cluster's snapshots from those of others with its id */
+  writer: string;
+  /** it only reads the repository */
+  rehearsal: boolean;
+  /** oldest first */
+  ancestors: Ancestor[];
+}
+
+/** A cluster that this one was restored from, also by way of others. */
+export interface Ancestor {
+  /** empty: the first one */
+  writer: string;
+  /** when it was restored: later snapshots show that it is still alive */
+  until: number;
 }
 
 /** A repository of restic with its credentials. Sent only to a node that works on it, and never part of a response. */
@@ -233,12 +273,58 @@ export interface BackupRecord {
   /** of the last attempt */
   failure: Failure | undefined;
   verifiedAt: number;
-  verifyFailure: Failure | undefined;
+  verifyFailure:
+    | Failure
+    | undefined;
+  /** a service has been ready on a restored copy */
+  hasStarted: boolean;
+  /** until it has grown again, or a user has accepted it */
+  shrink:
+    | Shrink
+    | undefined;
+  /** of a folder: where it was backed up or restored */
+  home:
+    | FolderHome
+    | undefined;
+  /** of the state: those in the last backup */
+  images: string[];
+  /** of the state: those that earlier backups have, and the last one has not */
+  lostImages: string[];
+  /** of the state: as the nodes have reported them then */
+  anonymous: AnonymousVolume[];
+  /** of prune: the last snapshot of another cluster with this id */
+  twin: Failure | undefined;
+}
+
+/** A volume that was large is nearly empty. */
+export interface Shrink {
+  at: number;
+  /** the last large backup */
+  from: RepositorySnapshot | undefined;
+}
+
+export interface FolderHome {
+  nodeId: string;
+  hostname: string;
+  /** as VolumeCopy.engine_id */
+  engineId: string;
+}
+
+/** A volume without a name that a task has, usually for a VOLUME of its image. */
+export interface AnonymousVolume {
+  serviceId: string;
+  nodeId: string;
+  target: string;
+  hasContent: boolean;
 }
 
 export interface Failure {
   at: number;
   message: string;
+  /** in a row */
+  count: number;
+  /** the repository has lost data of the snapshot */
+  damaged: boolean;
 }
 
 export interface RepositorySnapshot {
@@ -252,6 +338,12 @@ export interface RepositorySnapshot {
   /** snapshot, dump, pause, idle, state */
   method: string;
   clusterId: string;
+  /** Recovery.writer of the cluster that made it */
+  writer: string;
+  /** shared by the snapshots that were made together; empty: it stands alone */
+  moment: string;
+  /** of its files; 0: unknown */
+  bytes: number;
 }
 
 export interface Step {
@@ -274,6 +366,11 @@ export interface Step {
     | { $case: "install"; value: Install }
     | { $case: "tidy"; value: Tidy }
     | { $case: "release"; value: Release }
+    | { $case: "backUpVolumes"; value: BackUpVolumes }
+    | { $case: "listAnonymous"; value: ListAnonymous }
+    | { $case: "tryService"; value: TryService }
+    | { $case: "repair"; value: Repair }
+    | { $case: "removeKeys"; value: RemoveKeys }
     | undefined;
 }
 
@@ -289,6 +386,19 @@ export interface StepResult {
   /** by volume. ListVolumes: bytes; Install: when it was created */
   numbers: { [key: string]: number };
   offered: Offered | undefined;
+  anonymous: AnonymousVolume[];
+  /** BackUpState: those that it has saved */
+  images: string[];
+  /** Install, by volume: where its former content is */
+  kept: { [key: string]: string };
+  /** BackUpVolumes: tasks were paused */
+  paused: boolean;
+  /** ms */
+  pausedFor: number;
+  /** TryService; the message says how it was seen, or why not */
+  ready: boolean;
+  /** Prune, RemoveKeys: the repository refuses removals */
+  appendOnly: boolean;
 }
 
 export interface StepResult_NumbersEntry {
@@ -296,13 +406,23 @@ export interface StepResult_NumbersEntry {
   value: number;
 }
 
+export interface StepResult_KeptEntry {
+  key: string;
+  value: string;
+}
+
 export interface ListVolumes {
+}
+
+export interface ListAnonymous {
 }
 
 /** The result's message is the id of the repository's key that has the password. */
 export interface OpenRepository {
   /** only for the manager itself: creates the repository and that key where they are missing */
   userPassword: string;
+  /** with it: opens the repository to add a key for the user's password, if there is none */
+  formerPassword: string;
 }
 
 export interface ListSnapshots {
@@ -319,9 +439,38 @@ export interface BackUpVolume {
   dump: Dump | undefined;
 }
 
+/** Backs up volumes and folders as they are at one moment. Either all become backups, or none. */
+export interface BackUpVolumes {
+  volumes: BackUpVolume[];
+  /** as BackupConfig.keep_all */
+  keepAll: boolean;
+}
+
+/** Takes damaged files out of the repository, so that the next backup stores their data again. The result's message says what is left to do. */
+export interface Repair {
+}
+
+export interface RemoveKeys {
+  ids: string[];
+}
+
+/** Starts a task's container without network on the operation's scratch volumes, and waits until it is ready. */
+export interface TryService {
+  task:
+    | Task
+    | undefined;
+  /** those that have scratch volumes */
+  volumes: string[];
+  /** with empty volumes instead */
+  empty: boolean;
+  /** its secrets, configs and sent files */
+  values: AssignedData[];
+}
+
 /** How a service dumps its volume, and reads the dump. */
 export interface Dump {
   serviceId: string;
+  /** Unpack: both may be empty, as a dump has its restore command with it */
   dumpCommand: string;
   restoreCommand: string;
   container:
@@ -341,7 +490,14 @@ export interface BackUpState {
 
 export interface Prune {
   clusterId: string;
-  keep: Retention | undefined;
+  /** absent: nothing is removed */
+  keep:
+    | Retention
+    | undefined;
+  /** only its snapshots are removed */
+  writer: string;
+  /** series that keep all their snapshots */
+  spared: string[];
 }
 
 /** Fills the operation's scratch volume from a snapshot, and compares the result with it. */
@@ -403,9 +559,16 @@ export interface Install {
   suffix: string;
   /** for a new volume, beside those of its scratch volume */
   labels: { [key: string]: string };
+  /** by volume: the volume or folder whose content it gets instead */
+  take: { [key: string]: string };
 }
 
 export interface Install_LabelsEntry {
+  key: string;
+  value: string;
+}
+
+export interface Install_TakeEntry {
   key: string;
   value: string;
 }
@@ -437,6 +600,8 @@ function createBaseOperation(): Operation {
     stoppedFor: 0,
     untidyNodeIds: [],
     kept: "",
+    accept: false,
+    pausedFor: 0,
   };
 }
 
@@ -483,6 +648,12 @@ export const Operation: MessageFns<Operation> = {
     }
     if (message.kept !== "") {
       writer.uint32(114).string(message.kept);
+    }
+    if (message.accept !== false) {
+      writer.uint32(120).bool(message.accept);
+    }
+    if (message.pausedFor !== 0) {
+      writer.uint32(128).int64(message.pausedFor);
     }
     return writer;
   },
@@ -612,6 +783,22 @@ export const Operation: MessageFns<Operation> = {
             message.kept = reader.string();
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.accept = reader.bool();
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.pausedFor = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -666,6 +853,12 @@ export const Operation: MessageFns<Operation> = {
         ? object.untidy_node_ids.map((e: any) => globalThis.String(e))
         : [],
       kept: isSet(object.kept) ? globalThis.String(object.kept) : "",
+      accept: isSet(object.accept) ? globalThis.Boolean(object.accept) : false,
+      pausedFor: isSet(object.pausedFor)
+        ? globalThis.Number(object.pausedFor)
+        : isSet(object.paused_for)
+        ? globalThis.Number(object.paused_for)
+        : 0,
     };
   },
 
@@ -713,6 +906,12 @@ export const Operation: MessageFns<Operation> = {
     if (message.kept !== "") {
       obj.kept = message.kept;
     }
+    if (message.accept !== false) {
+      obj.accept = message.accept;
+    }
+    if (message.pausedFor !== 0) {
+      obj.pausedFor = Math.round(message.pausedFor);
+    }
     return obj;
   },
 
@@ -737,12 +936,14 @@ export const Operation: MessageFns<Operation> = {
     message.stoppedFor = object.stoppedFor ?? 0;
     message.untidyNodeIds = object.untidyNodeIds?.map((e) => e) || [];
     message.kept = object.kept ?? "";
+    message.accept = object.accept ?? false;
+    message.pausedFor = object.pausedFor ?? 0;
     return message;
   },
 };
 
 function createBaseOperationVolume(): OperationVolume {
-  return { name: "", fromCreatedAt: 0, toCreatedAt: 0, copiedAt: 0 };
+  return { name: "", fromCreatedAt: 0, toCreatedAt: 0, copiedAt: 0, snapshot: undefined, kept: "", take: "" };
 }
 
 export const OperationVolume: MessageFns<OperationVolume> = {
@@ -758,6 +959,15 @@ export const OperationVolume: MessageFns<OperationVolume> = {
     }
     if (message.copiedAt !== 0) {
       writer.uint32(32).int64(message.copiedAt);
+    }
+    if (message.snapshot !== undefined) {
+      RepositorySnapshot.encode(message.snapshot, writer.uint32(42).fork()).join();
+    }
+    if (message.kept !== "") {
+      writer.uint32(50).string(message.kept);
+    }
+    if (message.take !== "") {
+      writer.uint32(58).string(message.take);
     }
     return writer;
   },
@@ -807,6 +1017,30 @@ export const OperationVolume: MessageFns<OperationVolume> = {
             message.copiedAt = longToNumber(reader.int64());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.snapshot = RepositorySnapshot.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.kept = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.take = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -837,6 +1071,9 @@ export const OperationVolume: MessageFns<OperationVolume> = {
         : isSet(object.copied_at)
         ? globalThis.Number(object.copied_at)
         : 0,
+      snapshot: isSet(object.snapshot) ? RepositorySnapshot.fromJSON(object.snapshot) : undefined,
+      kept: isSet(object.kept) ? globalThis.String(object.kept) : "",
+      take: isSet(object.take) ? globalThis.String(object.take) : "",
     };
   },
 
@@ -854,6 +1091,15 @@ export const OperationVolume: MessageFns<OperationVolume> = {
     if (message.copiedAt !== 0) {
       obj.copiedAt = Math.round(message.copiedAt);
     }
+    if (message.snapshot !== undefined) {
+      obj.snapshot = RepositorySnapshot.toJSON(message.snapshot);
+    }
+    if (message.kept !== "") {
+      obj.kept = message.kept;
+    }
+    if (message.take !== "") {
+      obj.take = message.take;
+    }
     return obj;
   },
 
@@ -866,6 +1112,11 @@ export const OperationVolume: MessageFns<OperationVolume> = {
     message.fromCreatedAt = object.fromCreatedAt ?? 0;
     message.toCreatedAt = object.toCreatedAt ?? 0;
     message.copiedAt = object.copiedAt ?? 0;
+    message.snapshot = (object.snapshot !== undefined && object.snapshot !== null)
+      ? RepositorySnapshot.fromPartial(object.snapshot)
+      : undefined;
+    message.kept = object.kept ?? "";
+    message.take = object.take ?? "";
     return message;
   },
 };
@@ -883,6 +1134,8 @@ function createBaseBackupConfig(): BackupConfig {
     backedUpUntil: 0,
     verifiedUntil: 0,
     password: "",
+    keepAll: false,
+    formerKeyIds: [],
   };
 }
 
@@ -920,6 +1173,12 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     }
     if (message.password !== "") {
       writer.uint32(90).string(message.password);
+    }
+    if (message.keepAll !== false) {
+      writer.uint32(96).bool(message.keepAll);
+    }
+    for (const v of message.formerKeyIds) {
+      writer.uint32(106).string(v!);
     }
     return writer;
   },
@@ -1025,6 +1284,22 @@ export const BackupConfig: MessageFns<BackupConfig> = {
             message.password = reader.string();
             continue;
           }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.keepAll = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.formerKeyIds.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1070,6 +1345,16 @@ export const BackupConfig: MessageFns<BackupConfig> = {
         ? globalThis.Number(object.verified_until)
         : 0,
       password: isSet(object.password) ? globalThis.String(object.password) : "",
+      keepAll: isSet(object.keepAll)
+        ? globalThis.Boolean(object.keepAll)
+        : isSet(object.keep_all)
+        ? globalThis.Boolean(object.keep_all)
+        : false,
+      formerKeyIds: globalThis.Array.isArray(object?.formerKeyIds)
+        ? object.formerKeyIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.former_key_ids)
+        ? object.former_key_ids.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -1108,6 +1393,12 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     if (message.password !== "") {
       obj.password = message.password;
     }
+    if (message.keepAll !== false) {
+      obj.keepAll = message.keepAll;
+    }
+    if (message.formerKeyIds?.length) {
+      obj.formerKeyIds = message.formerKeyIds;
+    }
     return obj;
   },
 
@@ -1129,6 +1420,228 @@ export const BackupConfig: MessageFns<BackupConfig> = {
     message.backedUpUntil = object.backedUpUntil ?? 0;
     message.verifiedUntil = object.verifiedUntil ?? 0;
     message.password = object.password ?? "";
+    message.keepAll = object.keepAll ?? false;
+    message.formerKeyIds = object.formerKeyIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseRecovery(): Recovery {
+  return { id: "", meta: undefined, writer: "", rehearsal: false, ancestors: [] };
+}
+
+export const Recovery: MessageFns<Recovery> = {
+  encode(message: Recovery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.writer !== "") {
+      writer.uint32(26).string(message.writer);
+    }
+    if (message.rehearsal !== false) {
+      writer.uint32(32).bool(message.rehearsal);
+    }
+    for (const v of message.ancestors) {
+      Ancestor.encode(v!, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Recovery {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRecovery();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.writer = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.rehearsal = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.ancestors.push(Ancestor.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Recovery {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      rehearsal: isSet(object.rehearsal) ? globalThis.Boolean(object.rehearsal) : false,
+      ancestors: globalThis.Array.isArray(object?.ancestors)
+        ? object.ancestors.map((e: any) => Ancestor.fromJSON(e))
+        : [],
+    };
+  },
+
+  toJSON(message: Recovery): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.rehearsal !== false) {
+      obj.rehearsal = message.rehearsal;
+    }
+    if (message.ancestors?.length) {
+      obj.ancestors = message.ancestors.map((e) => Ancestor.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Recovery>): Recovery {
+    return Recovery.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Recovery>): Recovery {
+    const message = createBaseRecovery();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.writer = object.writer ?? "";
+    message.rehearsal = object.rehearsal ?? false;
+    message.ancestors = object.ancestors?.map((e) => Ancestor.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAncestor(): Ancestor {
+  return { writer: "", until: 0 };
+}
+
+export const Ancestor: MessageFns<Ancestor> = {
+  encode(message: Ancestor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.writer !== "") {
+      writer.uint32(10).string(message.writer);
+    }
+    if (message.until !== 0) {
+      writer.uint32(16).int64(message.until);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Ancestor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAncestor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.writer = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.until = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Ancestor {
+    return {
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      until: isSet(object.until) ? globalThis.Number(object.until) : 0,
+    };
+  },
+
+  toJSON(message: Ancestor): unknown {
+    const obj: any = {};
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.until !== 0) {
+      obj.until = Math.round(message.until);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Ancestor>): Ancestor {
+    return Ancestor.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Ancestor>): Ancestor {
+    const message = createBaseAncestor();
+    message.writer = object.writer ?? "";
+    message.until = object.until ?? 0;
     return message;
   },
 };
@@ -1527,7 +2040,21 @@ export const Retention: MessageFns<Retention> = {
 };
 
 function createBaseBackupRecord(): BackupRecord {
-  return { id: "", meta: undefined, last: undefined, failure: undefined, verifiedAt: 0, verifyFailure: undefined };
+  return {
+    id: "",
+    meta: undefined,
+    last: undefined,
+    failure: undefined,
+    verifiedAt: 0,
+    verifyFailure: undefined,
+    hasStarted: false,
+    shrink: undefined,
+    home: undefined,
+    images: [],
+    lostImages: [],
+    anonymous: [],
+    twin: undefined,
+  };
 }
 
 export const BackupRecord: MessageFns<BackupRecord> = {
@@ -1549,6 +2076,27 @@ export const BackupRecord: MessageFns<BackupRecord> = {
     }
     if (message.verifyFailure !== undefined) {
       Failure.encode(message.verifyFailure, writer.uint32(50).fork()).join();
+    }
+    if (message.hasStarted !== false) {
+      writer.uint32(56).bool(message.hasStarted);
+    }
+    if (message.shrink !== undefined) {
+      Shrink.encode(message.shrink, writer.uint32(66).fork()).join();
+    }
+    if (message.home !== undefined) {
+      FolderHome.encode(message.home, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.images) {
+      writer.uint32(82).string(v!);
+    }
+    for (const v of message.lostImages) {
+      writer.uint32(90).string(v!);
+    }
+    for (const v of message.anonymous) {
+      AnonymousVolume.encode(v!, writer.uint32(98).fork()).join();
+    }
+    if (message.twin !== undefined) {
+      Failure.encode(message.twin, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -1614,6 +2162,62 @@ export const BackupRecord: MessageFns<BackupRecord> = {
             message.verifyFailure = Failure.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.hasStarted = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.shrink = Shrink.decode(reader, reader.uint32());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.home = FolderHome.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.images.push(reader.string());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.lostImages.push(reader.string());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.anonymous.push(AnonymousVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.twin = Failure.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1642,6 +2246,23 @@ export const BackupRecord: MessageFns<BackupRecord> = {
         : isSet(object.verify_failure)
         ? Failure.fromJSON(object.verify_failure)
         : undefined,
+      hasStarted: isSet(object.hasStarted)
+        ? globalThis.Boolean(object.hasStarted)
+        : isSet(object.has_started)
+        ? globalThis.Boolean(object.has_started)
+        : false,
+      shrink: isSet(object.shrink) ? Shrink.fromJSON(object.shrink) : undefined,
+      home: isSet(object.home) ? FolderHome.fromJSON(object.home) : undefined,
+      images: globalThis.Array.isArray(object?.images) ? object.images.map((e: any) => globalThis.String(e)) : [],
+      lostImages: globalThis.Array.isArray(object?.lostImages)
+        ? object.lostImages.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.lost_images)
+        ? object.lost_images.map((e: any) => globalThis.String(e))
+        : [],
+      anonymous: globalThis.Array.isArray(object?.anonymous)
+        ? object.anonymous.map((e: any) => AnonymousVolume.fromJSON(e))
+        : [],
+      twin: isSet(object.twin) ? Failure.fromJSON(object.twin) : undefined,
     };
   },
 
@@ -1665,6 +2286,27 @@ export const BackupRecord: MessageFns<BackupRecord> = {
     if (message.verifyFailure !== undefined) {
       obj.verifyFailure = Failure.toJSON(message.verifyFailure);
     }
+    if (message.hasStarted !== false) {
+      obj.hasStarted = message.hasStarted;
+    }
+    if (message.shrink !== undefined) {
+      obj.shrink = Shrink.toJSON(message.shrink);
+    }
+    if (message.home !== undefined) {
+      obj.home = FolderHome.toJSON(message.home);
+    }
+    if (message.images?.length) {
+      obj.images = message.images;
+    }
+    if (message.lostImages?.length) {
+      obj.lostImages = message.lostImages;
+    }
+    if (message.anonymous?.length) {
+      obj.anonymous = message.anonymous.map((e) => AnonymousVolume.toJSON(e));
+    }
+    if (message.twin !== undefined) {
+      obj.twin = Failure.toJSON(message.twin);
+    }
     return obj;
   },
 
@@ -1685,12 +2327,348 @@ export const BackupRecord: MessageFns<BackupRecord> = {
     message.verifyFailure = (object.verifyFailure !== undefined && object.verifyFailure !== null)
       ? Failure.fromPartial(object.verifyFailure)
       : undefined;
+    message.hasStarted = object.hasStarted ?? false;
+    message.shrink = (object.shrink !== undefined && object.shrink !== null)
+      ? Shrink.fromPartial(object.shrink)
+      : undefined;
+    message.home = (object.home !== undefined && object.home !== null)
+      ? FolderHome.fromPartial(object.home)
+      : undefined;
+    message.images = object.images?.map((e) => e) || [];
+    message.lostImages = object.lostImages?.map((e) => e) || [];
+    message.anonymous = object.anonymous?.map((e) => AnonymousVolume.fromPartial(e)) || [];
+    message.twin = (object.twin !== undefined && object.twin !== null) ? Failure.fromPartial(object.twin) : undefined;
+    return message;
+  },
+};
+
+function createBaseShrink(): Shrink {
+  return { at: 0, from: undefined };
+}
+
+export const Shrink: MessageFns<Shrink> = {
+  encode(message: Shrink, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.at !== 0) {
+      writer.uint32(8).int64(message.at);
+    }
+    if (message.from !== undefined) {
+      RepositorySnapshot.encode(message.from, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Shrink {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseShrink();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.at = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.from = RepositorySnapshot.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Shrink {
+    return {
+      at: isSet(object.at) ? globalThis.Number(object.at) : 0,
+      from: isSet(object.from) ? RepositorySnapshot.fromJSON(object.from) : undefined,
+    };
+  },
+
+  toJSON(message: Shrink): unknown {
+    const obj: any = {};
+    if (message.at !== 0) {
+      obj.at = Math.round(message.at);
+    }
+    if (message.from !== undefined) {
+      obj.from = RepositorySnapshot.toJSON(message.from);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Shrink>): Shrink {
+    return Shrink.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Shrink>): Shrink {
+    const message = createBaseShrink();
+    message.at = object.at ?? 0;
+    message.from = (object.from !== undefined && object.from !== null)
+      ? RepositorySnapshot.fromPartial(object.from)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseFolderHome(): FolderHome {
+  return { nodeId: "", hostname: "", engineId: "" };
+}
+
+export const FolderHome: MessageFns<FolderHome> = {
+  encode(message: FolderHome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    if (message.engineId !== "") {
+      writer.uint32(26).string(message.engineId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FolderHome {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFolderHome();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostname = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.engineId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): FolderHome {
+    return {
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
+      hostname: isSet(object.hostname) ? globalThis.String(object.hostname) : "",
+      engineId: isSet(object.engineId)
+        ? globalThis.String(object.engineId)
+        : isSet(object.engine_id)
+        ? globalThis.String(object.engine_id)
+        : "",
+    };
+  },
+
+  toJSON(message: FolderHome): unknown {
+    const obj: any = {};
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
+    }
+    if (message.hostname !== "") {
+      obj.hostname = message.hostname;
+    }
+    if (message.engineId !== "") {
+      obj.engineId = message.engineId;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<FolderHome>): FolderHome {
+    return FolderHome.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FolderHome>): FolderHome {
+    const message = createBaseFolderHome();
+    message.nodeId = object.nodeId ?? "";
+    message.hostname = object.hostname ?? "";
+    message.engineId = object.engineId ?? "";
+    return message;
+  },
+};
+
+function createBaseAnonymousVolume(): AnonymousVolume {
+  return { serviceId: "", nodeId: "", target: "", hasContent: false };
+}
+
+export const AnonymousVolume: MessageFns<AnonymousVolume> = {
+  encode(message: AnonymousVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.target !== "") {
+      writer.uint32(26).string(message.target);
+    }
+    if (message.hasContent !== false) {
+      writer.uint32(32).bool(message.hasContent);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AnonymousVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAnonymousVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasContent = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): AnonymousVolume {
+    return {
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      nodeId: isSet(object.nodeId)
+        ? globalThis.String(object.nodeId)
+        : isSet(object.node_id)
+        ? globalThis.String(object.node_id)
+        : "",
+      target: isSet(object.target) ? globalThis.String(object.target) : "",
+      hasContent: isSet(object.hasContent)
+        ? globalThis.Boolean(object.hasContent)
+        : isSet(object.has_content)
+        ? globalThis.Boolean(object.has_content)
+        : false,
+    };
+  },
+
+  toJSON(message: AnonymousVolume): unknown {
+    const obj: any = {};
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.nodeId !== "") {
+      obj.nodeId = message.nodeId;
+    }
+    if (message.target !== "") {
+      obj.target = message.target;
+    }
+    if (message.hasContent !== false) {
+      obj.hasContent = message.hasContent;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<AnonymousVolume>): AnonymousVolume {
+    return AnonymousVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AnonymousVolume>): AnonymousVolume {
+    const message = createBaseAnonymousVolume();
+    message.serviceId = object.serviceId ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.target = object.target ?? "";
+    message.hasContent = object.hasContent ?? false;
     return message;
   },
 };
 
 function createBaseFailure(): Failure {
-  return { at: 0, message: "" };
+  return { at: 0, message: "", count: 0, damaged: false };
 }
 
 export const Failure: MessageFns<Failure> = {
@@ -1700,6 +2678,12 @@ export const Failure: MessageFns<Failure> = {
     }
     if (message.message !== "") {
       writer.uint32(18).string(message.message);
+    }
+    if (message.count !== 0) {
+      writer.uint32(24).uint32(message.count);
+    }
+    if (message.damaged !== false) {
+      writer.uint32(32).bool(message.damaged);
     }
     return writer;
   },
@@ -1733,6 +2717,22 @@ export const Failure: MessageFns<Failure> = {
             message.message = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.damaged = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1749,6 +2749,8 @@ export const Failure: MessageFns<Failure> = {
     return {
       at: isSet(object.at) ? globalThis.Number(object.at) : 0,
       message: isSet(object.message) ? globalThis.String(object.message) : "",
+      count: isSet(object.count) ? globalThis.Number(object.count) : 0,
+      damaged: isSet(object.damaged) ? globalThis.Boolean(object.damaged) : false,
     };
   },
 
@@ -1760,6 +2762,12 @@ export const Failure: MessageFns<Failure> = {
     if (message.message !== "") {
       obj.message = message.message;
     }
+    if (message.count !== 0) {
+      obj.count = Math.round(message.count);
+    }
+    if (message.damaged !== false) {
+      obj.damaged = message.damaged;
+    }
     return obj;
   },
 
@@ -1770,12 +2778,25 @@ export const Failure: MessageFns<Failure> = {
     const message = createBaseFailure();
     message.at = object.at ?? 0;
     message.message = object.message ?? "";
+    message.count = object.count ?? 0;
+    message.damaged = object.damaged ?? false;
     return message;
   },
 };
 
 function createBaseRepositorySnapshot(): RepositorySnapshot {
-  return { id: "", time: 0, series: "", volume: "", hostname: "", method: "", clusterId: "" };
+  return {
+    id: "",
+    time: 0,
+    series: "",
+    volume: "",
+    hostname: "",
+    method: "",
+    clusterId: "",
+    writer: "",
+    moment: "",
+    bytes: 0,
+  };
 }
 
 export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
@@ -1800,6 +2821,15 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     }
     if (message.clusterId !== "") {
       writer.uint32(58).string(message.clusterId);
+    }
+    if (message.writer !== "") {
+      writer.uint32(66).string(message.writer);
+    }
+    if (message.moment !== "") {
+      writer.uint32(74).string(message.moment);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(80).int64(message.bytes);
     }
     return writer;
   },
@@ -1873,6 +2903,30 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
             message.clusterId = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.writer = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.moment = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.bytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1898,6 +2952,9 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
         : isSet(object.cluster_id)
         ? globalThis.String(object.cluster_id)
         : "",
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      moment: isSet(object.moment) ? globalThis.String(object.moment) : "",
+      bytes: isSet(object.bytes) ? globalThis.Number(object.bytes) : 0,
     };
   },
 
@@ -1924,6 +2981,15 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     if (message.clusterId !== "") {
       obj.clusterId = message.clusterId;
     }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.moment !== "") {
+      obj.moment = message.moment;
+    }
+    if (message.bytes !== 0) {
+      obj.bytes = Math.round(message.bytes);
+    }
     return obj;
   },
 
@@ -1939,6 +3005,9 @@ export const RepositorySnapshot: MessageFns<RepositorySnapshot> = {
     message.hostname = object.hostname ?? "";
     message.method = object.method ?? "";
     message.clusterId = object.clusterId ?? "";
+    message.writer = object.writer ?? "";
+    message.moment = object.moment ?? "";
+    message.bytes = object.bytes ?? 0;
     return message;
   },
 };
@@ -1997,6 +3066,21 @@ export const Step: MessageFns<Step> = {
         break;
       case "release":
         Release.encode(message.kind.value, writer.uint32(178).fork()).join();
+        break;
+      case "backUpVolumes":
+        BackUpVolumes.encode(message.kind.value, writer.uint32(186).fork()).join();
+        break;
+      case "listAnonymous":
+        ListAnonymous.encode(message.kind.value, writer.uint32(194).fork()).join();
+        break;
+      case "tryService":
+        TryService.encode(message.kind.value, writer.uint32(202).fork()).join();
+        break;
+      case "repair":
+        Repair.encode(message.kind.value, writer.uint32(210).fork()).join();
+        break;
+      case "removeKeys":
+        RemoveKeys.encode(message.kind.value, writer.uint32(218).fork()).join();
         break;
     }
     return writer;
@@ -2143,6 +3227,46 @@ export const Step: MessageFns<Step> = {
             message.kind = { $case: "release", value: Release.decode(reader, reader.uint32()) };
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.kind = { $case: "backUpVolumes", value: BackUpVolumes.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.kind = { $case: "listAnonymous", value: ListAnonymous.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.kind = { $case: "tryService", value: TryService.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.kind = { $case: "repair", value: Repair.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.kind = { $case: "removeKeys", value: RemoveKeys.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2202,6 +3326,24 @@ export const Step: MessageFns<Step> = {
         ? { $case: "tidy", value: Tidy.fromJSON(object.tidy) }
         : isSet(object.release)
         ? { $case: "release", value: Release.fromJSON(object.release) }
+        : isSet(object.backUpVolumes)
+        ? { $case: "backUpVolumes", value: BackUpVolumes.fromJSON(object.backUpVolumes) }
+        : isSet(object.back_up_volumes)
+        ? { $case: "backUpVolumes", value: BackUpVolumes.fromJSON(object.back_up_volumes) }
+        : isSet(object.listAnonymous)
+        ? { $case: "listAnonymous", value: ListAnonymous.fromJSON(object.listAnonymous) }
+        : isSet(object.list_anonymous)
+        ? { $case: "listAnonymous", value: ListAnonymous.fromJSON(object.list_anonymous) }
+        : isSet(object.tryService)
+        ? { $case: "tryService", value: TryService.fromJSON(object.tryService) }
+        : isSet(object.try_service)
+        ? { $case: "tryService", value: TryService.fromJSON(object.try_service) }
+        : isSet(object.repair)
+        ? { $case: "repair", value: Repair.fromJSON(object.repair) }
+        : isSet(object.removeKeys)
+        ? { $case: "removeKeys", value: RemoveKeys.fromJSON(object.removeKeys) }
+        : isSet(object.remove_keys)
+        ? { $case: "removeKeys", value: RemoveKeys.fromJSON(object.remove_keys) }
         : undefined,
     };
   },
@@ -2243,6 +3385,16 @@ export const Step: MessageFns<Step> = {
       obj.tidy = Tidy.toJSON(message.kind.value);
     } else if (message.kind?.$case === "release") {
       obj.release = Release.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "backUpVolumes") {
+      obj.backUpVolumes = BackUpVolumes.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "listAnonymous") {
+      obj.listAnonymous = ListAnonymous.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "tryService") {
+      obj.tryService = TryService.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "repair") {
+      obj.repair = Repair.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "removeKeys") {
+      obj.removeKeys = RemoveKeys.toJSON(message.kind.value);
     }
     return obj;
   },
@@ -2333,6 +3485,36 @@ export const Step: MessageFns<Step> = {
       case "release": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "release", value: Release.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "backUpVolumes": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "backUpVolumes", value: BackUpVolumes.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "listAnonymous": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "listAnonymous", value: ListAnonymous.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "tryService": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "tryService", value: TryService.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "repair": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "repair", value: Repair.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "removeKeys": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "removeKeys", value: RemoveKeys.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -2429,7 +3611,19 @@ export const StepReport: MessageFns<StepReport> = {
 };
 
 function createBaseStepResult(): StepResult {
-  return { message: "", snapshots: [], numbers: {}, offered: undefined };
+  return {
+    message: "",
+    snapshots: [],
+    numbers: {},
+    offered: undefined,
+    anonymous: [],
+    images: [],
+    kept: {},
+    paused: false,
+    pausedFor: 0,
+    ready: false,
+    appendOnly: false,
+  };
 }
 
 export const StepResult: MessageFns<StepResult> = {
@@ -2445,6 +3639,27 @@ export const StepResult: MessageFns<StepResult> = {
     });
     if (message.offered !== undefined) {
       Offered.encode(message.offered, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.anonymous) {
+      AnonymousVolume.encode(v!, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.images) {
+      writer.uint32(50).string(v!);
+    }
+    globalThis.Object.entries(message.kept).forEach(([key, value]: [string, string]) => {
+      StepResult_KeptEntry.encode({ key: key as any, value }, writer.uint32(58).fork()).join();
+    });
+    if (message.paused !== false) {
+      writer.uint32(64).bool(message.paused);
+    }
+    if (message.pausedFor !== 0) {
+      writer.uint32(72).int64(message.pausedFor);
+    }
+    if (message.ready !== false) {
+      writer.uint32(80).bool(message.ready);
+    }
+    if (message.appendOnly !== false) {
+      writer.uint32(88).bool(message.appendOnly);
     }
     return writer;
   },
@@ -2497,6 +3712,65 @@ export const StepResult: MessageFns<StepResult> = {
             message.offered = Offered.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.anonymous.push(AnonymousVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.images.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            const entry7 = StepResult_KeptEntry.decode(reader, reader.uint32());
+            if (entry7.value !== undefined) {
+              message.kept[entry7.key] = entry7.value;
+            }
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.paused = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.pausedFor = longToNumber(reader.int64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.ready = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.appendOnly = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2530,6 +3804,36 @@ export const StepResult: MessageFns<StepResult> = {
         )
         : {},
       offered: isSet(object.offered) ? Offered.fromJSON(object.offered) : undefined,
+      anonymous: globalThis.Array.isArray(object?.anonymous)
+        ? object.anonymous.map((e: any) => AnonymousVolume.fromJSON(e))
+        : [],
+      images: globalThis.Array.isArray(object?.images) ? object.images.map((e: any) => globalThis.String(e)) : [],
+      kept: isObject(object.kept)
+        ? (globalThis.Object.entries(object.kept) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      paused: isSet(object.paused) ? globalThis.Boolean(object.paused) : false,
+      pausedFor: isSet(object.pausedFor)
+        ? globalThis.Number(object.pausedFor)
+        : isSet(object.paused_for)
+        ? globalThis.Number(object.paused_for)
+        : 0,
+      ready: isSet(object.ready) ? globalThis.Boolean(object.ready) : false,
+      appendOnly: isSet(object.appendOnly)
+        ? globalThis.Boolean(object.appendOnly)
+        : isSet(object.append_only)
+        ? globalThis.Boolean(object.append_only)
+        : false,
     };
   },
 
@@ -2553,6 +3857,33 @@ export const StepResult: MessageFns<StepResult> = {
     if (message.offered !== undefined) {
       obj.offered = Offered.toJSON(message.offered);
     }
+    if (message.anonymous?.length) {
+      obj.anonymous = message.anonymous.map((e) => AnonymousVolume.toJSON(e));
+    }
+    if (message.images?.length) {
+      obj.images = message.images;
+    }
+    if (message.kept) {
+      const entries = globalThis.Object.entries(message.kept) as [string, string][];
+      if (entries.length > 0) {
+        obj.kept = {};
+        entries.forEach(([k, v]) => {
+          obj.kept[k] = v;
+        });
+      }
+    }
+    if (message.paused !== false) {
+      obj.paused = message.paused;
+    }
+    if (message.pausedFor !== 0) {
+      obj.pausedFor = Math.round(message.pausedFor);
+    }
+    if (message.ready !== false) {
+      obj.ready = message.ready;
+    }
+    if (message.appendOnly !== false) {
+      obj.appendOnly = message.appendOnly;
+    }
     return obj;
   },
 
@@ -2575,6 +3906,21 @@ export const StepResult: MessageFns<StepResult> = {
     message.offered = (object.offered !== undefined && object.offered !== null)
       ? Offered.fromPartial(object.offered)
       : undefined;
+    message.anonymous = object.anonymous?.map((e) => AnonymousVolume.fromPartial(e)) || [];
+    message.images = object.images?.map((e) => e) || [];
+    message.kept = (globalThis.Object.entries(object.kept ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.paused = object.paused ?? false;
+    message.pausedFor = object.pausedFor ?? 0;
+    message.ready = object.ready ?? false;
+    message.appendOnly = object.appendOnly ?? false;
     return message;
   },
 };
@@ -2664,6 +4010,91 @@ export const StepResult_NumbersEntry: MessageFns<StepResult_NumbersEntry> = {
   },
 };
 
+function createBaseStepResult_KeptEntry(): StepResult_KeptEntry {
+  return { key: "", value: "" };
+}
+
+export const StepResult_KeptEntry: MessageFns<StepResult_KeptEntry> = {
+  encode(message: StepResult_KeptEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StepResult_KeptEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStepResult_KeptEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): StepResult_KeptEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: StepResult_KeptEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<StepResult_KeptEntry>): StepResult_KeptEntry {
+    return StepResult_KeptEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StepResult_KeptEntry>): StepResult_KeptEntry {
+    const message = createBaseStepResult_KeptEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
 function createBaseListVolumes(): ListVolumes {
   return {};
 }
@@ -2716,14 +4147,69 @@ export const ListVolumes: MessageFns<ListVolumes> = {
   },
 };
 
+function createBaseListAnonymous(): ListAnonymous {
+  return {};
+}
+
+export const ListAnonymous: MessageFns<ListAnonymous> = {
+  encode(_: ListAnonymous, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListAnonymous {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListAnonymous();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(_: any): ListAnonymous {
+    return {};
+  },
+
+  toJSON(_: ListAnonymous): unknown {
+    const obj: any = {};
+    return obj;
+  },
+
+  create(base?: DeepPartial<ListAnonymous>): ListAnonymous {
+    return ListAnonymous.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ListAnonymous>): ListAnonymous {
+    const message = createBaseListAnonymous();
+    return message;
+  },
+};
+
 function createBaseOpenRepository(): OpenRepository {
-  return { userPassword: "" };
+  return { userPassword: "", formerPassword: "" };
 }
 
 export const OpenRepository: MessageFns<OpenRepository> = {
   encode(message: OpenRepository, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.userPassword !== "") {
       writer.uint32(10).string(message.userPassword);
+    }
+    if (message.formerPassword !== "") {
+      writer.uint32(18).string(message.formerPassword);
     }
     return writer;
   },
@@ -2749,6 +4235,14 @@ export const OpenRepository: MessageFns<OpenRepository> = {
             message.userPassword = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.formerPassword = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2768,6 +4262,11 @@ export const OpenRepository: MessageFns<OpenRepository> = {
         : isSet(object.user_password)
         ? globalThis.String(object.user_password)
         : "",
+      formerPassword: isSet(object.formerPassword)
+        ? globalThis.String(object.formerPassword)
+        : isSet(object.former_password)
+        ? globalThis.String(object.former_password)
+        : "",
     };
   },
 
@@ -2775,6 +4274,9 @@ export const OpenRepository: MessageFns<OpenRepository> = {
     const obj: any = {};
     if (message.userPassword !== "") {
       obj.userPassword = message.userPassword;
+    }
+    if (message.formerPassword !== "") {
+      obj.formerPassword = message.formerPassword;
     }
     return obj;
   },
@@ -2785,6 +4287,7 @@ export const OpenRepository: MessageFns<OpenRepository> = {
   fromPartial(object: DeepPartial<OpenRepository>): OpenRepository {
     const message = createBaseOpenRepository();
     message.userPassword = object.userPassword ?? "";
+    message.formerPassword = object.formerPassword ?? "";
     return message;
   },
 };
@@ -2964,6 +4467,333 @@ export const BackUpVolume: MessageFns<BackUpVolume> = {
     message.createdAt = object.createdAt ?? 0;
     message.maxPause = object.maxPause ?? 0;
     message.dump = (object.dump !== undefined && object.dump !== null) ? Dump.fromPartial(object.dump) : undefined;
+    return message;
+  },
+};
+
+function createBaseBackUpVolumes(): BackUpVolumes {
+  return { volumes: [], keepAll: false };
+}
+
+export const BackUpVolumes: MessageFns<BackUpVolumes> = {
+  encode(message: BackUpVolumes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.volumes) {
+      BackUpVolume.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.keepAll !== false) {
+      writer.uint32(16).bool(message.keepAll);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BackUpVolumes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBackUpVolumes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumes.push(BackUpVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keepAll = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): BackUpVolumes {
+    return {
+      volumes: globalThis.Array.isArray(object?.volumes)
+        ? object.volumes.map((e: any) => BackUpVolume.fromJSON(e))
+        : [],
+      keepAll: isSet(object.keepAll)
+        ? globalThis.Boolean(object.keepAll)
+        : isSet(object.keep_all)
+        ? globalThis.Boolean(object.keep_all)
+        : false,
+    };
+  },
+
+  toJSON(message: BackUpVolumes): unknown {
+    const obj: any = {};
+    if (message.volumes?.length) {
+      obj.volumes = message.volumes.map((e) => BackUpVolume.toJSON(e));
+    }
+    if (message.keepAll !== false) {
+      obj.keepAll = message.keepAll;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<BackUpVolumes>): BackUpVolumes {
+    return BackUpVolumes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BackUpVolumes>): BackUpVolumes {
+    const message = createBaseBackUpVolumes();
+    message.volumes = object.volumes?.map((e) => BackUpVolume.fromPartial(e)) || [];
+    message.keepAll = object.keepAll ?? false;
+    return message;
+  },
+};
+
+function createBaseRepair(): Repair {
+  return {};
+}
+
+export const Repair: MessageFns<Repair> = {
+  encode(_: Repair, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Repair {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRepair();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(_: any): Repair {
+    return {};
+  },
+
+  toJSON(_: Repair): unknown {
+    const obj: any = {};
+    return obj;
+  },
+
+  create(base?: DeepPartial<Repair>): Repair {
+    return Repair.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<Repair>): Repair {
+    const message = createBaseRepair();
+    return message;
+  },
+};
+
+function createBaseRemoveKeys(): RemoveKeys {
+  return { ids: [] };
+}
+
+export const RemoveKeys: MessageFns<RemoveKeys> = {
+  encode(message: RemoveKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ids) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemoveKeys {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemoveKeys();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ids.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): RemoveKeys {
+    return { ids: globalThis.Array.isArray(object?.ids) ? object.ids.map((e: any) => globalThis.String(e)) : [] };
+  },
+
+  toJSON(message: RemoveKeys): unknown {
+    const obj: any = {};
+    if (message.ids?.length) {
+      obj.ids = message.ids;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<RemoveKeys>): RemoveKeys {
+    return RemoveKeys.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RemoveKeys>): RemoveKeys {
+    const message = createBaseRemoveKeys();
+    message.ids = object.ids?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseTryService(): TryService {
+  return { task: undefined, volumes: [], empty: false, values: [] };
+}
+
+export const TryService: MessageFns<TryService> = {
+  encode(message: TryService, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.task !== undefined) {
+      Task.encode(message.task, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.volumes) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.empty !== false) {
+      writer.uint32(24).bool(message.empty);
+    }
+    for (const v of message.values) {
+      AssignedData.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TryService {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTryService();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.task = Task.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volumes.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.empty = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.values.push(AssignedData.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): TryService {
+    return {
+      task: isSet(object.task) ? Task.fromJSON(object.task) : undefined,
+      volumes: globalThis.Array.isArray(object?.volumes) ? object.volumes.map((e: any) => globalThis.String(e)) : [],
+      empty: isSet(object.empty) ? globalThis.Boolean(object.empty) : false,
+      values: globalThis.Array.isArray(object?.values) ? object.values.map((e: any) => AssignedData.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: TryService): unknown {
+    const obj: any = {};
+    if (message.task !== undefined) {
+      obj.task = Task.toJSON(message.task);
+    }
+    if (message.volumes?.length) {
+      obj.volumes = message.volumes;
+    }
+    if (message.empty !== false) {
+      obj.empty = message.empty;
+    }
+    if (message.values?.length) {
+      obj.values = message.values.map((e) => AssignedData.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<TryService>): TryService {
+    return TryService.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TryService>): TryService {
+    const message = createBaseTryService();
+    message.task = (object.task !== undefined && object.task !== null) ? Task.fromPartial(object.task) : undefined;
+    message.volumes = object.volumes?.map((e) => e) || [];
+    message.empty = object.empty ?? false;
+    message.values = object.values?.map((e) => AssignedData.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3203,7 +5033,7 @@ export const BackUpState: MessageFns<BackUpState> = {
 };
 
 function createBasePrune(): Prune {
-  return { clusterId: "", keep: undefined };
+  return { clusterId: "", keep: undefined, writer: "", spared: [] };
 }
 
 export const Prune: MessageFns<Prune> = {
@@ -3213,6 +5043,12 @@ export const Prune: MessageFns<Prune> = {
     }
     if (message.keep !== undefined) {
       Retention.encode(message.keep, writer.uint32(18).fork()).join();
+    }
+    if (message.writer !== "") {
+      writer.uint32(26).string(message.writer);
+    }
+    for (const v of message.spared) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -3246,6 +5082,22 @@ export const Prune: MessageFns<Prune> = {
             message.keep = Retention.decode(reader, reader.uint32());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.writer = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.spared.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3266,6 +5118,8 @@ export const Prune: MessageFns<Prune> = {
         ? globalThis.String(object.cluster_id)
         : "",
       keep: isSet(object.keep) ? Retention.fromJSON(object.keep) : undefined,
+      writer: isSet(object.writer) ? globalThis.String(object.writer) : "",
+      spared: globalThis.Array.isArray(object?.spared) ? object.spared.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -3277,6 +5131,12 @@ export const Prune: MessageFns<Prune> = {
     if (message.keep !== undefined) {
       obj.keep = Retention.toJSON(message.keep);
     }
+    if (message.writer !== "") {
+      obj.writer = message.writer;
+    }
+    if (message.spared?.length) {
+      obj.spared = message.spared;
+    }
     return obj;
   },
 
@@ -3287,6 +5147,8 @@ export const Prune: MessageFns<Prune> = {
     const message = createBasePrune();
     message.clusterId = object.clusterId ?? "";
     message.keep = (object.keep !== undefined && object.keep !== null) ? Retention.fromPartial(object.keep) : undefined;
+    message.writer = object.writer ?? "";
+    message.spared = object.spared?.map((e) => e) || [];
     return message;
   },
 };
@@ -4019,7 +5881,7 @@ export const Copy: MessageFns<Copy> = {
 };
 
 function createBaseInstall(): Install {
-  return { volumes: [], suffix: "", labels: {} };
+  return { volumes: [], suffix: "", labels: {}, take: {} };
 }
 
 export const Install: MessageFns<Install> = {
@@ -4032,6 +5894,9 @@ export const Install: MessageFns<Install> = {
     }
     globalThis.Object.entries(message.labels).forEach(([key, value]: [string, string]) => {
       Install_LabelsEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    globalThis.Object.entries(message.take).forEach(([key, value]: [string, string]) => {
+      Install_TakeEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
     });
     return writer;
   },
@@ -4076,6 +5941,17 @@ export const Install: MessageFns<Install> = {
             }
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const entry4 = Install_TakeEntry.decode(reader, reader.uint32());
+            if (entry4.value !== undefined) {
+              message.take[entry4.key] = entry4.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4094,6 +5970,20 @@ export const Install: MessageFns<Install> = {
       suffix: isSet(object.suffix) ? globalThis.String(object.suffix) : "",
       labels: isObject(object.labels)
         ? (globalThis.Object.entries(object.labels) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      take: isObject(object.take)
+        ? (globalThis.Object.entries(object.take) as [string, any][]).reduce(
           (acc: { [key: string]: string }, [key, value]: [string, any]) => {
             globalThis.Object.defineProperty(acc, key, {
               value: globalThis.String(value),
@@ -4126,6 +6016,15 @@ export const Install: MessageFns<Install> = {
         });
       }
     }
+    if (message.take) {
+      const entries = globalThis.Object.entries(message.take) as [string, string][];
+      if (entries.length > 0) {
+        obj.take = {};
+        entries.forEach(([k, v]) => {
+          obj.take[k] = v;
+        });
+      }
+    }
     return obj;
   },
 
@@ -4137,6 +6036,15 @@ export const Install: MessageFns<Install> = {
     message.volumes = object.volumes?.map((e) => e) || [];
     message.suffix = object.suffix ?? "";
     message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.take = (globalThis.Object.entries(object.take ?? {}) as [string, string][]).reduce(
       (acc: { [key: string]: string }, [key, value]: [string, string]) => {
         if (value !== undefined) {
           acc[key] = globalThis.String(value);
@@ -4228,6 +6136,91 @@ export const Install_LabelsEntry: MessageFns<Install_LabelsEntry> = {
   },
   fromPartial(object: DeepPartial<Install_LabelsEntry>): Install_LabelsEntry {
     const message = createBaseInstall_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseInstall_TakeEntry(): Install_TakeEntry {
+  return { key: "", value: "" };
+}
+
+export const Install_TakeEntry: MessageFns<Install_TakeEntry> = {
+  encode(message: Install_TakeEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Install_TakeEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInstall_TakeEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Install_TakeEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: Install_TakeEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Install_TakeEntry>): Install_TakeEntry {
+    return Install_TakeEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Install_TakeEntry>): Install_TakeEntry {
+    const message = createBaseInstall_TakeEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

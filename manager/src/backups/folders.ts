@@ -1,0 +1,159 @@
+// The folders and files on nodes that services write to, and which of them are backed up.
+
+import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
+import { isWithin } from "@creel/shared/data-files";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { RUN_LABEL } from "@creel/shared/stack";
+import { hostPathOf } from "@creel/shared/volume-mounts";
+import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../store/mod.ts";
+import { findHome, mountsFolder } from "../volumes/folder-homes.ts";
+import { isTemplate } from "../volumes/mod.ts";
+import { nodePathsOf, runsAnywhere } from "../volumes/node-paths.ts";
+import { type Holding, stateOn } from "./holding.ts";
+import { exclusionBy, isAskedFor, mountsOf } from "./labels.ts";
+import { configIn } from "./settings.ts";
+
+/** What is mounted from here is no data: kernel interfaces, sockets, the engine's own files, the time zone. */
+const NO_DATA =
+  /^\/(proc|sys|dev|run|var\/run|lib\/modules|var\/lib\/(docker|creel)|etc\/(localtime|timezone))(\/|$)|\.sock(et)?$/;
+/** Folders of the node's system, which nobody wants exchanged by a restore. */
+const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
+
+/** Why a folder that a service writes to is not backed up. */
+export interface Reason {
+  text: string;
+  /** Somebody has chosen that, or there is nothing to lose. */
+  isChosen: boolean;
+}
+
+/** Whether a path gives access to the node, and has no data. */
+export function isNodeInterface(path: string): boolean {
+  return NO_DATA.test(path);
+}
+
+/** Whether a restore must not exchange the path. */
+export function isSystemPath(path: string): boolean {
+  return NO_DATA.test(path) || SYSTEM.test(path);
+}
+
+/** Undefined if the mounted folder is the service's own, and so is backed up unless a label leaves it out. */
+export function foreignReason(
+  view: StoreView,
+  service: Service,
+  mount: Mount,
+  path: string,
+): Reason | undefined {
+  const gap = (text: string): Reason => ({ text, isChosen: false });
+  if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
+  if (SYSTEM.test(path)) return gap("it is a folder of the node's system");
+  if (isTemplate(path)) return gap("its path differs between tasks");
+  if (isWithin(path, configIn(view)?.repository?.location.replace(/^local:/, "") ?? ""))
+    return gap("the repository is in it");
+  if (isAskedFor(service, mount)) return undefined;
+  if (runsAnywhere(service)) return { text: "its service has creel.volumes=anywhere", isChosen: true };
+  return stackOf(service) === undefined
+    ? gap(
+        "it is a folder of the node, and its service is in no stack; the label creel.backup=true backs it up",
+      )
+    : undefined;
+}
+
+const known = new WeakMap<StoreView, Holding[]>();
+
+/** The services' own folders, on each node that has had one. A folder within another of the same node is a part of that. */
+export function folderHoldings(view: StoreView): Holding[] {
+  const found = known.get(view) ?? findHoldings(view);
+  known.set(view, found);
+  return found;
+}
+
+function findHoldings(view: StoreView): Holding[] {
+  const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
+  const lasting = mounting.filter(({ spec }) => spec?.labels[RUN_LABEL] === undefined);
+  const paths = new Set(lasting.flatMap((service) => ownPaths(view, service)));
+  const records = view.of(BACKUP_RECORDS).list();
+  const all = [...paths].sort().flatMap((path) => {
+    const services = lasting.filter((service) => mountsOf(service, path).length > 0);
+    const recorded = records.flatMap(({ id, home, last }) =>
+      home && last?.volume === path ? holdingAt(view, path, services, home, id) : [],
+    );
+    const writers = services.filter((service) => ownPaths(view, service).includes(path));
+    const nodes = new Set(writers.flatMap((service) => nodesOf(view, service, path)));
+    const holdings = [...recorded];
+    for (const node of nodes) {
+      const series = folderSeries(path, hostnameOf(node));
+      const namesake = holdings.find((each) => each.series === series);
+      // a new machine with the name of a lost one has yet to get its data
+      if (holdings.some(({ nodeId }) => nodeId === node.id) || (namesake && namesake.state !== "present"))
+        continue;
+      holdings.push(
+        holdingAt(view, path, services, homeOn(node), namesake ? `${series}-${node.id}` : series),
+      );
+    }
+    return holdings;
+  });
+  const isPart = ({ name, nodeId }: Holding) =>
+    all.some(
+      (other) =>
+        other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
+    );
+  return all.filter((holding) => !isPart(holding));
+}
+
+/** The name under which the backups of a node's folder are kept. */
+export function folderSeries(path: string, hostname: string): string {
+  return `${path}@${hostname}`;
+}
+
+/** The record that a folder's data is on this node. */
+export function homeOn(node: Node): FolderHome {
+  return { nodeId: node.id, hostname: hostnameOf(node), engineId: node.description?.engineId ?? "" };
+}
+
+function ownPaths(view: StoreView, service: Service): string[] {
+  return (service.spec?.task?.container?.mounts ?? []).flatMap((mount) => {
+    const path = mount.readOnly ? undefined : hostPathOf(mount);
+    return path === undefined || foreignReason(view, service, mount, path) ? [] : path;
+  });
+}
+
+/** Where the service's tasks have had the folder, and where its stack has recorded it. */
+function nodesOf(view: StoreView, service: Service, path: string): Node[] {
+  const tasks = view
+    .recordsOfService(service.id)
+    .filter((task) => task.containerId !== "" && mountsFolder(task, path));
+  const current = tasks.some(isLive) ? tasks.filter(isLive) : tasks;
+  const recorded = nodePathsOf(view, service)
+    .filter(({ nodePath }) => isWithin(nodePath, path))
+    .flatMap(({ users }) => Object.values(users));
+  const isThere = (node: Node | undefined, i: number): node is Node =>
+    // a task that has ended does not hold a service to a node that is gone
+    node !== undefined && (i >= current.length || isReady(node) || isLive(current[i]!));
+  return [...current.map(({ nodeId }) => nodeId), ...recorded].map((id) => view.node(id)).filter(isThere);
+}
+
+function holdingAt(
+  view: StoreView,
+  path: string,
+  services: Service[],
+  home: FolderHome,
+  series: string,
+): Holding {
+  const { node, hasDisk } = findHome(view, home);
+  const state: ClusterVolumeState = hasDisk ? "present" : node ? "missing" : "node removed";
+  return {
+    name: path,
+    nodeId: node?.id ?? home.nodeId,
+    hostname: home.hostname,
+    copy: undefined,
+    createdAt: 0,
+    state: stateOn(node, state),
+    services,
+    included: exclusionBy(services, path) === "" && !(services.some(isPerNode) && !node),
+    series,
+  };
+}

@@ -1,0 +1,137 @@
+// Every place that tasks write to, and whether it is backed up.
+import type { BackupPlace } from "@creel/shared/api/backups";
+import { isWithin } from "@creel/shared/data-files";
+import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { RUN_LABEL } from "@creel/shared/stack";
+import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
+import { isPerNode, type StoreView } from "../store/mod.ts";
+import { dataMounts } from "../volumes/mod.ts";
+import { runsAnywhere } from "../volumes/node-paths.ts";
+import { foreignReason, type Reason } from "./folders.ts";
+import type { Holding } from "./holding.ts";
+import { allHoldings } from "./inventory.ts";
+import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
+import { doesMoments } from "./moments.ts";
+import { resultOf } from "./results.ts";
+import { STATE_SERIES } from "./settings.ts";
+
+const chosen = (text: string): Reason => ({ text, isChosen: true });
+const gap = (text: string): Reason => ({ text, isChosen: false });
+
+/** `anonymous`: as the nodes report them; default: as they did at the last backup. */
+export function placesOf(
+  view: StoreView,
+  anonymous: AnonymousVolume[] = storedAnonymous(view),
+): BackupPlace[] {
+  const holdings = allHoldings(view).filter(({ services }) => services.length > 0);
+  const byService = Map.groupBy(anonymous, ({ serviceId }) => serviceId);
+  const others = view
+    .services()
+    .filter(({ spec }) => spec?.labels[RUN_LABEL] === undefined)
+    .flatMap((service) => otherPlaces(view, service, holdings, byService.get(service.id) ?? []));
+  return [...holdings.map((holding) => placeOf(view, holding)), ...others];
+}
+
+/** The anonymous volumes that the nodes have reported at the last backup of the cluster's state. */
+export function storedAnonymous(view: StoreView): AnonymousVolume[] {
+  return view.of(BACKUP_RECORDS).get(STATE_SERIES)?.anonymous ?? [];
+}
+
+function placeOf(view: StoreView, holding: Holding): BackupPlace {
+  const { name, services, included, nodeId } = holding;
+  const label = exclusionBy(services, name);
+  let reason: Reason | undefined;
+  if (!included) reason = chosen(label ? `left out by the label ${label}` : "its node was removed");
+  else if (isFolder(name) && !doesMoments(view, nodeId))
+    reason = gap("folders need a newer release of Creel on their node and on the managers");
+  return {
+    ...place(name, isFolder(name) ? "folder" : "volume", services, reason),
+    Node: holding.hostname,
+    State: holding.state,
+    PerNode: services.some(isPerNode),
+    Backup: resultOf(view, holding.series),
+  };
+}
+
+/** What a service writes to beside its holdings. */
+function otherPlaces(
+  view: StoreView,
+  service: Service,
+  holdings: Holding[],
+  anonymous: AnonymousVolume[],
+): BackupPlace[] {
+  const { mounts = [], sent } = service.spec?.task?.container ?? {};
+  const own = holdings.filter(({ services }) => services.includes(service));
+  const isHeld = (mount: Mount) => own.some(({ name }) => mountsOf(service, name).includes(mount));
+  const row = (name: string, kind: BackupPlace["Kind"], mount: Pick<Mount, "target">, reason: Reason) => {
+    const label = reason.isChosen ? "" : exclusionOf(service, mount);
+    return {
+      ...place(name, kind, [service], label ? chosen(`left out by the label ${label}`) : reason),
+      Target: mount.target,
+    };
+  };
+  const isUnnamed = (mount: Mount) => mount.type === "volume" && !isNamedVolume(mount);
+  const isMounted = ({ target }: { target: string }) => mounts.some((mount) => mount.target === target);
+  const unnamed = new Set([
+    ...mounts.filter((mount) => isUnnamed(mount) && !mount.readOnly).map(({ target }) => target),
+    ...anonymous.filter((each) => !isMounted(each)).map(({ target }) => target),
+  ]);
+  return [
+    ...mounts
+      .filter((mount) => !mount.readOnly && mount.type !== "image" && !isUnnamed(mount) && !isHeld(mount))
+      .map((mount) => {
+        const path = hostPathOf(mount);
+        const kind = path ? "folder" : mount.type === "tmpfs" ? "memory" : "volume";
+        return row(path ?? (mount.source || mount.target), kind, mount, mountReason(view, service, mount));
+      }),
+    ...[...unnamed].map((target) => {
+      const hasContent = anonymous.some((each) => each.target === target && each.hasContent);
+      return row(target, "anonymous", { target }, anonymousReason(mounts, target, hasContent));
+    }),
+    ...(sent?.files ?? [])
+      .filter((files) => !files.readOnly && !isMounted(files))
+      .map((files) =>
+        row(files.source, "copy", files, chosen("each task gets a new copy of it from the stack")),
+      ),
+  ];
+}
+
+function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
+  const unused = chosen("no task has used it yet");
+  const path = hostPathOf(mount);
+  if (path !== undefined) return foreignReason(view, service, mount, path) ?? unused;
+  if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return chosen("it is in memory");
+  if (runsAnywhere(service)) return chosen("its service has creel.volumes=anywhere");
+  if (dataMounts(service.spec).includes(mount)) return unused;
+  if (!["", "local"].includes(mount.volumeDriver))
+    return gap(`the plugin ${mount.volumeDriver} has its data`);
+  const { device } = mount.volumeOptions;
+  return gap(device === undefined ? "its name differs for each task or node" : `its data is on ${device}`);
+}
+
+function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): Reason {
+  if (!hasContent) return chosen("it is an anonymous volume, and empty");
+  const above = mounts.find((mount) => mount.source !== "" && isWithin(mount.target, target));
+  return gap(
+    above
+      ? `the image has a VOLUME here, so these files are not in ${above.source}; mount a named volume at ${target}`
+      : `it is an anonymous volume; mount a named volume at ${target}`,
+  );
+}
+
+function place(
+  Name: string,
+  Kind: BackupPlace["Kind"],
+  services: Service[],
+  reason: Reason | undefined,
+): BackupPlace {
+  return {
+    ...{ Name, Kind, Node: "", PerNode: false },
+    Services: services.map(({ spec }) => spec!.name).sort(),
+    NotBackedUp: reason?.text ?? "",
+    Gap: reason?.isChosen === false,
+  };
+}

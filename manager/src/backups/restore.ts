@@ -1,0 +1,139 @@
+// Checks a request for a restore, and chooses its snapshots and its node.
+import { posix } from "node:path";
+import { CreelError, type Millis } from "@creel/shared";
+import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
+import { Operation, type RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isFolder } from "@creel/shared/volume-mounts";
+import { acceptsTasks, isReady, type StoreView } from "../store/mod.ts";
+import { Locations, replacementOf } from "../volumes/mod.ts";
+import { isSystemPath } from "./folders.ts";
+import { type Holding, holdingText } from "./holding.ts";
+import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
+import { dumpOf } from "./labels.ts";
+import { momentsOf, requireMoments } from "./moments.ts";
+import { isOwn } from "./recovery.ts";
+import { oneOf, refusal, requireIdle } from "./requests.ts";
+import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
+
+const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
+
+/** The restore of one of the repository's snapshots, and of those of the same moment. `request.Node` is a node's id. */
+export function restoreOf(
+  view: StoreView,
+  request: RestoreVolumeRequest,
+  snapshots: RepositorySnapshot[],
+  now: Millis,
+): Operation {
+  const name = request.To || request.Volume;
+  const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
+  if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
+  if (isPath && isSystemPath(name))
+    throw refusal(`${name} belongs to the node's system: restore into another folder`);
+  requireIdle(view, name);
+  const snapshot = snapshotFor(view, request, snapshots);
+  const originals = holdingsNamed(view, request.Volume);
+  const services = [
+    ...originals.flatMap((each) => each.services),
+    ...Locations.of(view).servicesOf(request.Volume),
+  ];
+  // only those of release 0.3.0 lack their restore command
+  if (snapshot.method === "dump" && snapshot.moment === "" && !dumpOf(services, request.Volume))
+    throw refusal(
+      `the backup of volume ${request.Volume} is a dump: deploy its service with the label creel.backup.restore first, or read it with restic dump ${snapshot.id.slice(0, 8)} /dump`,
+    );
+  const existing = holdingsNamed(view, name);
+  const replaced = oneOf(existing, name, existing.length > 1 ? request.From || snapshot.hostname : undefined);
+  const companions = replaced ? neighboursOf(view, replaced) : [];
+  // where the other volumes of its tasks are, or are being restored
+  const beside = companions
+    .map((each) => replacementOf(view, each.name)?.toNodeId ?? (each.state === "present" ? each.nodeId : ""))
+    .find((id) => id !== "");
+  const usual = (replaced ? [replaced] : originals).find(({ nodeId }) => isReady(view.node(nodeId)))?.nodeId;
+  const needs = replaced ?? { name, services: Locations.of(view).servicesOf(name), nodeId: "" };
+  const toNodeId =
+    request.Node ||
+    beside ||
+    (replaced || needs.services.length === 0 ? usual : "") ||
+    (replaced && namesakeOf(view, replaced)) ||
+    chooseTarget(view, [needs], now);
+  const isAlone = !replaced || request.Only || name !== request.Volume;
+  const others = isAlone ? [] : sameMoment(view, replaced, snapshot, snapshots);
+  const staying = companions.filter((each) => !others.some((other) => other.name === each.name));
+  if (beside && beside !== toNodeId && staying.length > 0)
+    throw refusal(
+      `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
+    );
+  if (toNodeId !== replaced?.nodeId || !isReady(view.node(toNodeId)))
+    requireTarget(view, toNodeId, [needs], now);
+  requireSteps(view.node(toNodeId)!);
+  for (const other of others) requireIdle(view, other.name);
+  if (others.length > 0 || [name, request.Volume].some(isFolder)) requireMoments(view, toNodeId);
+  return Operation.fromPartial({
+    kind: "restore",
+    volumes: [{ name }, ...others],
+    fromNodeId: replaced?.nodeId,
+    toNodeId,
+    snapshot,
+  });
+}
+
+/** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */
+function snapshotFor(
+  view: StoreView,
+  request: RestoreVolumeRequest,
+  all: RepositorySnapshot[],
+): RepositorySnapshot {
+  const { Volume: name, Snapshot: id, From: from } = request;
+  const missing = (message: string) => new CreelError("no_such_backup", { message });
+  const ofVolume = all.filter(({ volume, hostname }) => volume === name && (!from || hostname === from));
+  if (id) {
+    const [found, ...others] = ofVolume.filter((snapshot) => snapshot.id.startsWith(id));
+    if (!found || others.length > 0)
+      throw missing(`${holdingText(name)} has ${found ? "several backups" : "no backup"} ${id}`);
+    return found;
+  }
+  const own = ofVolume.filter((snapshot) => isOwn(view, snapshot));
+  const last = (own.length > 0 ? own : ofVolume).at(-1);
+  if (!last)
+    throw missing(`the repository has no backup of ${holdingText(name)}${from ? ` from ${from}` : ""}`);
+  if (!from && (isFolder(name) ? holdingsNamed(view, name).length > 1 : last.series !== name))
+    throw refusal(
+      `several nodes have had ${isFolder(name) ? name : `a volume ${name}`}: choose one with --from`,
+    );
+  return last;
+}
+
+/** The other volumes and folders that have to be on the same node, because their tasks are the same. */
+function neighboursOf(view: StoreView, holding: Holding): Holding[] {
+  const sharesTasks = (other: Holding) =>
+    other.name !== holding.name &&
+    [other.name, holding.name].some(isFolder) &&
+    other.services.some((service) => holding.services.includes(service)) &&
+    (other.nodeId === holding.nodeId || holdingsNamed(view, other.name).length === 1);
+  return [
+    ...(isFolder(holding.name) ? [] : companionsOf(view, holding)),
+    ...allHoldings(view).filter(sharesTasks),
+  ];
+}
+
+/** The new machine that has the name of a folder's lost one. */
+function namesakeOf(view: StoreView, { name, hostname }: Holding): string | undefined {
+  return isFolder(name)
+    ? view.nodes().find((node) => acceptsTasks(node) && hostnameOf(node) === hostname)?.id
+    : undefined;
+}
+
+/** The other volumes of the holding's tasks that were backed up at the same moment, with their snapshots. */
+function sameMoment(
+  view: StoreView,
+  holding: Holding,
+  { moment }: RepositorySnapshot,
+  all: RepositorySnapshot[],
+): { name: string; snapshot: RepositorySnapshot }[] {
+  const [, ...others] = momentsOf(view, [holding])[0] ?? [];
+  return others.flatMap(({ name }) => {
+    const snapshot = moment !== "" && all.find((each) => each.moment === moment && each.volume === name);
+    return snapshot ? { name, snapshot } : [];
+  });
+}

@@ -1,0 +1,27 @@
+import { levelOf } from "@creel/shared/features";
+import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { NodeConnector } from "@creel/shared/tls";
+import { isReady, type StoreView } from "../store/mod.ts";
+import { MOMENTS } from "./moments.ts";
+import { storedAnonymous } from "./places.ts";
+import { doStep } from "./steps.ts";
+
+const TIMEOUT_MS = 15_000;
+
+/** Asks the nodes for the anonymous volumes of their tasks. Of a node that does not answer, the last answer counts. */
+export async function findAnonymous(peers: NodeConnector, view: StoreView): Promise<AnonymousVolume[]> {
+  const step = { kind: { $case: "listAnonymous", value: {} } } as const;
+  const answers = await Promise.all(
+    view.nodes().map(async (node) => {
+      const stored = () => storedAnonymous(view).filter(({ nodeId }) => nodeId === node.id);
+      if (!isReady(node) || levelOf(node) < MOMENTS.level) return stored();
+      return await doStep(peers, node, step, { timeoutMs: TIMEOUT_MS }).then(
+        ({ anonymous }) => anonymous.map((each) => ({ ...each, nodeId: node.id })),
+        stored,
+      );
+    }),
+  );
+  const key = ({ serviceId, nodeId, target, hasContent }: AnonymousVolume) =>
+    [serviceId, nodeId, target, hasContent].join();
+  return [...new Map(answers.flat().map((each) => [key(each), each])).values()];
+}

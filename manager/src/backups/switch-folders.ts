@@ -1,0 +1,32 @@
+import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
+import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { BackupRecord, type Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { hostnameOf } from "@creel/shared/node-name";
+import { isFolder } from "@creel/shared/volume-mounts";
+import type { StoreView } from "../store/mod.ts";
+import { retieNodePath } from "../volumes/node-paths.ts";
+import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
+
+/** The actions that record the node as the home of the operation's folders; none once it is. */
+export function switchFolders(view: StoreView, operation: Operation, node: Node): Action[] {
+  const records = view.of(BACKUP_RECORDS);
+  const home = homeOn(node);
+  return operation.volumes.flatMap(({ name, snapshot = operation.snapshot }) => {
+    const holdings = isFolder(name) ? folderHoldings(view).filter((each) => each.name === name) : [];
+    const id = folderSeries(name, hostnameOf(node));
+    const now = records.get(id)?.home;
+    const old = holdings.find(({ nodeId, series }) => nodeId === operation.fromNodeId && series !== id);
+    const former = old && records.get(old.series);
+    const isSwitched = now?.nodeId === home.nodeId && now.engineId === home.engineId && !former;
+    if (!snapshot || holdings.length === 0 || isSwitched) return [];
+    const before = former ?? records.get(id) ?? BackupRecord.fromPartial({});
+    const last = before.last ?? { ...snapshot, volume: name };
+    const put = BACKUP_RECORDS.put({ ...before, id, home, last, failure: undefined });
+    return [
+      write([put, ...(former ? [BACKUP_RECORDS.remove(former.id)] : [])]),
+      ...retieNodePath(view, name, operation.fromNodeId, node.id),
+    ];
+  });
+}

@@ -1,0 +1,42 @@
+import { CreelError } from "@creel/shared";
+import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { StoreView } from "../store/mod.ts";
+import { nodeName } from "../task-texts.ts";
+import { concerns, operationsIn } from "../volumes/mod.ts";
+import { holdingText } from "./holding.ts";
+import { holdingsNamed } from "./inventory.ts";
+import { requireMoments } from "./moments.ts";
+import { requireIdle } from "./requests.ts";
+
+/** The operation that gives the volumes of the last restore of this one back what they had before it. */
+export function undoOf(view: StoreView, name: string): Operation {
+  const refusal = (message: string) => new CreelError("conflict", { message });
+  requireIdle(view, name);
+  const last = operationsIn(view).findLast(
+    (each) => each.kind === "restore" && concerns(each, name) && each.volumes.some(isInstalled),
+  );
+  if (!last) throw refusal(`there is no restore of ${holdingText(name)} to undo`);
+  const { toNodeId, fromNodeId } = last;
+  const kept = last.volumes.filter((volume) => volume.kept !== "");
+  if (kept.length === 0) {
+    const other = fromNodeId !== toNodeId && view.node(fromNodeId) && nodeName(view, fromNodeId);
+    throw refusal(
+      `the last restore of ${holdingText(name)} has replaced nothing on ${nodeName(view, toNodeId)}${other ? `: the former data is on ${other}` : ""}`,
+    );
+  }
+  for (const volume of kept) {
+    requireIdle(view, volume.name);
+    const holdings = holdingsNamed(view, volume.name);
+    if (holdings.length > 0 && !holdings.some(({ nodeId }) => nodeId === toNodeId))
+      throw refusal(
+        `${holdingText(volume.name)} has left ${nodeName(view, toNodeId)}, where ${volume.kept} has its former data`,
+      );
+  }
+  requireMoments(view, toNodeId);
+  const volumes = kept.map((volume) => ({ name: volume.name, take: volume.kept }));
+  return Operation.fromPartial({ kind: "restore", volumes, fromNodeId: toNodeId, toNodeId });
+}
+
+function isInstalled({ toCreatedAt, kept }: Operation["volumes"][number]): boolean {
+  return toCreatedAt !== 0 || kept !== "";
+}

@@ -1,0 +1,19 @@
+import type { AnonymousVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { StepContext } from "./environment.ts";
+import { hasContent, isActive, SERVICE_LABEL } from "./volume.ts";
+
+/** The volumes without a name that this node's running tasks can write to. Their specs do not show those of their images. */
+export async function listAnonymous({ engine }: StepContext): Promise<AnonymousVolume[]> {
+  const { containers } = await engine.containers.list({ all: false, labels: { [SERVICE_LABEL]: "" } });
+  return containers.filter(isActive).flatMap(({ spec, mounts }) =>
+    mounts
+      .filter(({ type, readOnly }) => type === "volume" && !readOnly)
+      .filter(({ volumeName }) => !spec?.mounts.some(({ source }) => source === volumeName))
+      .map(({ target, source }) => ({
+        serviceId: spec?.labels[SERVICE_LABEL] ?? "",
+        nodeId: "",
+        target,
+        hasContent: hasContent({ mountpoint: source }),
+      })),
+  );
+}

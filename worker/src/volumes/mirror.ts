@@ -1,0 +1,240 @@
+// A copy of a volume on the node's own disk. It is filled while the tasks run, so that a pause only has to copy what has changed
+// since, and never waits for the repository.
+
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, statfsSync, statSync } from "node:fs";
+import { readFile, realpath, rm, writeFile } from "node:fs/promises";
+import { hostname } from "node:os";
+import { dirname, join } from "node:path";
+import { CreelError } from "@creel/shared";
+import { removeTree } from "@creel/shared/remove-tree";
+import { failure, type StepContext } from "./environment.ts";
+import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
+
+/** The name of the stored folder in every snapshot of files. */
+export const DATA = "_data";
+
+const RSYNC = ["rsync", "-lptgoDHAXS", "--numeric-ids", "--modify-window=-1", "--whole-file", "--force"];
+/** rsync's exit statuses for files that it could not copy, and for those that vanished under it. */
+const [INCOMPLETE, VANISHED] = [23, 24];
+/** Such files go by `cp`, which is faster and clones them where the file system can. */
+const LARGE = { bytes: 4 << 20, count: 64 };
+/** Passes are repeated until one is this short, or not much shorter than the one before. */
+const SHORT_PASS_MS = 1_500;
+const MAX_PASSES = 5;
+/** Shares of the disk that have to be free to make a mirror, and to keep it for the next backup. */
+const FREE = { toMake: 0.12, toKeep: 0.2 };
+const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
+
+type Context = Pick<StepContext, "dir" | "tempDir" | "clock" | "signal">;
+
+/** What a mirror has. Paths are relative, and have a character for each byte. */
+interface Progress {
+  /** It has all changes before this time. */
+  since: number;
+  /** The inode of each folder: one that is renamed changes no time of the files in it. */
+  folders: Map<string, string>;
+}
+
+/** What a look at the source has found. */
+interface Changes {
+  folders: Map<string, string>;
+  /** The folders whose entries have changed. */
+  touched: string[];
+  files: { path: string; isLarge: boolean }[];
+}
+
+/** The mirror of one folder or file. */
+export class Mirror {
+  /** The copy. */
+  readonly path: string;
+  readonly #source: string;
+  readonly #dir: string;
+  #progress: Progress | undefined;
+
+  constructor({ dir }: Pick<Context, "dir">, source: string) {
+    this.#source = source;
+    this.#dir = join(mirrorsIn(dir), createHash("sha256").update(source).digest("hex").slice(0, 24));
+    this.path = join(this.#dir, DATA);
+  }
+
+  /** Copies while the source changes, until little is left. Throws if the disk has no room for that. */
+  async fill(context: Context): Promise<void> {
+    this.#progress = await this.#stored();
+    await rm(join(this.#dir, "progress"), { force: true });
+    if (!this.#progress) await this.#begin(context);
+    if (!this.#isFolder()) return;
+    let [before, isCompared] = [Number.POSITIVE_INFINITY, false];
+    for (let passes = 0; passes < MAX_PASSES; passes++) {
+      const began = context.clock.now();
+      await flush(context, this.#source);
+      const changes = await this.#look(context);
+      let isWhole = !this.#progress || (await this.#copy(context, changes, true));
+      // once all by size and time, for a mirror that is new, and for changes while the clock was wrong
+      if (!isCompared) isWhole = (await this.#rsync(context, ["-r", "--delete"], true)) && isWhole;
+      if (!isWhole) continue;
+      isCompared = true;
+      this.#progress = { since: began - FILE_TIME_LAG_MS, folders: await this.#present(context, changes) };
+      const took = context.clock.now() - began;
+      if (took < SHORT_PASS_MS || took > 0.7 * before) return;
+      before = took;
+    }
+    if (!isCompared) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
+  }
+
+  /** Copies the rest, while nothing writes to the source. */
+  async finish(context: Context): Promise<void> {
+    if (!this.#progress || !this.#isFolder()) {
+      await removeTree(this.path);
+      await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#source, this.path]);
+      return;
+    }
+    const changes = await this.#look(context);
+    await this.#copy(context, changes, false);
+    this.#progress.folders = changes.folders;
+  }
+
+  /** Notes what it has, for the next backup. */
+  async keep(): Promise<void> {
+    if (!this.#progress) return await this.remove();
+    const { since, folders } = this.#progress;
+    await writeFile(join(this.#dir, "source"), this.#source);
+    await writeFile(join(this.#dir, "progress"), JSON.stringify([bootId(), since, [...folders]]));
+  }
+
+  remove(): Promise<void> {
+    return removeTree(this.#dir);
+  }
+
+  #isFolder(): boolean {
+    return statSync(this.#source).isDirectory();
+  }
+
+  /** A mirror is not written through to the disk, so it does not count after the machine has restarted. */
+  async #stored(): Promise<Progress | undefined> {
+    try {
+      const [boot, since, folders] = JSON.parse(await readFile(join(this.#dir, "progress"), "utf8"));
+      return boot === bootId() && this.#isFolder() ? { since, folders: new Map(folders) } : undefined;
+    } catch {
+      // there is none, or it was cut off
+      return undefined;
+    }
+  }
+
+  async #begin(context: Context): Promise<void> {
+    await this.remove();
+    mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
+    // du fails if a file vanishes, and still has the sum
+    const { output } = await runProgram(context, ["du", "-sB1", this.#source], { lowPriority: true });
+    if (freeShare(this.#dir, Number.parseInt(String(output), 10) || 0) < FREE.toMake)
+      throw failure(`${hostname()} has no room for a copy`);
+  }
+
+  async #look(context: Context): Promise<Changes> {
+    const changed = this.#progress ? changedAfter(this.#progress.since) : ["-false"];
+    const tests = [..."( -type d -printf".split(" "), "D %i %P\\0", ")", ",", ...changed];
+    const changes: Changes = { folders: new Map(), touched: [], files: [] };
+    for (const line of await find(context, this.#source, [...tests, "-printf", "%y %s,%n %P\\0"])) {
+      const end = line.indexOf(" ", 2);
+      const [type, facts, path] = [line[0], line.slice(2, end), line.slice(end + 1)];
+      if (type === "D") changes.folders.set(path, facts);
+      else if (type === "d") changes.touched.push(path);
+      else {
+        const isLarge = type === "f" && facts.endsWith(",1") && Number.parseInt(facts, 10) >= LARGE.bytes;
+        changes.files.push({ path, isLarge });
+      }
+    }
+    return changes;
+  }
+
+  /** Without the folders that were away while they were to be copied. */
+  async #present(context: Context, { folders }: Changes): Promise<Map<string, string>> {
+    const copied = new Set(await find(context, this.path, ["-type", "d", "-printf", "%P\\0"]));
+    return new Map([...folders].filter(([path]) => copied.has(path)));
+  }
+
+  /** Returns whether all was copied. Size and time do not show every change, so files are copied whatever these are. */
+  async #copy(context: Context, { folders, touched, files }: Changes, isLive: boolean): Promise<boolean> {
+    const moved = [...folders].flatMap(([path, inode]) =>
+      this.#progress?.folders.get(path) === inode ? [] : path,
+    );
+    const cloned = new Set<string>();
+    for (const { path } of files.filter(({ isLarge }) => isLarge).slice(0, LARGE.count))
+      if (await this.#clone(context, path, isLive)) cloned.add(path);
+    const inside = (path: string) => `${path}/`;
+    const run = async (paths: string[], option: string) => {
+      if (paths.length === 0) return true;
+      const list = join(context.tempDir, "list");
+      await writeFile(list, paths.map((path) => `./${path === "/" ? "" : path}\0`).join(""), "latin1");
+      const options = [option, "-d", "--from0", `--files-from=${list}`, "--ignore-missing-args"];
+      return await this.#rsync(context, options, isLive);
+    };
+    const rest = files.flatMap(({ path }) => (cloned.has(path) ? [] : path));
+    const hasFiles = await run([...moved.map(inside), ...rest], "--ignore-times");
+    const parents = [...cloned].map((path) => (path.includes("/") ? dirname(path) : ""));
+    const hasFolders = await run([...new Set([...touched, ...moved, ...parents])].map(inside), "--delete");
+    return hasFiles && hasFolders;
+  }
+
+  /** Returns false for a file that is left to rsync. */
+  async #clone(context: Context, path: string, isLive: boolean): Promise<boolean> {
+    if (!/^[ -~]+$/.test(path)) return false;
+    const to = join(await realpath(this.path), path);
+    // a link that a task has made must not lead the copy out of the mirror
+    const parent = await realpath(dirname(to)).catch(() => "");
+    if (parent !== dirname(to) || !statSync(parent).isDirectory()) return false;
+    await removeTree(to);
+    const command = ["cp", "-aT", "--reflink=auto", join(this.#source, path), to];
+    return (await runProgram(context, command, { lowPriority: isLive })).code === 0;
+  }
+
+  async #rsync(context: Context, options: string[], isLive: boolean): Promise<boolean> {
+    const command = [...RSYNC, ...options, `${this.#source}/`, `${this.path}/`];
+    const { code, errors } = await runProgram(context, command, { lowPriority: isLive });
+    if (code === 0) return true;
+    if (isLive && [INCOMPLETE, VANISHED].includes(code))
+      return code === VANISHED && !errors.includes("directory has vanished");
+    if (code === VANISHED)
+      throw new CreelError("conflict", { message: `${this.#source} has changed during its backup` });
+    throw failure(`the copy of ${this.#source} failed on ${hostname()}: ${lastLines(errors)}`);
+  }
+}
+
+/** Removes the mirrors that are of no use any more, and all if the disk has little room. None may be in use. */
+export async function trimMirrors({ dir, clock }: Pick<Context, "dir" | "clock">): Promise<void> {
+  const all = mirrorsIn(dir);
+  for (const name of existsSync(all) ? readdirSync(all) : []) {
+    const progress = statSync(join(all, name, "progress"), { throwIfNoEntry: false });
+    const isUseful =
+      progress !== undefined &&
+      clock.now() - progress.mtimeMs < MAX_UNUSED_MS &&
+      existsSync(readFileSync(join(all, name, "source"), "utf8"));
+    if (isUseful && freeShare(all, 0) >= FREE.toKeep) continue;
+    // first, so that a part of it never counts as a mirror
+    await rm(join(all, name, "progress"), { force: true });
+    await removeTree(join(all, name));
+  }
+}
+
+/** What find prints, with a character for each byte. Files may vanish meanwhile. */
+async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
+  const { code, output, errors } = await runProgram(context, ["find", root, ...expression]);
+  if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))
+    throw failure(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
+  if (!output) throw failure(`${root} has too many folders and changed files`);
+  return output.toString("latin1").split("\0").slice(0, -1);
+}
+
+/** The share of the disk that is free once so many more bytes are on it. */
+function freeShare(path: string, bytes: number): number {
+  const { bavail, blocks, bsize } = statfsSync(path);
+  return (bavail - bytes / bsize) / blocks;
+}
+
+function mirrorsIn(dir: string): string {
+  return join(dir, "mirrors");
+}
+
+function bootId(): string {
+  return readFileSync("/proc/sys/kernel/random/boot_id", "utf8");
+}

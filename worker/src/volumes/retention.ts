@@ -1,0 +1,136 @@
+// What is removed from a repository: old backups, former keys, damaged files.
+import { existsSync, mkdirSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { failure, type StepContext } from "./environment.ts";
+import {
+  BACKUP,
+  backupsAmong,
+  CONFIRMATION,
+  DRAFT,
+  keysOf,
+  type Listed,
+  list,
+  locking,
+  tagOf,
+} from "./repository.ts";
+import { isAtLeast, restic, runRestic } from "./restic.ts";
+
+const REFUSED_REMOVAL = /(Remove\(<(?!lock)|not removed|unable to remove).*(403|Forbidden|Access ?Denied)/i;
+const APPEND_ONLY = failure("the repository refuses removals");
+
+/** Removes the snapshots of this cluster that its retention does not keep, and frees their room. Returns all backups before that. */
+export async function prune(
+  context: StepContext,
+  repository: Repository,
+  { clusterId, keep, writer, spared }: Prune,
+): Promise<Partial<StepResult>> {
+  const all = await list(context, repository, [`cluster=${clusterId}`]);
+  const snapshots = backupsAmong(all);
+  if (!keep) return { snapshots };
+  const own = all.filter((each) => tagOf(each, "writer") === writer);
+  const isBackup = new Set(snapshots.map(({ id }) => id));
+  const has = (tag: string) => (each: Listed) => each.tags?.includes(tag);
+  const rejected = [
+    ...own.filter(has(DRAFT)),
+    ...own.filter(has(BACKUP)).filter(({ id }) => !isBackup.has(id)),
+  ];
+  const policy = Object.entries(keep).flatMap(([name, count]) => [`--keep-${name}`, String(count)]);
+  const ask = ["forget", "--dry-run", "--no-lock", "--json", "--group-by", "host", ...policy];
+  const appendOnly = await isRefused(() =>
+    locking(context, repository, async () => {
+      // first, as they would count among the last ones
+      await forget(context, repository, rejected);
+      const answer = await restic(context, repository, [...ask, "--tag", `${BACKUP},cluster=${clusterId}`]);
+      const groups: { remove: Listed[] | null }[] = JSON.parse(answer || "null") ?? [];
+      const old = new Set(groups.flatMap(({ remove }) => remove ?? []).map(({ id }) => id));
+      const kept = snapshots.filter(({ id, series }) => !old.has(id) || spared.includes(series));
+      // the volumes of one moment stay or go together, with their confirmation
+      const needed = new Set(kept.map(({ id, moment }) => moment || id));
+      const expired = own.filter(
+        (each) =>
+          (isBackup.has(each.id) || has(CONFIRMATION)(each)) && !needed.has(tagOf(each, "moment") || each.id),
+      );
+      await forget(context, repository, expired);
+      await removing(context, repository, ["prune", "--cleanup-cache"]);
+    }),
+  );
+  return { snapshots, appendOnly };
+}
+
+/** Removes snapshots. */
+export async function forget(
+  context: StepContext,
+  repository: Repository,
+  snapshots: Listed[],
+): Promise<void> {
+  if (snapshots.length > 0) await removing(context, repository, ["forget", ...snapshots.map(({ id }) => id)]);
+}
+
+/** Removes those of these keys that the repository has. */
+export async function removeKeys(
+  context: StepContext,
+  repository: Repository,
+  ids: string[],
+): Promise<Partial<StepResult>> {
+  const keys = (await keysOf(context, repository)).filter(({ id, current }) => !current && ids.includes(id));
+  const appendOnly = await isRefused(async () => {
+    for (const { id } of keys) await removing(context, repository, ["key", "remove", id]);
+  });
+  return { appendOnly };
+}
+
+/**
+ * Takes damaged packs out of the repository's index. restic stores nothing again that its index lists, so until then each new backup
+ * would refer to them. Returns what is left for the user to do.
+ */
+export async function repair(context: StepContext, repository: Repository): Promise<string> {
+  context.progress("looking for damaged files in the repository");
+  const { output, errors } = await runRestic(context, repository, ["check", "--read-data"], {
+    lowPriority: true,
+  });
+  const lines = `${output}\n${errors}`.matchAll(/\b(?:want|pack) ([\da-f]{8,64})\b(?!.*not referenced)/gi);
+  const named = [...new Set([...lines].map(([, id]) => id!))];
+  const all = (await restic(context, repository, ["list", "packs", "--no-lock"])).split("\n");
+  const packs = all.filter((pack) => named.some((id) => pack.startsWith(id)));
+  const folder = /^(?:local:)?(\/.*)/.exec(repository.location)?.[1];
+  if (packs.length > 0 && (await isAtLeast(context, 17))) {
+    await removing(context, repository, ["repair", "packs", ...packs], context.tempDir);
+  } else if (packs.length > 0 && folder !== undefined) {
+    mkdirSync(join(folder, "damaged"), { recursive: true, mode: 0o700 });
+    for (const pack of packs) {
+      const path = join(folder, "data", pack.slice(0, 2), pack);
+      if (existsSync(path)) renameSync(path, join(folder, "damaged", pack));
+    }
+  } else if (packs.length > 0) {
+    return `install restic 0.17 or newer, which repairs that, or move these files out of the repository's folder data: ${packs.join(" ")}`;
+  }
+  await removing(context, repository, ["rebuild-index"]);
+  return "";
+}
+
+/** Runs restic to remove something. It would try for minutes what an append-only repository refuses. */
+async function removing(
+  context: StepContext,
+  repository: Repository,
+  args: string[],
+  cwd = "/",
+): Promise<void> {
+  const refusal = new AbortController();
+  const signal = AbortSignal.any([context.signal, refusal.signal]);
+  await restic({ ...context, signal }, repository, args, {
+    cwd,
+    lowPriority: true,
+    onErrors: (text) => void (REFUSED_REMOVAL.test(text) && refusal.abort(APPEND_ONLY)),
+  });
+}
+
+async function isRefused(work: () => Promise<void>): Promise<boolean> {
+  try {
+    await work();
+    return false;
+  } catch (error) {
+    if (error === APPEND_ONLY) return true;
+    throw error;
+  }
+}

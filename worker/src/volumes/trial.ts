@@ -1,0 +1,118 @@
+// Starts a service on the restored copies of its volumes.
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { sleep } from "@creel/shared";
+import { isWithin } from "@creel/shared/data-files";
+import { Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
+import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StepResult, TryService } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { type ContainerSpec, Healthcheck, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { hostPathOf } from "@creel/shared/volume-mounts";
+import { sentFileWriter } from "../stacks/sent-files.ts";
+import { secretAndConfigFiles, withSentFiles } from "../tasks/secret-files.ts";
+import { SecretsAndConfigs } from "../tasks/secrets-and-configs.ts";
+import { containerSpec } from "../tasks/spec.ts";
+import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
+import type { StepContext } from "./environment.ts";
+import { scratchFor } from "./scratch.ts";
+import { withinRoom } from "./volume.ts";
+
+const LOOK_MS = 250;
+/** For a database to recover its files, and for a program to start on empty volumes. */
+const TIMEOUT_MS = { restored: 5 * 60_000, empty: 2 * 60_000 };
+/** Without a health check, a program has to keep running for so long: a database opens its port before it reads its log. */
+const STEADY_MS = { listening: 4_000, silent: 8_000 };
+const SECOND_NANOS = 1e9;
+
+type Outcome = Pick<StepResult, "ready" | "message">;
+
+/** Runs the task's container until it is ready. It has no network, and none of the real volumes. */
+export function tryService(outer: StepContext, request: TryService): Promise<Outcome> {
+  return withinRoom(outer, async (context) => {
+    const { engine, signal } = context;
+    const { image, registryAuth } = request.task!.spec!.container!;
+    await context.ensureImage(image, registryAuth, signal);
+    await removeRestoreContainer(context);
+    const spec = await specOf(context, request);
+    const { id } = await engine.containers.create({ name: restoreContainerName(context), spec });
+    try {
+      context.progress(`starting ${request.task!.serviceName}`);
+      await engine.containers.start({ id });
+      return await readiness(context, id, TIMEOUT_MS[request.empty ? "empty" : "restored"]);
+    } finally {
+      await removeRestoreContainer(context);
+    }
+  });
+}
+
+async function specOf(context: StepContext, request: TryService): Promise<ContainerSpec> {
+  const task = { ...request.task!, attachments: [], ports: [], genericResources: [] };
+  const values = new SecretsAndConfigs();
+  values.apply(Assignments.fromPartial({ setData: request.values }));
+  const template = { task, nodeId: task.nodeId, node: NodeDescription.fromPartial({ hostname: hostname() }) };
+  const none = new Set<string>();
+  const spec = containerSpec(
+    template,
+    { ingress: none, internal: none },
+    secretAndConfigFiles(template, values),
+  );
+  const sent = withSentFiles(task, spec, values);
+  const copies = sent ? await sentFileWriter(context.engine, join(context.tempDir, "sent")).copy(sent) : [];
+  const mounts: Mount[] = [];
+  for (const mount of spec.mounts) mounts.push(await onCopy(context, request, mount));
+  const often = { intervalNanos: SECOND_NANOS, startIntervalNanos: SECOND_NANOS };
+  return {
+    ...spec,
+    mounts: [...mounts, ...copies],
+    // not those of a task, which the agent would remove
+    labels: {},
+    networks: [],
+    networkMode: "none",
+    log: { driver: "json-file", options: {} },
+    healthcheck: Healthcheck.fromPartial({ ...spec.healthcheck, ...often }),
+    // if the node runs out of memory, this goes before the real tasks
+    resources: spec.resources && { ...spec.resources, oomScoreAdj: 1000, oomKillDisable: false },
+  };
+}
+
+/** The mount with the restored copy, or with an empty volume: by a real one it could write to the data, or reach a socket in it. */
+async function onCopy(context: StepContext, { volumes, empty }: TryService, mount: Mount): Promise<Mount> {
+  const { target, readOnly, subpath, noCopy } = mount;
+  const path = hostPathOf(mount);
+  const name = volumes.find((each) => (path ? isWithin(each, path) : each === mount.source));
+  if (name === undefined || empty) {
+    const isHarmless = mount.type === "tmpfs" || (mount.type === "bind" && readOnly);
+    return isHarmless ? mount : Mount.fromPartial({ type: "volume", target });
+  }
+  const scratch = await scratchFor(context, name, {});
+  return Mount.fromPartial(
+    path
+      ? { type: "bind", source: join(scratch.mountpoint, path.slice(name.length)), target, readOnly }
+      : { type: "volume", source: scratch.name, target, readOnly, subpath, noCopy },
+  );
+}
+
+async function readiness(context: StepContext, id: string, timeoutMs: number): Promise<Outcome> {
+  const { engine, clock, signal } = context;
+  const began = clock.now();
+  const notReady = async (what: string): Promise<Outcome> => {
+    const said = await lastOutput(context, id);
+    return { ready: false, message: `${what}${said && `: ${said}`}` };
+  };
+  for (let listensSince: number | undefined; ; await sleep(clock, LOOK_MS, signal)) {
+    const { state, mergedHealthcheck } = await engine.containers.inspect({ id });
+    const now = clock.now();
+    if (state?.status !== "running") return await notReady(`ends with exit ${state?.exitCode}`);
+    if (state.health === "healthy") return { ready: true, message: "is healthy" };
+    if (now - began > timeoutMs + (mergedHealthcheck?.startPeriodNanos ?? 0) / 1e6)
+      return await notReady(`is not healthy within the timeout of ${Math.round((now - began) / 1000)} s`);
+    if (state.health !== "") continue;
+    // fails if it has ended meanwhile, which the next look sees
+    const { ports } = await engine.containers.listening({ id }).catch(() => ({ ports: [] }));
+    listensSince = ports.length > 0 ? (listensSince ?? now) : undefined;
+    if (listensSince !== undefined && now - listensSince >= STEADY_MS.listening)
+      return { ready: true, message: `listens on port ${ports[0]}` };
+    if (listensSince === undefined && now - began >= STEADY_MS.silent)
+      return { ready: true, message: `runs for ${STEADY_MS.silent / 1000} s` };
+  }
+}
