@@ -24,6 +24,7 @@ const ACTIONS: Record<string, string> = {
   "POST /grpc": "build",
   "POST /images/create": "image pull",
   "POST /creel/tasks/:id/connect": "task enter",
+  "POST /creel/volumes/:name/connect": "volume cp",
   "POST /creel/users": "user add",
   "POST /creel/users/:name/grants": "user grant",
   "PUT /containers/:id/archive": "container cp",

@@ -232,6 +232,8 @@ export interface ClusterBackend {
   taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }>;
   /** A connection to the REST API of the node that runs the task, limited to requests about the task's container. */
   connectToTask(taskId: string): Promise<Duplex>;
+  /** The same for a node, and a container that has only this volume. */
+  connectToVolume(nodeId: string, volume: string): Promise<Duplex>;
   /** Has each node try its paths to the others. */
   tryPaths(): Promise<NodeCheck[]>;
   onEvent(listener: (event: ClusterEvent) => void): () => void;

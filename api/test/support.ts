@@ -88,6 +88,7 @@ export const noCluster: ClusterBackend = {
   findPaths: async () => new Map(),
   compareVolumes: async () => new Map(),
   routes: () => Promise.reject(new Error("no cluster")),
+  connectToVolume: () => Promise.reject(new Error("no cluster")),
   connectToTask: () => Promise.reject(new Error("no cluster")),
   onEvent: () => () => {},
 };
@@ -136,7 +137,11 @@ export async function startApi(
     engine,
     builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
     cluster,
-    users: { add: noCluster.backup as never, grant: noCluster.backup as never, remove: noCluster.backup as never },
+    users: {
+      add: noCluster.backup as never,
+      grant: noCluster.backup as never,
+      remove: noCluster.backup as never,
+    },
     audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
     events,
     facts,

@@ -712,6 +712,11 @@ export const groups: CommandGroup[] = [
         "choose the node whose volume services use when its data is missing",
         async () => (await import("./commands/volume/adopt.ts")).adopt,
       ),
+      command(
+        "cp",
+        "copy files into or out of a volume on any node",
+        async () => (await import("./commands/volume/cp.ts")).cp,
+      ),
       command("create", "create a volume", async () => (await volumes()).create),
       command("inspect", "show all that is known of volumes", async () => (await volumes()).inspect),
       command("ls", "list volumes", async () => (await volumes()).ls, "list"),

@@ -14,12 +14,13 @@ export class Project {
   node = "node1";
   readonly #lab: Lab;
 
-  constructor(lab: Lab, name: string) {
+  /** `host`: a node that has the folder too. */
+  constructor(lab: Lab, name: string, host?: string) {
     this.#lab = lab;
     this.dir = join(lab.dir, "projects", name);
     mkdirSync(this.dir, { recursive: true });
     // the hosts of a lab see this machine's files, unless something is mounted over them
-    for (const node of lab.nodes)
+    for (const node of lab.nodes.filter((each) => each.name !== host))
       lab.exec(node.name, ["mount", "-t", "tmpfs", "-o", "size=1m", "none", this.dir]);
   }
 

@@ -21,6 +21,7 @@ import { scheduler } from "./scheduler/mod.ts";
 import { secretRotation } from "./secret-rotation.ts";
 import { cleanup } from "./stacks/deployments/cleanup.ts";
 import { deployments } from "./stacks/deployments/loop.ts";
+import { stackRecords } from "./stacks/records.ts";
 
 /**
  * All loops and the scheduler, with empty caches: each term of leadership starts with a new set. Deployments come first, so that in a
@@ -45,6 +46,7 @@ export function allLoops({ planning = false } = {}): NamedLoop[] {
     { name: "awaited ports", run: awaitedPorts },
     { name: "volumes", run: volumes },
     ...(planning ? [] : [{ name: "owners", run: owners() }]),
+    { name: "stack records", run: stackRecords },
     { name: "volume holds", run: volumeHolds },
     { name: "scheduler", run: scheduler() },
     { name: "secret rotation", run: secretRotation },

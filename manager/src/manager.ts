@@ -17,7 +17,7 @@ import { imageNodes } from "./grpc/image-nodes.ts";
 import { tryPaths } from "./grpc/node-paths.ts";
 import { addServices } from "./grpc/services.ts";
 import { compareVolumes } from "./grpc/stack-resources.ts";
-import { connectToTask } from "./grpc/task-connection.ts";
+import { connectToApi, connectToTask } from "./grpc/task-connection.ts";
 import { taskLogs } from "./grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./membership/leave.ts";
 import { MembershipReconciler } from "./membership/reconciler.ts";
@@ -277,6 +277,11 @@ export class Manager {
   /** Streams the log of a task from its node until `signal` aborts. */
   taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }> {
     return taskLogs(request, this.view(), this.#options.identity, signal);
+  }
+
+  /** Connects to the REST API of a node, limited to a container that has only this volume. */
+  connectToVolume(nodeId: string, volume: string): Duplex {
+    return connectToApi(nodeId, { taskId: "", volume }, this.view(), this.#options.identity);
   }
 
   /** Connects to the REST API of the task's node, limited to the task's container. */

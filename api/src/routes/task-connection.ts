@@ -1,11 +1,15 @@
 import { CreelError } from "@creel/shared";
+import { type Feature, requireFeatures } from "@creel/shared/features";
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ApiContext } from "../context.ts";
+import { text } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { toStream } from "../http/upgrade.ts";
-import { findTask } from "../map/find.ts";
+import { findNode, findTask } from "../map/find.ts";
 
-/** `POST /creel/tasks/{id}/connect` makes the connection one to the REST API of the task's node. */
+const VOLUME_COPIES: Feature = { what: "copying files of a volume", level: 3, everywhere: true };
+
+/** The routes that make the connection one to the REST API of the node of a task, or of a volume. */
 export function taskConnectionRoutes(routes: RouteTable, { cluster }: ApiContext): void {
   routes.upgrade(
     "POST /creel/tasks/:id/connect",
@@ -18,6 +22,20 @@ export function taskConnectionRoutes(routes: RouteTable, { cluster }: ApiContext
       if (state !== TaskState.TASK_STATE_RUNNING && !awaitsClient)
         throw new CreelError("conflict", { message: `task ${id} is not running` });
       return { raw: true, open: () => cluster.connectToTask(task.id) };
+    }),
+  );
+
+  routes.upgrade(
+    "POST /creel/volumes/:name/connect",
+    "admin:volume",
+    toStream(async ({ params: { name }, query }) => {
+      const node = findNode(
+        await cluster.view({ linearizable: true }),
+        text(query, "node"),
+        cluster.nodeId(),
+      );
+      requireFeatures([VOLUME_COPIES], [node]);
+      return { raw: true, open: () => cluster.connectToVolume(node.id, name) };
     }),
   );
 }

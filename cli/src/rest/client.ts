@@ -37,6 +37,13 @@ export class Client {
     return new Client(this.host, this.#headers, connect);
   }
 
+  /** A client of a node, for requests about the container through which files of its volume are copied. */
+  ofVolume(name: string, node: string): Client {
+    const connect = async () =>
+      (await this.upgrade("POST /creel/volumes/:name/connect", { params: { name }, query: { node } })).socket;
+    return new Client(this.host, this.#headers, connect);
+  }
+
   /** A client of the same daemon that adds these headers to each request. */
   with(headers: Record<string, string>): Client {
     return new Client(this.host, { ...this.#headers, ...headers }, this.#connect);

@@ -63,6 +63,10 @@ export abstract class ManagerCalls {
     return await (await this.requireManager()).compareVolumes(volumes);
   }
 
+  async connectToVolume(nodeId: string, volume: string): Promise<Duplex> {
+    return (await this.requireManager()).connectToVolume(nodeId, volume);
+  }
+
   async connectToTask(taskId: string): Promise<Duplex> {
     return (await this.requireManager()).connectToTask(taskId);
   }

@@ -10,12 +10,22 @@ import { nodeAddress } from "./addresses.ts";
 export function connectToTask(taskId: string, view: StoreView, identity: IdentitySource): Duplex {
   const task = view.record(taskId);
   if (!task) throw new CreelError("no_such_task", { id: taskId });
-  const node = view.node(task.nodeId);
+  return connectToApi(task.nodeId, { taskId, volume: "" }, view, identity);
+}
+
+/** Connects to the REST API of a node, limited to the container of a task, or to one that has only a volume. */
+export function connectToApi(
+  nodeId: string,
+  subject: { taskId: string; volume: string },
+  view: StoreView,
+  identity: IdentitySource,
+): Duplex {
+  const node = view.node(nodeId);
   const addr = node ? nodeAddress(node) : "";
-  if (addr === "") throw new CreelError("no_such_node", { id: task.nodeId });
-  const client = connect(NodeStreamsClient, addr, identity, { nodeId: task.nodeId });
+  if (addr === "") throw new CreelError("no_such_node", { id: nodeId });
+  const client = connect(NodeStreamsClient, addr, identity, { nodeId });
   const call = client.api();
-  call.write({ taskId, data: Buffer.alloc(0) });
+  call.write({ ...subject, data: Buffer.alloc(0) });
   const connection = byteStream(call);
   connection.once("close", () => client.close());
   return connection;

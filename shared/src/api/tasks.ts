@@ -49,6 +49,8 @@ export interface TaskRoutes {
   "GET /tasks/:id/logs": { query: LogQuery; media: Output };
   /** Makes the connection one to the API of the task's node, for requests about the task's container. */
   "POST /creel/tasks/:id/connect": { status: 101 };
+  /** Makes the connection one to the API of a node, for requests about the container creel-copy-NAME, which has the volume at /volume. */
+  "POST /creel/volumes/:name/connect": { query: { node: string }; status: 101 };
   /** Starts moving at most `Max` tasks to nodes with fewer tasks. */
   "POST /creel/rebalance": { body: Static<typeof RebalanceSchema>; response: { Moves: TaskMove[] } };
   /** Lists the tasks that are yet to move. */

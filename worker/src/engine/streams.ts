@@ -11,10 +11,11 @@ import type {
 import { TASK_LABEL } from "@creel/shared/task-template";
 import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "./client.ts";
+import { CopyContainers } from "./copy-containers.ts";
 
 /**
  * The gRPC service from which managers read the logs of this node's tasks, and through which they reach this node's REST API
- * for a task's container. `containerOf` finds containers of running tasks; `openApi` connects to that API.
+ * for a task's container, or a volume's. `containerOf` finds containers of running tasks; `openApi` connects to that API.
  */
 export function nodeStreams(
   client: EngineClient,
@@ -22,17 +23,29 @@ export function nodeStreams(
   logger: Logger,
   openApi: (container: string) => Promise<Duplex>,
 ): NodeStreamsServer {
+  const copies = new CopyContainers(client, logger);
+  void copies.tidy();
+  async function openVolume(volume: string): Promise<Duplex> {
+    const container = await copies.acquire(volume);
+    try {
+      return (await openApi(container)).once("close", () => void copies.release(volume));
+    } catch (error) {
+      await copies.release(volume);
+      throw error;
+    }
+  }
   return {
     api(call) {
-      call.once("data", ({ taskId }: TaskApiChunk) => {
+      call.once("data", ({ taskId, volume }: TaskApiChunk) => {
         call.pause();
         const connected = async () => {
+          if (volume !== "") return await openVolume(volume);
           const container = containerOf(taskId);
           if (container === undefined) throw new CreelError("no_such_task", { id: taskId });
           return await openApi(container);
         };
         connected().then(
-          (socket) => join(byteStream(call), socket),
+          (socket) => (call.cancelled ? socket.destroy() : join(byteStream(call), socket)),
           (error: unknown) => call.emit("error", toGrpc(error)),
         );
       });

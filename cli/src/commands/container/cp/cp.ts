@@ -13,21 +13,27 @@ import { packPath } from "./pack.ts";
 import { type CopyPath, isContent, parseCopyPath, resolveLink, statInContainer } from "./paths.ts";
 import { unpack } from "./unpack.ts";
 
-interface CpOptions {
+/** The options of a copy. */
+export interface CpOptions {
   archive?: boolean;
   followLink?: boolean;
   quiet?: boolean;
+}
+
+/** Adds the options that `creel cp` and `creel volume cp` share. */
+export function copyOptions(command: Command): Command {
+  return command
+    .option("-a, --archive", "keep the owners of files")
+    .option("-L, --follow-link", "if the source is a symbolic link, copy its target")
+    .option("-q, --quiet", "do not print the copied size");
 }
 
 /** `creel cp` */
 export function cp(command: Command, bind: Bind): void {
   command
     .argument("<from>", "CONTAINER:PATH, local path, or - for a tar archive on standard input")
-    .argument("<to>", "local path, CONTAINER:PATH, or - for a tar archive on standard output")
-    .option("-a, --archive", "keep the owners of files")
-    .option("-L, --follow-link", "if the source is a symbolic link, copy its target")
-    .option("-q, --quiet", "do not print the copied size")
-    .action(bind(copy));
+    .argument("<to>", "local path, CONTAINER:PATH, or - for a tar archive on standard output");
+  copyOptions(command).action(bind(copy));
   examples(
     command,
     "creel cp web:/etc/app.conf .",
@@ -51,7 +57,7 @@ async function copy(context: Context, source: string, target: string, o: CpOptio
 }
 
 /** Copies out of a container. Returns the size of the files, or undefined if an archive went to standard output. */
-async function copyOut(
+export async function copyOut(
   { client, warn }: Pick<Context, "client" | "warn">,
   from: CopyPath,
   to: CopyPath,
@@ -80,7 +86,7 @@ async function copyOut(
 }
 
 /** Copies into a container. Returns the size of the files, or undefined if an archive came from standard input. */
-async function copyIn(
+export async function copyIn(
   { client, warn }: Pick<Context, "client" | "warn">,
   from: CopyPath,
   to: CopyPath,

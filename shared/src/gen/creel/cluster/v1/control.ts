@@ -226,6 +226,8 @@ export interface TaskApiChunk {
   /** in the first message only */
   taskId: string;
   data: Buffer;
+  /** in place of task_id: the container is one that has only this volume */
+  volume: string;
 }
 
 export interface Chunk {
@@ -2910,7 +2912,7 @@ export const TaskLogsRequest: MessageFns<TaskLogsRequest> = {
 };
 
 function createBaseTaskApiChunk(): TaskApiChunk {
-  return { taskId: "", data: Buffer.alloc(0) };
+  return { taskId: "", data: Buffer.alloc(0), volume: "" };
 }
 
 export const TaskApiChunk: MessageFns<TaskApiChunk> = {
@@ -2920,6 +2922,9 @@ export const TaskApiChunk: MessageFns<TaskApiChunk> = {
     }
     if (message.data.length !== 0) {
       writer.uint32(18).bytes(message.data);
+    }
+    if (message.volume !== "") {
+      writer.uint32(1122).string(message.volume);
     }
     return writer;
   },
@@ -2953,6 +2958,14 @@ export const TaskApiChunk: MessageFns<TaskApiChunk> = {
             message.data = Buffer.from(reader.bytes());
             continue;
           }
+          case 140: {
+            if (tag !== 1122) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2973,6 +2986,7 @@ export const TaskApiChunk: MessageFns<TaskApiChunk> = {
         ? globalThis.String(object.task_id)
         : "",
       data: isSet(object.data) ? Buffer.from(bytesFromBase64(object.data)) : Buffer.alloc(0),
+      volume: isSet(object.volume) ? globalThis.String(object.volume) : "",
     };
   },
 
@@ -2984,6 +2998,9 @@ export const TaskApiChunk: MessageFns<TaskApiChunk> = {
     if (message.data.length !== 0) {
       obj.data = base64FromBytes(message.data);
     }
+    if (message.volume !== "") {
+      obj.volume = message.volume;
+    }
     return obj;
   },
 
@@ -2994,6 +3011,7 @@ export const TaskApiChunk: MessageFns<TaskApiChunk> = {
     const message = createBaseTaskApiChunk();
     message.taskId = object.taskId ?? "";
     message.data = object.data ?? Buffer.alloc(0);
+    message.volume = object.volume ?? "";
     return message;
   },
 };

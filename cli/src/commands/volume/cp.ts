@@ -1,0 +1,86 @@
+import { posix } from "node:path";
+import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
+import { COPY_TARGET, copyContainerOf } from "@creel/shared/api/volume-copy";
+import { SENT_SUBPATH } from "@creel/shared/stack";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import { didYouMean } from "../../compose/problems.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { humanSize } from "../../output/format.ts";
+import { type CpOptions, copyIn, copyOptions, copyOut } from "../container/cp/cp.ts";
+import { parseCopyPath, statInContainer } from "../container/cp/paths.ts";
+import { findNode } from "../node/find.ts";
+
+/** The name of a volume into which `creel up` has sent a path. */
+const OF_SENT_PATH = /_[a-zA-Z0-9-]+-[0-9a-f]{6}-sent$/;
+
+/** `creel volume cp` */
+export function cp(command: Command, bind: Bind): void {
+  command
+    .argument("<from>", "VOLUME:PATH, local path, or - for a tar archive on standard input")
+    .argument("<to>", "local path, VOLUME:PATH, or - for a tar archive on standard output");
+  copyOptions(command)
+    .option("--node <node>", "the node whose volume is meant, if several have data under this name")
+    .action(bind(copy));
+  examples(command, "creel volume cp ./photos/. shop_uploads:/", "creel volume cp shop_db:/app.db .");
+}
+
+async function copy(
+  context: Context,
+  source: string,
+  target: string,
+  o: CpOptions & { node?: string },
+): Promise<void> {
+  const [from, to] = [parseCopyPath(source), parseCopyPath(target)];
+  const remote = from.container === undefined ? to : from;
+  const volume = remote.container;
+  if (volume === undefined || (from.container !== undefined && to.container !== undefined))
+    throw invalid("copy from a local path to VOLUME:PATH, or the other way round");
+  const { NodeID, Activity } = await findVolume(context, volume, o.node);
+  if (remote === to && Activity !== "")
+    throw invalid(`volume ${volume} is busy (${Activity}): copy into it afterwards`);
+  const root = OF_SENT_PATH.test(volume) ? posix.join(COPY_TARGET, SENT_SUBPATH) : COPY_TARGET;
+  const isRoot = remote.path === "/" || remote.path === "/.";
+  const on = { client: context.client.ofVolume(volume, NodeID), warn: context.warn };
+  remote.container = copyContainerOf(volume);
+  // the root has no name of its own, and may be a single file
+  const isFolder = isRoot && (await statInContainer(on.client, { ...remote, path: root })).folder;
+  remote.path = root + (isRoot ? (isFolder ? "/." : "") : remote.path);
+  const copied = await (remote === to ? copyIn(on, from, to, o) : copyOut(on, from, to, o)).catch(
+    (error: Error) => {
+      error.message = error.message
+        .replaceAll(`container ${remote.container}`, `volume ${volume}`)
+        .replaceAll(`${remote.container}:`, `${volume}:`)
+        .replaceAll(`${root}/`, "/");
+      throw error;
+    },
+  );
+  if (copied !== undefined && !o.quiet) context.warn(`Successfully copied ${humanSize(copied)} to ${target}`);
+}
+
+/** The volume of that node; else the one with the data of services, or the only one. */
+async function findVolume(context: Context, name: string, node: string | undefined): Promise<ClusterVolume> {
+  const all = await context.client.call("GET /creel/volumes");
+  const id = node === undefined ? undefined : (await findNode(context, node)).ID;
+  const named = all.filter(({ Name, NodeID }) => Name === name && (id === undefined || NodeID === id));
+  const candidates = named.some(({ Recorded }) => Recorded)
+    ? named.filter(({ Recorded }) => Recorded)
+    : named;
+  const [found, second] = candidates;
+  if (!found) {
+    const hint =
+      didYouMean(
+        name,
+        all.map(({ Name }) => Name),
+      ) || "see creel volume ls --cluster";
+    throw invalid(`${node ?? "the cluster"} has no volume ${name}: ${hint}`);
+  }
+  if (second)
+    throw invalid(
+      `${candidates.map(({ Node }) => Node).join(", ")} each have a volume ${name}: choose one with --node`,
+    );
+  if (found.State !== "present")
+    throw invalid(`volume ${name} of ${found.Node} cannot be used: ${found.State}`);
+  return found;
+}

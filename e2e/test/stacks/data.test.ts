@@ -1,0 +1,177 @@
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../../../tools/src/root.ts";
+import { creel, docker } from "../../src/cli.ts";
+import { useLab } from "../../src/fixture.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { Project } from "../../src/project.ts";
+import { Terminal } from "../../src/terminal.ts";
+import { until } from "../../src/wait.ts";
+
+const IDLE = "image: busybox, command: sleep 1000, stop_signal: SIGKILL";
+const QUICK = "update_config: {monitor: 100ms}";
+const service = (more: string, deploy = "") => `{${IDLE}, deploy: {${QUICK}${deploy}}, ${more}}`;
+
+describe("the data of a stack", function () {
+  this.timeout(900_000);
+  const fixture = useLab({ nodes: 2, managers: 1 });
+  before(async () => {
+    takeOffline(fixture.lab);
+    await loadEverywhere(fixture.lab, [await busyboxImage()]);
+  });
+  const project = (name: string, files: Record<string, string | Buffer>, node?: string) =>
+    new Project(fixture.lab, name, node).write(files);
+
+  it("stays as the cluster has it, while source in a folder that is written to gets its changes", async () => {
+    const app = service(
+      "user: app, volumes: [./uploads:/uploads, ./data:/data, ./src:/src]",
+      ", placement: {constraints: [node.hostname==node2]}",
+    );
+    const code = { "compose.yaml": `services: {app: ${app}}`, "src/a": "1", "src/old": "1" };
+    const laptop = project("laptop/shop", { ...code, "uploads/photo": "photo ", "data/app.db": "seed " });
+    assert.match(
+      await laptop.ok("up"),
+      /^Stack shop on .*, from compose\.yaml\n[\s\S]*\.\/data is sent, with 1 file, once/m,
+    );
+    await laptop.sh("app", "echo rows >> /data/app.db; echo cache > /src/cache");
+
+    const www = service("volumes: [./data/thumbs:/www:ro]");
+    const checkout = project("checkout/shop", {
+      ...code,
+      "compose.yaml": `services: {app: ${app}, www: ${www}}`,
+      "src/a": "2",
+      "uploads/.gitkeep": "",
+    });
+    rmSync(join(checkout.dir, "src/old"));
+    assert.match(
+      await checkout.fails("up"),
+      /\.\/src: this would delete old on the cluster.* use --overwrite \.\/src/,
+    );
+    assert.match(
+      await checkout.ok("up", "--overwrite", "./src"),
+      /last deployed from .*laptop\/shop, and this is[\s\S]*\.\/src loses old/,
+    );
+    assert.equal(
+      await checkout.sh("app", "echo thumb > /data/thumbs/t; cat /uploads/* /data/app.db /src/*"),
+      "photo seed rows\n2cache",
+    );
+    assert.equal(await checkout.sh("www", "cat /www/t"), "thumb");
+
+    laptop.write({ "data/app.db": Buffer.alloc(17 << 20), "src/a": "2" });
+    rmSync(join(laptop.dir, "src/old"));
+    assert.match(
+      await laptop.ok("up", "app"),
+      /Nothing to change[\s\S]*\.\/data is data in volume .*: the files of this machine are not sent/,
+    );
+
+    const volume = /shop_data-\w+-sent/.exec(await laptop.ok("volume", "ls", "--cluster"))![0];
+    await laptop.write({ "more/added": "added" }).ok("volume", "cp", "more/.", `${volume}:/thumbs`);
+    assert.equal(await checkout.sh("www", "cat /www/added"), "added");
+    await laptop.ok("down");
+    await laptop.ok("volume", "cp", `${volume}:/`, "copy");
+    assert.equal(readFileSync(join(laptop.dir, "copy/app.db"), "utf8"), "seed rows\n");
+    assert.match(
+      await laptop.fails("volume", "cp", `${volume}:/none`, "."),
+      /file \/none in volume shop_data/,
+    );
+    assert.match(await laptop.fails("volume", "cp", "more", "typo:/"), /the cluster has no volume typo/);
+    const node2 = docker(fixture.lab, "node2");
+    await until(
+      "nothing of the copies is left",
+      async () => !/creel-copy/.test((await node2.ok("ps", "-a")) + (await node2.ok("images"))),
+    );
+  });
+
+  it("in a folder of a node keeps its tasks there, also through a drain", async () => {
+    const folder = join(fixture.lab.dir, "srv");
+    mkdirSync(folder);
+    for (const { name } of fixture.lab.nodes)
+      fixture.lab.exec(name, ["mount", "-t", "tmpfs", "none", folder]);
+    const mount = `{type: bind, source: ${folder}/db, target: /db, bind: {create_host_path: true}}`;
+    const file = (more = "") => ({
+      "compose.yaml": `services: {db: ${service(`volumes: [${mount}]`, more)}}`,
+    });
+    const tied = project("tied", file(", placement: {constraints: [node.hostname==node2]}"));
+    assert.match(await tied.ok("up"), /srv\/db is created on its task's node/);
+    await tied.sh("db", "echo rows > /db/file");
+    fixture.lab.exec("node1", ["mkdir", `${folder}/db`]);
+    await tied.write(file()).ok("up", "-q");
+
+    const reason = /its data is in \S+srv\/db on node2/;
+    assert.match(await tied.fails("node", "retire", "--dry-run", "node2"), reason);
+    assert.match(await tied.ok("node", "drain", "node2"), /tied_db cannot run while node2 is drained/);
+    await until("the task waits", async () => reason.test(await tied.ok("why", "tied_db")));
+    await tied.ok("node", "update", "--availability", "active", "node2");
+    await until("it has its data", async () => (await tied.sh("db", "cat /db/file")) === "rows");
+
+    await tied.ok("node", "drain", "node2");
+    await until("the task waits", async () => reason.test(await tied.ok("why", "tied_db")));
+    assert.match(await tied.ok("up", "--reset-path", `${folder}/db`), /is left behind/);
+    await until("it has the other folder", async () => (await tied.sh("db", "ls /db; echo .")) === ".");
+    await tied.ok("node", "update", "--availability", "active", "node2");
+    await tied.ok("down");
+  });
+
+  it("in anonymous volumes goes to the next task, also from one that had them without a name", async () => {
+    const files = project("anonymous", {
+      Dockerfile: "FROM busybox\nRUN mkdir /image; echo image > /image/file\nVOLUME /image\n",
+    });
+    await files.ok("build", "-q", "-t", "keeper", ".");
+    const version = (n: number) => ({
+      "compose.yaml": `services: {app: ${service(`volumes: [/own], environment: [V=${n}]`).replace("busybox", "keeper")}}`,
+    });
+    await docker(fixture.lab).ok(
+      "stack",
+      "deploy",
+      "-d",
+      "-c",
+      join(files.write(version(1)).dir, "compose.yaml"),
+      "anonymous",
+    );
+    await until("it runs", () => files.sh("app", "echo 1 >> /own/file; echo 1 >> /image/file; echo done"));
+    await files.write(version(2)).ok("up", "-q");
+    await files.sh("app", "echo 2 >> /own/file");
+    await files.write(version(3)).ok("up", "-q");
+    assert.equal(await files.sh("app", "cat /own/file /image/file; echo $V"), "1\n2\nimage\n1\n3");
+    assert.match(await files.ok("up", "-q"), /^Nothing to change/);
+    await files.ok("down", "-v", "--force");
+    await until(
+      "its volumes are gone",
+      async () => !/anonymous_/.test(await files.ok("volume", "ls", "--cluster")),
+    );
+  });
+
+  it("is not sent, and no port is opened, before a user on a terminal has agreed", async () => {
+    const notes = project("notes", {
+      "compose.yaml": `services: {web: ${service("hostname: web")}}`,
+      ".env": "KEY=1",
+    });
+    await notes.ok("up", "-q");
+    const override = join(notes.dir, "compose.override.yaml");
+    writeFileSync(override, 'services: {web: {ports: ["5432:5432"], volumes: [".:/app"]}}');
+    const told =
+      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +port 5432\/tcp opens on every node.*\n +\.\/ is sent.* among them \.env\n/;
+    assert.match(await notes.ok("plan", "up"), told);
+    const terminal = new Terminal(300, {
+      DOCKER_HOST: `unix://${fixture.lab.socket("node1")}`,
+      PATH: process.env.PATH ?? "",
+    });
+    try {
+      terminal.type(`cd ${notes.dir}; ${join(root, "bin/creel")} up; echo status $?`);
+      await terminal.shows(/port 5432[\s\S]*Go on\? \[y\/N\]/);
+      terminal.type("n");
+      await terminal.shows(/^status 1$/m);
+      assert.doesNotMatch(await creel(fixture.lab).ok("service", "ls"), /5432/);
+      terminal.type(`clear; ${join(root, "bin/creel")} up --yes -d; echo status $?`);
+      await terminal.shows(/^status 0$/m);
+    } finally {
+      terminal.close();
+    }
+    await until("it is sent", () => notes.sh("web", "cat /app/.env"));
+    rmSync(override);
+    assert.match(await notes.ok("up", "-q"), /volume notes_project-\w+-sent \(\.\/\) is left behind/);
+    await notes.ok("down", "-v", "--force");
+  });
+});

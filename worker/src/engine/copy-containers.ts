@@ -1,0 +1,93 @@
+import { connect } from "node:net";
+import { CreelError, type Logger, messageOf, Semaphore } from "@creel/shared";
+import { COPY_TARGET, copyContainerOf } from "@creel/shared/api/volume-copy";
+import { ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import { ImportRequest } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { EngineClient } from "./client.ts";
+
+const LABEL = "creel.copy";
+const IMAGE = "creel-copy:empty";
+const EMPTY_ARCHIVE = Buffer.alloc(1_024);
+const IMPORT_TIMEOUT_MS = 60_000;
+
+/** Containers without files that never run: through them `creel volume cp` reaches a volume, as `creel cp` would. */
+export class CopyContainers {
+  readonly #client: EngineClient;
+  readonly #logger: Logger;
+  /** The number of connections, by volume. */
+  readonly #users = new Map<string, number>();
+  readonly #turns = new Semaphore(1);
+
+  constructor(client: EngineClient, logger: Logger) {
+    this.#client = client;
+    this.#logger = logger;
+  }
+
+  /** The name of the volume's container, which stays until {@link release}. */
+  acquire(volume: string): Promise<string> {
+    return this.#turns.run(async () => {
+      const users = this.#users.get(volume) ?? 0;
+      if (users === 0) await this.#create(volume);
+      this.#users.set(volume, users + 1);
+      return copyContainerOf(volume);
+    });
+  }
+
+  release(volume: string): Promise<void> {
+    const users = (this.#users.get(volume) ?? 1) - 1;
+    if (users > 0) this.#users.set(volume, users);
+    else this.#users.delete(volume);
+    return this.tidy();
+  }
+
+  /** Removes what no connection uses, also that of a creeld that has died. Never rejects. */
+  async tidy(): Promise<void> {
+    await this.#turns
+      .run(() => this.#removeUnused())
+      .catch((error: unknown) =>
+        this.#logger.warn({ error: messageOf(error) }, "could not clean up after volume cp"),
+      );
+  }
+
+  async #removeUnused(): Promise<void> {
+    const { containers, images } = this.#client;
+    const all = (await containers.list({ all: true, labels: { [LABEL]: "true" } })).containers;
+    const unused = all.filter(({ spec }) => !this.#users.has(spec?.mounts[0]?.source ?? ""));
+    for (const { id } of unused) await containers.remove({ id, force: true, volumes: false });
+    if (unused.length > 0 && unused.length === all.length)
+      await images.remove({ ref: IMAGE, force: false, noPrune: false });
+  }
+
+  async #create(name: string): Promise<void> {
+    const { containers, volumes } = this.#client;
+    // the engine would create one that is missing
+    await volumes.inspect({ name });
+    await this.#removeUnused();
+    if (this.#users.size === 0) await this.#importImage();
+    const spec = ContainerSpec.fromPartial({
+      image: IMAGE,
+      entrypoint: ["/"],
+      networkMode: "none",
+      labels: { [LABEL]: "true" },
+      mounts: [{ type: "volume", source: name, target: COPY_TARGET, noCopy: true }],
+    });
+    await containers.create({ name: copyContainerOf(name), spec });
+  }
+
+  async #importImage(): Promise<void> {
+    const [repo, tag] = IMAGE.split(":");
+    const signal = AbortSignal.timeout(IMPORT_TIMEOUT_MS);
+    for await (const { kind } of this.#client.images.import(ImportRequest.fromPartial({ repo, tag }), {
+      signal,
+    })) {
+      if (kind?.$case === "done") return;
+      // the engine reports an archive that does not arrive
+      if (kind?.$case === "socket")
+        connect(kind.value)
+          .on("error", () => {})
+          .end(EMPTY_ARCHIVE)
+          .resume();
+    }
+    throw new CreelError("internal", { message: "the engine made no image for the copy" });
+  }
+}
