@@ -79,6 +79,8 @@ function limitedCluster(
         const { granted } = await scopeOf(cluster);
         return await cluster.findPaths(paths.filter((path) => granted.path(path, true)));
       },
+      // only for the mounts of a deployment that has been allowed
+      compareVolumes: (volumes) => cluster.compareVolumes(volumes),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       plan: (change) => cluster.plan((planned) => change(limited(planned))),

@@ -30,6 +30,7 @@ import { checkStack } from "../roles/deployments.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
 import { readStack } from "../stack-request.ts";
+import { checkStackVolumes } from "../stack-volumes.ts";
 
 const readDeploy = bodyOf(DeploySchema);
 const readRollback = bodyOf(RollbackSchema);
@@ -44,7 +45,9 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
   const { cluster } = context;
   const currentView = () => cluster.view({ linearizable: true });
 
-  async function deployOf(request: StackRequest): Promise<{ deploy: Deploy; warnings: string[] }> {
+  async function deployOf(
+    request: StackRequest,
+  ): Promise<{ deploy: Deploy; warnings: string[]; external: string[] }> {
     const body = readDeploy(request.body);
     const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body);
     const deploy = {
@@ -60,13 +63,14 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
         ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
         : undefined,
     };
-    return { deploy, warnings };
+    return { deploy, warnings, external: body.ExternalVolumes ?? [] };
   }
 
   /** Carries the deployment through on a copy of the cluster; throws if the managers refuse any part of it. */
   async function rehearse(
     deploy: Deploy,
-  ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[] }> {
+    external: string[],
+  ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
     let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
     const plan = await cluster.plan(async (planned) => {
       const before = await planned.view();
@@ -80,34 +84,40 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
       plan,
       changes: isNew ? toChanges(deployment, before) : [],
       warnings: isNew ? deployment.warnings : [],
+      // last, so that nodes are asked only about volumes that the caller may mount
+      volumeWarnings: deploy.content ? await checkStackVolumes(cluster, deploy.content, external) : [],
     };
   }
 
-  async function planOf(deploy: Deploy, warnings: string[]): Promise<StackPlan> {
-    const { plan, changes, warnings: later } = await rehearse(deploy);
-    return { ...toPlan(plan), Changes: changes, Warnings: [...warnings, ...plan.warnings, ...later] };
+  async function planOf(deploy: Deploy, warnings: string[], external: string[] = []): Promise<StackPlan> {
+    const { plan, changes, warnings: later, volumeWarnings } = await rehearse(deploy, external);
+    return {
+      ...toPlan(plan),
+      Changes: changes,
+      Warnings: [...warnings, ...plan.warnings, ...later, ...volumeWarnings],
+    };
   }
 
-  async function start(deploy: Deploy, warnings: string[]): Promise<DeployResponse> {
-    await rehearse(deploy);
+  async function start(deploy: Deploy, warnings: string[], external: string[] = []): Promise<DeployResponse> {
+    const { volumeWarnings } = await rehearse(deploy, external);
     const before = await cluster.view();
     const reply = await cluster.control(requestOf(deploy));
     const view = await cluster.view();
     return {
       Deployment: toDeployment(find(view, reply.id), view),
       New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
-      Warnings: [...warnings, ...reply.warnings],
+      Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
     };
   }
 
   routes.add("POST /creel/stacks/:name/deploy", "deploy:stack", async (request) => {
-    const { deploy, warnings } = await deployOf(request);
-    return await start(deploy, warnings);
+    const { deploy, warnings, external } = await deployOf(request);
+    return await start(deploy, warnings, external);
   });
 
   routes.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, async (request) => {
-    const { deploy, warnings } = await deployOf(request);
-    return await planOf(deploy, warnings);
+    const { deploy, warnings, external } = await deployOf(request);
+    return await planOf(deploy, warnings, external);
   });
 
   routes.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) =>
