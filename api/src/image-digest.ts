@@ -85,6 +85,7 @@ export async function resolveImage(
   const known = found.filter(({ image }) => image.digest === remote.digest);
   if (known[0])
     remote = { ...remote, createdNanos: known[0].image.createdNanos, volumes: known[0].image.volumes };
+  // without its config the image only lacks a creation time
   else if (/index|list/.test(remote.mediaType))
     remote = await lookUp(`${withoutTag(ref)}@${remote.digest}`, true).catch(() => remote);
   if (best && isTrusted(best) && !known.includes(best)) {

@@ -46,6 +46,7 @@ export async function taskInterfaces(
   );
   const found = await Promise.all(
     attached.slice(0, MAX_TASKS).map(async (task) => {
+      // a task whose node does not answer is listed without its interface
       const known = await taskInterface(cluster, task, networkId).catch(() => undefined);
       return known ? [[task.id, known] as const] : [];
     }),

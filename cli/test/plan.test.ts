@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { PlanResponse } from "@creel/shared/api/plan";
 import { planLines } from "../src/commands/plan/show.ts";
-import { whyLines } from "../src/commands/why/why.ts";
+import { whyLines } from "../src/output/why-lines.ts";
 
 const node = (name: string) => ({ ID: `id-${name}`, Hostname: name });
 const none = { Truncated: false, Complete: true, Warnings: [] };

@@ -10,7 +10,7 @@ import {
   realpathSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { Backoff, type Clock, CreelError, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 import type { EngineClient } from "@creel/worker";
 import type { BridgeSettings } from "./bridge-settings.ts";
 import { livePid } from "./pidfile.ts";
@@ -231,7 +231,7 @@ export class EngineSupervisor {
   }
 
   async #watch(): Promise<void> {
-    let restartMs = MIN_RESTART_MS;
+    const backoff = new Backoff(MIN_RESTART_MS, MAX_RESTART_MS);
     while (!this.#stop.signal.aborted) {
       await this.#pause(this.#isChild && !this.#suspended ? HEALTH_CHECK_MS : PROCESS_CHECK_MS);
       if (this.#stop.signal.aborted) return;
@@ -239,15 +239,15 @@ export class EngineSupervisor {
         await this.#checkHealth();
         continue;
       }
+      const restartMs = backoff.next();
       this.#logger.error({ restartMs }, "creel-engine has exited; restarting it");
       await sleep(this.#clock, restartMs, this.#stop.signal);
       if (this.#stop.signal.aborted) return;
       try {
         await this.#launch();
-        restartMs = MIN_RESTART_MS;
+        backoff.reset();
       } catch (error) {
-        restartMs = Math.min(restartMs * 2, MAX_RESTART_MS);
-        this.#logger.error({ error: messageOf(error), restartMs }, "creel-engine did not start; retrying");
+        this.#logger.error({ error: messageOf(error) }, "creel-engine did not start; retrying");
       }
     }
   }

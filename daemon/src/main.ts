@@ -38,6 +38,7 @@ for (const notice of config.notices) logger.warn({ file: config.configFile }, no
 process.on("SIGHUP", async () => {
   try {
     const changed = readConfig(process.argv.slice(2), creelVersion());
+    // a start that has failed is reported where it began
     const daemon = await starting.catch(() => undefined);
     if (daemon === undefined) return;
     setLogLevel(logger, changed.logLevel);

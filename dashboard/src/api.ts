@@ -20,6 +20,7 @@ export async function signIn(): Promise<void> {
   const given = /^#token=([\w-]+)/.exec(location.hash)?.[1];
   if (given === undefined) return;
   history.replaceState(null, "", "#/");
+  // the first request of the page shows that there is no session
   const response = await send("/api/session", { method: "POST" }, given).catch(() => undefined);
   if (response) localStorage.setItem(TOKEN, (await response.json()).Token);
 }

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, messageOf, sleep } from "@creel/shared";
+import { Backoff, type Clock, type Logger, messageOf, sleep } from "@creel/shared";
 
 const RETRY_MS = 1_000;
 const MAX_RETRY_MS = 30_000;
@@ -45,7 +45,7 @@ export class Reconciler {
 
   async #run(): Promise<void> {
     const { clock, logger, onResult } = this.#options;
-    let retryMs = RETRY_MS;
+    const retries = new Backoff(RETRY_MS, MAX_RETRY_MS);
     while (!this.#stopped) {
       const [next] = this.#requests;
       if (!next) return;
@@ -54,13 +54,10 @@ export class Reconciler {
       let error = "";
       try {
         await apply();
-        retryMs = RETRY_MS;
+        retries.reset();
       } catch (thrown) {
         error = messageOf(thrown);
-        logger.warn(
-          { subject, error, retryMs },
-          "could not apply a change requested by the managers; retrying",
-        );
+        logger.warn({ subject, error }, "could not apply a change requested by the managers; retrying");
       }
       onResult?.(error);
       const isCurrent = this.#requests.get(subject) === apply;
@@ -68,8 +65,7 @@ export class Reconciler {
       if (error === "") continue;
       // to the end of the queue, so that other requests come first
       if (isCurrent) this.#requests.set(subject, apply);
-      await sleep(clock, retryMs, this.#backoff.signal);
-      retryMs = Math.min(retryMs * 2, MAX_RETRY_MS);
+      await sleep(clock, retries.next(), this.#backoff.signal);
     }
   }
 }

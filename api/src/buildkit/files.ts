@@ -79,6 +79,7 @@ export class ClientFiles {
       const replies = this.#builds.begin({}, { signal: this.#signal })[Symbol.asyncIterator]();
       const { value } = await replies.next();
       if (value === undefined) throw new CreelError("stopped", { what: "the build" });
+      // only ends the call: the first reply has the answer
       replies.next().catch(() => {});
       return value.id;
     })();

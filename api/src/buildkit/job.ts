@@ -58,6 +58,7 @@ export class Job {
     this.signal = AbortSignal.any([signal, this.#abort.signal]);
     this.files = new ClientFiles(context.engine.builds, context.registry, this.signal);
     const { promise, resolve, reject } = Promise.withResolvers<Reference | undefined>();
+    // its error is thrown where it is awaited
     promise.catch(() => {});
     this.returned = promise;
     this.return = resolve;

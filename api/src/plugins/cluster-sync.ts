@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { type Clock, CreelError, type Logger, messageOf, type Timer } from "@creel/shared";
+import { Backoff, type Clock, CreelError, type Logger, messageOf, type Timer } from "@creel/shared";
 import type { NodePlugin } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { Plugin } from "@creel/shared/gen/engine/v1/plugin.ts";
@@ -24,7 +24,7 @@ export class ClusterPluginSync {
   #wanted: ClusterPlugin[] = [];
   #syncing: Promise<void> = Promise.resolve();
   #retry: Timer | undefined;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, LAST_RETRY_MS);
 
   constructor(plugins: ManagedPlugins, clock: Clock, logger: Logger, onChange: () => void) {
     this.#plugins = plugins;
@@ -41,7 +41,7 @@ export class ClusterPluginSync {
   /** The leader has sent the cluster's plugins. */
   want(plugins: ClusterPlugin[]): void {
     this.#wanted = plugins;
-    this.#retryMs = FIRST_RETRY_MS;
+    this.#backoff.reset();
     this.#schedule();
   }
 
@@ -65,10 +65,10 @@ export class ClusterPluginSync {
   #schedule(): void {
     this.#syncing = this.#syncing.then(async () => {
       this.#retry?.cancel();
+      // it is tried again below
       const isDone = await this.#sync().catch(() => false);
       if (isDone || this.#stop.signal.aborted) return;
-      this.#retry = this.#clock.after(this.#retryMs, () => this.#schedule());
-      this.#retryMs = Math.min(this.#retryMs * 2, LAST_RETRY_MS);
+      this.#retry = this.#clock.after(this.#backoff.next(), () => this.#schedule());
     });
   }
 

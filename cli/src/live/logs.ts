@@ -110,6 +110,7 @@ function splitLines(onLine: (line: string) => void): Writable {
 function taskNames(client: Client, service: string): (id: string) => Promise<string> {
   const known = new Map<string, Promise<string>>();
   const lookUp = async (id: string) => {
+    // a task that is gone is named by its id
     const task = await client.call("GET /tasks/:id", { params: { id } }).catch(() => undefined);
     return `${service}.${task?.Slot || id.slice(0, 6)}`;
   };

@@ -58,6 +58,7 @@ export async function* watchForever(
     } catch (error) {
       if (!hasConnected) throw error;
       yield error as Error;
+      // it only fails by the signal, which ends the loop
       await delay(RETRY_MS, undefined, { signal }).catch(() => {});
     }
   }

@@ -73,6 +73,7 @@ export class Machine {
   /** Runs a script, which ends at the first command that fails. */
   attempt(script: string, o: RunOptions = {}): Promise<{ status: number; output: Buffer }> {
     const result = this.#last.then(() => this.#exchange(script, o));
+    // the caller gets the error; the next script runs anyway
     this.#last = result.catch(() => {});
     return result;
   }

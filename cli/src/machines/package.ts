@@ -30,6 +30,7 @@ const GLIBC = "2.34";
 /** Reads what a package says about itself. */
 export async function readPackage(source: string, data: Buffer): Promise<Package> {
   const isDeb = data.toString("latin1", 0, 8) === "!<arch>\n";
+  // whatever cannot be read is refused below as no package
   const found = await (isDeb ? describeDeb(data) : describeArchive(data)).catch(() => undefined);
   if (found === undefined)
     throw invalid(
@@ -74,6 +75,7 @@ async function readTar(data: Buffer, name: string): Promise<{ text: string; byte
   const entries = extract();
   const unzip = data[0] === 0x1f ? [createGunzip({ chunkSize: 1 << 20 })] : [];
   const ended = pipeline([Readable.from([data]), ...unzip, entries]);
+  // its error is thrown where it is awaited
   ended.catch(() => {});
   const found = { text: "", bytes: 0 };
   for await (const entry of entries) {

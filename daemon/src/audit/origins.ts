@@ -61,10 +61,12 @@ async function sshClient(first: number): Promise<string | undefined> {
 
 /** Empty if the process has ended. */
 function ofProcess(pid: number, file: string): Promise<string> {
+  // the process may have ended
   return readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
 }
 
 async function accountName(uid: number): Promise<string> {
+  // without the file, the user is named by number
   const accounts = (await readFile("/etc/passwd", "utf8").catch(() => "")).split("\n");
   const fields = accounts.map((line) => line.split(":")).find(([, , id]) => id === `${uid}`);
   return fields?.[0] ?? `uid ${uid}`;

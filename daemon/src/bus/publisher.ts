@@ -1,6 +1,6 @@
 import { connectBus, describeError, ensureStream, type Message, shownServers, split } from "@creel/bus";
 import type { BusOptions } from "@creel/bus/options";
-import { type Clock, type Logger, type Random, sleep } from "@creel/shared";
+import { Backoff, type Clock, type Logger, type Random, sleep } from "@creel/shared";
 import { headers, type JetStreamClient, type NatsConnection } from "nats";
 
 /** Characters of messages that wait for a server. */
@@ -114,7 +114,7 @@ export class Publisher {
     const { bus, clock, random, logger } = this.#options;
     const { signal } = this.#stopping;
     const servers = shownServers(bus);
-    let delay = MIN_RETRY_MS;
+    const backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS, random);
     while (!signal.aborted) {
       try {
         const connection = await connectBus(bus, "creeld");
@@ -122,7 +122,7 @@ export class Publisher {
           const stream = await this.#prepareStream(connection);
           this.#connection = connection;
           logger.info({ servers, server: connection.getServer(), stream }, "connected to NATS");
-          delay = MIN_RETRY_MS;
+          backoff.reset();
           this.#logged = "";
           await this.#send(connection, stream ? connection.jetstream() : undefined);
         } finally {
@@ -133,8 +133,7 @@ export class Publisher {
         if (signal.aborted) break;
         this.#report(describeError(error), "cannot publish to NATS; retrying. Messages wait, up to a limit");
       }
-      await sleep(clock, delay * (0.5 + random.next() / 2), signal);
-      delay = Math.min(delay * 2, MAX_RETRY_MS);
+      await sleep(clock, backoff.next(), signal);
     }
     for (const resolve of this.#roomWaiters.splice(0)) resolve();
   }
@@ -173,6 +172,7 @@ export class Publisher {
     const closed = connection.closed().then((error) => {
       throw error ?? new Error("the connection was closed");
     });
+    // its error is thrown where it is awaited
     closed.catch(() => {});
     while (!this.#stopping.signal.aborted) {
       if (this.#queue.length === 0) {

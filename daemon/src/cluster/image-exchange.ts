@@ -77,6 +77,7 @@ export function startImageExchange(
       return (await calls.find({ ref }, limit)).images;
     } catch (error) {
       if (!isCreelError(error, "peer_outdated")) return undefined;
+      // a node of an older release answers with an error if it lacks the image
       const manifest = await calls.resolve({ ref }, limit).catch(() => undefined);
       return manifest ? [FoundImage.fromPartial({ image: manifest, tagged: true })] : [];
     }

@@ -28,6 +28,7 @@ export async function addUsageMetrics(
   scrape.gauge("creel_node_memory_size_bytes", "Memory of the machine", own(machine.memorySize));
   scrape.gauge("creel_node_disk_used_bytes", "Used space of the data root's disk", own(machine.diskUsed));
   scrape.gauge("creel_node_disk_size_bytes", "Size of the data root's disk", own(machine.diskSize));
+  // while the engine is away, the other metrics are still served
   const tasks = await readCounters(engine, false).catch(() => []);
   for (const [name, help, read] of TASK_METRICS) {
     const samples = tasks.map((task): Sample => [labelsOf(task, node), read(task)]);

@@ -27,6 +27,7 @@ export async function lastRequests(rootDir: string, host: string, count: number)
 
 /** The folder is the proxy's, which is not trusted: links are not followed, and nothing is waited for. */
 async function* backwards(path: string): AsyncGenerator<string[]> {
+  // there is no log before the first request
   await using file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(
     () => undefined,
   );

@@ -121,6 +121,7 @@ export class ProxyProcess {
         ended === "" && clock.now() < end;
         await sleep(clock, 5)
       ) {
+        // its socket may not be there yet
         const started = await ProxyProcess.adopt(base, clock).catch(() => undefined);
         if (started) return started;
       }

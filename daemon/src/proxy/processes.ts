@@ -68,6 +68,7 @@ export class ProxyProcesses {
   sync(ports: Ports | undefined): void {
     if (this.#detached) return;
     this.#ports = ports;
+    // a proxy that has ended gets the table with its next start
     for (const each of this.#all) this.#send(each).catch(() => {});
     this.#review();
   }
@@ -110,6 +111,7 @@ export class ProxyProcesses {
   #review(): void {
     if (this.#isStarting || this.#detached) return;
     const [ports, current] = [this.#ports, this.current];
+    // it may have ended already
     for (const each of this.#all)
       if (!each.retired && (!ports || each !== current)) each.retire().catch(() => {});
     if (!ports) this.error = "";

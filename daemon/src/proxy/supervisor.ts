@@ -129,6 +129,7 @@ export class ProxySupervisor implements HttpProxy {
 
   /** The counters of the routes that have had requests through this node. */
   async metrics(): Promise<RouteMetrics[]> {
+    // a proxy that does not answer has no counters
     return (await this.#processes.current?.status().catch(() => undefined))?.routes ?? [];
   }
 
@@ -149,6 +150,7 @@ export class ProxySupervisor implements HttpProxy {
   }
 
   async report(): Promise<ProxyReport> {
+    // the warnings tell of a proxy that does not run
     const status = await this.#processes.current?.status().catch(() => undefined);
     const problems: ProxyProblem[] = this.warnings().map((text) => ({ text, serviceId: "", taskId: "" }));
     const ofTasks = new Map(

@@ -49,6 +49,7 @@ export class UserSession {
     this.#hasEnded = true;
     this.#timer?.cancel();
     for (const socket of this.#sockets) socket.destroy();
+    // a server that has not started has nothing to close
     this.#served.then(({ api }) => api.close(0)).catch(() => {});
     this.#onEnd();
   }

@@ -1,4 +1,4 @@
-import { type Millis, messageOf, sleep } from "@creel/shared";
+import { backoff, type Millis, messageOf, sleep } from "@creel/shared";
 import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
 import { write } from "@creel/shared/kind";
 import { ALERT_MESSAGES, ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
@@ -16,7 +16,7 @@ const MAX_REFUSALS = 5;
 
 /** How long to wait after so many failures in a row, of which this is the last. */
 export function retryDelay(failures: number, { retryAfterMs = 0 }: WebhookFailure): Millis {
-  return Math.max(Math.min(MIN_RETRY_MS * 2 ** (failures - 1), MAX_RETRY_MS), retryAfterMs);
+  return Math.max(backoff(MIN_RETRY_MS, MAX_RETRY_MS, failures), retryAfterMs);
 }
 
 /** Whether a message is given up, so that it does not hold up later ones. */

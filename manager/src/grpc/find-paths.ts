@@ -23,6 +23,7 @@ export async function findPaths(
         { nodeId: node.id },
         TIMEOUT_MS,
       );
+      // a node that does not answer is left out, and so counts as unknown
       const answer = await peer.calls.findPaths({ paths }).catch(() => undefined);
       peer.close();
       return answer ? [[node.id, answer.paths] as const] : [];

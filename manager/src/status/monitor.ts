@@ -107,6 +107,7 @@ export class Monitor {
   /** With all changes that were acknowledged before the call, if there is a leader. */
   async status(): Promise<ClusterStatus> {
     const { replica, clock } = this.#options;
+    // without a leader, that is what the status says
     await withTimeout(clock, LEADER_WAIT_MS, "the leader", replica.linearizableView()).catch(() => {});
     await this.#askNodes();
     return statusOf(this.#observedHealth());

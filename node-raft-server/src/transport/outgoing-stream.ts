@@ -1,4 +1,4 @@
-import type { Clock, Random, Timer } from "@creel/shared";
+import { backoff, type Clock, type Random, type Timer } from "@creel/shared";
 import type { RaftAck, RaftClient, RaftFrame } from "@creel/shared/gen/cluster/v1/raft.ts";
 import { type ClientDuplexStream, Metadata } from "@grpc/grpc-js";
 
@@ -45,7 +45,7 @@ export class OutgoingStream {
   #number = 0;
   #sentAddress = false;
   #blocked = false;
-  #backoff = 0;
+  #failures = 0;
   #backoffTimer: Timer | undefined;
   #acceptTimer: Timer | undefined;
   #acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
@@ -75,7 +75,7 @@ export class OutgoingStream {
   wake(): void {
     this.#backoffTimer?.cancel();
     this.#backoffTimer = undefined;
-    this.#backoff = 0;
+    this.#failures = 0;
   }
 
   get isWaiting(): boolean {
@@ -104,7 +104,7 @@ export class OutgoingStream {
     stream.on("metadata", () => {
       if (this.#stream === stream) this.#acceptTimer?.cancel();
       this.#acceptTimeoutMs = MIN_ACCEPT_TIMEOUT_MS;
-      this.#backoff = 0;
+      this.#failures = 0;
     });
     stream.on("data", (ack: RaftAck) => {
       if (!this.#awaiting.delete(ack.message)) return;
@@ -147,8 +147,8 @@ export class OutgoingStream {
   #onBroken(): void {
     const lost = this.#options.acknowledge ? this.#awaiting.size : 1;
     this.#drop();
-    this.#backoff = Math.min(MAX_BACKOFF_MS, this.#backoff === 0 ? MIN_BACKOFF_MS : this.#backoff * 2);
-    const jittered = this.#backoff * (0.5 + this.#options.random.next());
+    const jittered =
+      backoff(MIN_BACKOFF_MS, MAX_BACKOFF_MS, ++this.#failures) * (0.5 + this.#options.random.next());
     this.#backoffTimer = this.#options.clock.after(jittered, () => {
       this.#backoffTimer = undefined;
     });

@@ -10,15 +10,17 @@ interface Edge {
 }
 
 /**
- * Checks that the files and folders of each folder do not import each other in a circle. So every folder can be read from
+ * Checks that the files and folders of each folder do not import each other in a circle, also by `import()`. So every folder can be read from
  * the bottom up.
  */
 export function checkCycles(files: Source[]): string[] {
   const edges = new Map<string, Edge[]>();
   for (const { path, text } of files) {
     if (!path.endsWith(".ts") || path.includes("/test/")) continue;
-    for (const match of text.matchAll(/^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"/gm)) {
-      const target = posix.join(posix.dirname(path), match[1]!);
+    for (const match of text.matchAll(
+      /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm,
+    )) {
+      const target = posix.join(posix.dirname(path), match[1] ?? match[2] ?? "");
       const edge = siblingsOf(path, target);
       if (edge === undefined) continue;
       const folder = posix.dirname(edge.from);

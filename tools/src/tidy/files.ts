@@ -11,20 +11,18 @@ export interface Source {
   lines: string[];
 }
 
-/** All TypeScript and Rust sources except generated ones, including untracked files. */
-export function sources(): Source[] {
-  const listed = execFileSync(
-    "git",
-    ["ls-files", "-co", "--exclude-standard", "--", "*.ts", "*.tsx", "*.rs", "*.mjs"],
-    {
-      cwd: root,
-      encoding: "utf8",
-      maxBuffer: 16 << 20,
-    },
-  );
-  return listed
+/** The files of the checkout that match the patterns, or all; also untracked ones. */
+export function listFiles(...patterns: string[]): string[] {
+  const options = { cwd: root, encoding: "utf8", maxBuffer: 16 << 20 } as const;
+  return execFileSync("git", ["ls-files", "-co", "--exclude-standard", "--", ...patterns], options)
     .split("\n")
-    .filter((path) => path !== "" && !path.includes("/gen/") && existsSync(join(root, path)))
+    .filter((path) => path !== "" && existsSync(join(root, path)));
+}
+
+/** All TypeScript and Rust sources except generated ones. */
+export function sources(): Source[] {
+  return listFiles("*.ts", "*.tsx", "*.rs", "*.mjs")
+    .filter((path) => !path.includes("/gen/"))
     .map((path) => {
       const text = readFileSync(join(root, path), "utf8");
       return { path, text, lines: text.split("\n") };

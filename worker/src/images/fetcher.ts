@@ -129,6 +129,7 @@ export class ImageFetcher {
     const abort = new AbortController();
     const layers = new Map<string, PullProgress>();
     const done = this.#pull(request, layers, abort.signal).finally(() => this.#pulls.delete(key));
+    // its error is thrown where it is awaited
     done.catch(() => {});
     const pull = { done, layers, waiting: 1, cancel: () => abort.abort() };
     this.#pulls.set(key, pull);

@@ -1,4 +1,5 @@
 import {
+  Backoff,
   type Clock,
   isCreelError,
   type Logger,
@@ -11,7 +12,6 @@ import {
 import type { AttachmentRequest } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import type { DispatcherConnector } from "../dependencies.ts";
 import type { Reporter } from "../reporter/reporter.ts";
-import { Backoff } from "./backoff.ts";
 import { RemovalEvidence } from "./removal.ts";
 import { type SessionHandlers, SessionStream, type StreamEnd } from "./session-stream.ts";
 

@@ -194,6 +194,7 @@ export class Networks implements NetworkKinds {
         );
       }
     }
+    // if the engine is away, the next removal finds them again
     if (remaining > 0) this.#retry = this.#clock.after(RETRY_MS, () => void this.remove([]).catch(() => {}));
   }
 

@@ -133,6 +133,7 @@ export class Preparation {
       .finally(() => {
         fetching = false;
       });
+    // its error is thrown where it is awaited
     fetched.catch(() => {});
     while (fetching && !this.#run.isUnwanted()) await Promise.race([fetched, this.#run.nextChange()]);
     if (!fetching) {

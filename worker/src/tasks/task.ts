@@ -289,6 +289,7 @@ export class TaskRunner {
           ? { exitCode: result.exitCode, trouble: { code: TaskError.TASK_ERROR_EXITED, text: result.error } }
           : { exitCode: -1, trouble: CONTAINER_GONE };
       });
+    // it only fails when the task or the worker stops
     if (joinedServices(this.#task.spec?.container).length > 0) this.#endWithNeighbours().catch(() => {});
     while (exit === undefined) {
       const change = this.#nextChange();
@@ -308,6 +309,7 @@ export class TaskRunner {
   /** Whether the kernel is known to have killed the container for exceeding its memory limit. */
   async #wasOutOfMemory(exitCode: number): Promise<boolean> {
     if (exitCode !== SIGKILLED) return false;
+    // the exit is reported also without its cause
     const container = await this.#env.engine.inspectContainer(this.#containerId).catch(() => undefined);
     return container?.state?.oomKilled ?? false;
   }

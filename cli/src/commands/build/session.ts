@@ -82,6 +82,7 @@ async function serve(
     stream.write(Buffer.concat([prefix, message]));
   };
   const called = METHODS[headers[":path"]!]?.({ requests: firstFields(stream), headers, send }, attachables);
+  // the builder reports the status with the step that needed the call
   const status = (await called?.catch(() => UNAVAILABLE)) ?? UNIMPLEMENTED;
   stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": status })).end();
 }

@@ -135,6 +135,7 @@ export async function namesFor(context: Context, what: string, command: Command)
   const timeout = new Promise<Candidate[]>((resolve) => {
     timer = setTimeout(resolve, TIMEOUT_MS, []);
   });
+  // a completion has no place for an error
   return await Promise.race([find(context, command).catch(() => []), timeout]).finally(() =>
     clearTimeout(timer),
   );

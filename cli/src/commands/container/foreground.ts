@@ -32,9 +32,11 @@ export async function foreground(context: Context, id: string, o: AttachOptions)
     query: { condition },
     signal: waiting.signal,
   });
+  // its error is thrown where it is awaited
   ended.catch(() => {});
   const input = o.stdin ? forwardInput(socket, o.tty, detachKeys) : undefined;
   const output = copyOutput(socket, head, o.tty);
+  // its error is thrown where it is awaited
   output.catch(() => {});
   const stopResize = o.tty ? followSize(client, "containers", id) : () => {};
   const stopSignals = o.tty || o.sigProxy === false ? () => {} : forwardSignals(client, id);
@@ -74,6 +76,7 @@ export async function copyOutput(socket: Socket, head: Buffer, raw: boolean): Pr
 export function forwardSignals(client: Context["client"], id: string): () => void {
   const unix = process.platform === "win32" ? [] : ["SIGTERM", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
   const signals = ["SIGINT", "SIGHUP", ...unix];
+  // the container may have ended already
   const listener = (signal: string) =>
     void client.call("POST /containers/:id/kill", { params: { id }, query: { signal } }).catch(() => {});
   for (const signal of signals) process.on(signal, listener);

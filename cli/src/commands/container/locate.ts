@@ -32,8 +32,10 @@ export async function inspectContainer(
   const params = { id: name };
   const inspecting = client.call("GET /containers/:id/json", { params });
   if (!/^[0-9a-f]{1,63}$/.test(name)) return await inspecting;
+  // its error counts only if no service has the name
   const found = await inspecting.catch(() => undefined);
   if (found?.Name === `/${name}`) return found;
+  // a node that is no manager knows no services
   const service = await client.call("GET /services/:id", { params }).catch(() => undefined);
   if (service?.Spec.Name === name) throw new DaemonError(404, `service ${name} has no running task`);
   return await inspecting;

@@ -17,6 +17,7 @@ export function logs(command: Command, bind: Bind): void {
         const { client } = context;
         const found = await inspectContainer(client, name).catch(async (error: unknown) => {
           const isMissing = error instanceof DaemonError && error.status === 404;
+          // without such a service, the error about the container stands
           const service =
             isMissing && (await client.call("GET /services/:id", { params: { id: name } }).catch(() => {}));
           if (!service) throw error;

@@ -61,6 +61,7 @@ async function showStats(context: Context, names: string[], o: StatsOptions): Pr
 
 /** A line about the containers that are not shown, if the cluster has other nodes. */
 async function otherNodes({ client }: Context): Promise<string[]> {
+  // the line is only a hint
   const swarm = (await client.call("GET /info").catch(() => undefined))?.Swarm;
   if (swarm?.LocalNodeState !== "active" || swarm.Nodes === 1) return [];
   return [paint("dim", "Only this node's containers. For all nodes, on a manager: creel stats --cluster")];

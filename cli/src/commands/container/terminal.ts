@@ -65,6 +65,7 @@ export async function resize(
 ): Promise<void> {
   const { rows, columns } = process.stdout;
   if (!rows || !columns) return;
+  // the process may have ended, and the size changes nothing else
   await client
     .call(`POST /${kind}/:id/resize`, { params: { id }, query: { h: rows, w: columns } })
     .catch(() => {});

@@ -129,6 +129,7 @@ async function findOtherManager(client: Client, node: Node, managers: Node[]): P
   const byLabel = managers.flatMap((each) => sshTargetOf(each) ?? []).map((ssh): Host => ({ ssh }));
   for (const host of [...(others.length > 0 ? [...others, first] : []), ...byLabel]) {
     const other = new Client(host);
+    // the next manager may answer
     const info = await other.call("GET /info").catch(() => undefined);
     if (managers.some(({ ID }) => ID === info?.Swarm.NodeID)) return other;
   }

@@ -52,6 +52,7 @@ export function install(command: Command, bind: Bind): void {
           if (settings.length > 0) await client.call("POST /plugins/*name/set", { params, body: settings });
           if (!o.disable) await client.call("POST /plugins/*name/enable", { params });
         } catch (error) {
+          // the first error is the one to report
           await client.call("DELETE /plugins/*name", { params }).catch(() => {});
           throw error;
         }

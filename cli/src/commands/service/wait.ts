@@ -7,7 +7,7 @@ import { Exit } from "../../error.ts";
 import { followVerdicts } from "../../live/verdicts.ts";
 import { parseDuration } from "../../options/values.ts";
 import { StatusLines } from "../../output/status-lines.ts";
-import { whyLines } from "../why/why.ts";
+import { whyLines } from "../../output/why-lines.ts";
 import { convergedText, failureText, progressRow } from "./progress.ts";
 
 const GIVE_UP_MS = 60_000;

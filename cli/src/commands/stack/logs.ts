@@ -49,6 +49,7 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
     const lines = waiting.splice(0).sort((a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
     if (lines.length > 0) await write(process.stdout, Buffer.from(lines.map(({ text }) => text).join("")));
   };
+  // the last flush reports an output that is closed
   const timer = o.follow ? setInterval(() => flush().catch(() => {}), MERGE_MS) : undefined;
   const read = async ({ ID, Spec }: (typeof services)[number], i: number) => {
     const take = async (line: string) => {

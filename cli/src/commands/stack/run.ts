@@ -156,6 +156,7 @@ async function attachAndStart(context: Context, task: Task, tty: boolean): Promi
   const { socket, head } = await client.upgrade("POST /containers/:id/attach", { params, query });
   const input = forwardInput(socket, tty);
   const output = copyOutput(socket, head, tty).catch(ignoreDisconnect);
+  // its error is thrown where it is awaited
   output.catch(() => {});
   const stop = tty ? followSize(client, "containers", params.id) : forwardSignals(client, params.id);
   try {

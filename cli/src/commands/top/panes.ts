@@ -1,7 +1,7 @@
 import { followLog } from "../../live/logs.ts";
 import { printable } from "../../output/printable.ts";
+import { whyLines } from "../../output/why-lines.ts";
 import type { Client } from "../../rest/client.ts";
-import { whyLines } from "../why/why.ts";
 import type { Pane } from "./model.ts";
 import type { Row } from "./tables.ts";
 

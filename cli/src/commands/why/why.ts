@@ -1,11 +1,11 @@
-import type { Explanation } from "@creel/shared/api/why";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { invalid } from "../../invalid.ts";
-import { humanDuration } from "../../output/format.ts";
+import { whyLines } from "../../output/why-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
+import { explainStack } from "../stack/history.ts";
 
 interface Options {
   json?: boolean;
@@ -47,7 +47,6 @@ export function any(command: Command, bind: Bind): void {
           (error instanceof DaemonError && error.status === 404) || Promise.reject(error);
         for (const kind of ["service", "task", "node"])
           if (!(await explain(context, kind, name, o).catch(isMissing))) return;
-        const { explainStack } = await import("../stack/history.ts");
         if (!(await explainStack(context, name, o)))
           throw invalid(`no service, task, node or stack is called ${name}: ${advice}`);
       }),
@@ -60,25 +59,4 @@ async function explain(context: Context, kind: string, name: string, o: Options)
   for (const line of whyLines(explanation)) context.print(line);
   const id = explanation.Causes.find(({ FailedTaskID }) => FailedTaskID)?.FailedTaskID;
   if (id) for (const line of await lastLogLines(context, id, "the task that has failed")) context.print(line);
-}
-
-/** Formats the causes, newest first, each with its age. */
-export function whyLines({ Now, Summary, Causes }: Explanation): string[] {
-  const now = Date.parse(Now);
-  const rows = Causes.map((cause) => {
-    const at = cause.At === undefined ? "" : `${humanDuration(now - Date.parse(cause.At)).toLowerCase()} ago`;
-    const until =
-      cause.Until === undefined
-        ? ""
-        : ` (${humanDuration(Date.parse(cause.Until) - now).toLowerCase()} more)`;
-    return [at, `${taskNames(cause.Tasks, cause.Count)}${cause.Text}${until}`] as const;
-  });
-  const width = Math.max(0, ...rows.map(([at]) => at.length));
-  return [Summary, ...rows.map(([at, text]) => `  ${at.padEnd(width)}  ${text}`)];
-}
-
-function taskNames(tasks: string[] = [], count = 0): string {
-  if (tasks.length === 0) return "";
-  const more = count - tasks.length;
-  return `${tasks.join(", ")}${more > 0 ? ` and ${more} more` : ""}: `;
 }

@@ -1,5 +1,5 @@
 // When the next attempt for a certificate comes after one has failed.
-import { type Millis, messageOf } from "@creel/shared";
+import { backoff, type Millis, messageOf } from "@creel/shared";
 import type { AcmeCertificate, AcmeFailure, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { directoryOf } from "../authorities.ts";
 import { AcmeError } from "./client.ts";
@@ -58,7 +58,7 @@ export function failureOf(
   // several attempts fit into what is left of a certificate's life
   const longest = signed ? Math.max((signed.notAfter - now) / 4, MINUTE_MS) : Number.POSITIVE_INFINITY;
   const after = (kind: keyof typeof WAITS, count: number) =>
-    Math.round(now + Math.min(WAITS[kind][0] * 2 ** (count - 1), WAITS[kind][1], longest));
+    Math.round(now + backoff(WAITS[kind][0], Math.min(WAITS[kind][1], longest), count));
   const asked =
     error instanceof AcmeError && error.retryAt > 0
       ? Math.round(Math.min(Math.max(error.retryAt, now + MIN_WAIT_MS), now + MAX_WAIT_MS))

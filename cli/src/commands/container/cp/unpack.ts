@@ -34,6 +34,7 @@ export async function unpack(archive: Readable, root: string, o: UnpackOptions):
   const target = new Unpacker(root, o);
   const entries = extract();
   const ended = pipeline(archive, entries);
+  // its error is thrown where it is awaited
   ended.catch(() => {});
   for await (const entry of entries) await target.addEntry(entry.header, entry as unknown as Readable);
   await ended;

@@ -1,0 +1,31 @@
+import type { Millis } from "./clock.ts";
+import type { Random } from "./random.ts";
+
+/** The wait after so many failures in a row: `first`, and twice as long after each further one, up to `longest`. */
+export function backoff(first: Millis, longest: Millis, failures: number): Millis {
+  return Math.min(first * 2 ** (failures - 1), longest);
+}
+
+/** Counts the failures for {@link backoff}. With `random`, half of each wait is random. */
+export class Backoff {
+  readonly #first: Millis;
+  readonly #longest: Millis;
+  readonly #random: Random | undefined;
+  #failures = 0;
+
+  constructor(first: Millis, longest: Millis, random?: Random) {
+    this.#first = first;
+    this.#longest = longest;
+    this.#random = random;
+  }
+
+  /** The wait after one more failure. */
+  next(): Millis {
+    const wait = backoff(this.#first, this.#longest, ++this.#failures);
+    return this.#random ? wait / 2 + (this.#random.next() * wait) / 2 : wait;
+  }
+
+  reset(): void {
+    this.#failures = 0;
+  }
+}

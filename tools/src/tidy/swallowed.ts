@@ -1,0 +1,30 @@
+import type { Source } from "./files.ts";
+
+const PRODUCT = /^(api|builder|bus|cli|daemon|dashboard|manager|node-raft-server|shared|worker)\/src\//;
+/** `.catch(() => CONSTANT)` */
+const SWALLOWS =
+  /\.catch\(\s*\(\) => (\{\}|\[\]|""|undefined|null|true|false|-?\d+|[A-Za-z_.]+|\(\{[^()]*\}\)),?\s*\)/g;
+const STATEMENT_END = /[;{}]$|^$/;
+
+/** Checks that an error is only dropped with a reason: a comment in its statement, or on the line before. */
+export function checkSwallowedErrors(files: Source[]): string[] {
+  return files
+    .filter(({ path }) => PRODUCT.test(path))
+    .flatMap(({ path, text, lines }) =>
+      [...text.matchAll(SWALLOWS)].flatMap(({ index }) => {
+        const line = text.slice(0, index).split("\n").length;
+        return hasReason(lines, line - 1)
+          ? []
+          : `${path}:${line}: drops an error: say why in a comment above`;
+      }),
+    );
+}
+
+function hasReason(lines: string[], at: number): boolean {
+  for (let i = at; i >= 0; i--) {
+    const line = lines[i]?.trim() ?? "";
+    if (/(^|\s)\/\/ /.test(line)) return true;
+    if (i < at && STATEMENT_END.test(line)) return false;
+  }
+  return false;
+}
