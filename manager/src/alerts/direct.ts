@@ -7,7 +7,7 @@ import type { RaftStatus } from "node-raft-server";
 import { toProblem } from "../causes/finding.ts";
 import type { Replica } from "../replica/replica.ts";
 import { noLeaderFinding, type RaftFacts } from "../status/nodes.ts";
-import { namingSilent, silentManagers } from "../status/standstill.ts";
+import { namingSilent, othersHaveLeader, silentManagers } from "../status/standstill.ts";
 import { isSilenced } from "./decide.ts";
 import { isGivenUp, retryDelay } from "./delivery.ts";
 import { alertMessage, webhookRequest } from "./formats.ts";
@@ -77,7 +77,11 @@ export class DirectAlerts {
       const all = view.of(ALERT_RECEIVERS).list();
       const receivers = all.filter(({ format }) => format !== "heartbeat");
       if (receivers.length === 0 || isSilenced(view, noLeaderFinding(view, raft), clock.now())) continue;
-      const silent = await silentManagers(view, raft.selfId, peers);
+      const [silent, isCutOff] = await Promise.all([
+        silentManagers(view, raft.selfId, peers),
+        othersHaveLeader(view, raft.selfId, peers),
+      ]);
+      if (isCutOff) continue;
       // of the managers that reach each other, the one with the lowest Raft id speaks
       const own = view.node(raft.selfId)?.manager?.raftId ?? 0;
       const before = view.nodes().filter(({ manager }) => manager && manager.raftId < own);

@@ -1,8 +1,15 @@
 import type { Millis } from "@creel/shared";
-import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
-import { isFinished, isReplicated, isUnavailable, type StoreView, type TaskRecord } from "../store/mod.ts";
+import {
+  isFinished,
+  isReplicated,
+  isUnavailable,
+  isWanted,
+  type StoreView,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { dataMounts } from "../volumes/mod.ts";
 import { byAge, type SlotFinder } from "./slots.ts";
 
@@ -36,17 +43,22 @@ export function replacementState({ spec }: Service): TaskState {
   return stopFirst ? TaskState.TASK_STATE_READY : TaskState.TASK_STATE_RUNNING;
 }
 
-/** The progress of replacing a running task; undefined if the service is not replicated. */
+/**
+ * The progress of replacing a running task; undefined if the service is not replicated. Replacements of earlier attempts do not
+ * count: those made before `since`, or without that time, those that were called off.
+ */
 export function handoverOf(
   view: StoreView,
   finder: SlotFinder,
   task: TaskRecord,
   now: Millis,
+  since?: Millis,
 ): Handover | undefined {
   const service = view.service(task.serviceId);
   if (!service || !isReplicated(service)) return undefined;
   const replacements = finder
     .slotOf(service, task)
+    .filter((t) => isWanted(t) || (since === undefined ? !wasCalledOff(t) : t.createdAt >= since))
     .filter((t) => byAge(t, task) > 0 && !(t.nodeId !== "" && isUnavailable(view.node(t.nodeId))));
   if (replacements.length === 0) return { replacements, state: "none", until: 0 };
   const until = replacements[0]!.createdAt + HANDOVER_TIMEOUT;
@@ -55,6 +67,10 @@ export function handoverOf(
     return { replacements, state: "ready", until };
   const failed = now >= until || replacements.some(isFinished) || replacements.some(isUnschedulable);
   return { replacements, state: failed ? "failed" : "starting", until };
+}
+
+function wasCalledOff({ madeBy, stoppedBy }: TaskRecord): boolean {
+  return madeBy?.kind === CauseKind.CAUSE_REBALANCE || stoppedBy?.kind === CauseKind.CAUSE_SURPLUS;
 }
 
 function isUnschedulable(task: TaskRecord): boolean {

@@ -1,7 +1,12 @@
 // Without a leader, or with one whose disk is full, the cluster's state stands still. What it lacks then is asked of the nodes.
 import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
+import {
+  type CaServer,
+  CaService,
+  type MembershipServer,
+  MembershipService,
+} from "@creel/shared/gen/cluster/v1/ca.ts";
 import { TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Finding } from "../causes/finding.ts";
@@ -34,6 +39,28 @@ export async function silentManagers(
     }),
   );
   return silent.flat();
+}
+
+/** Whether another manager has a leader. Then this one is cut off from it, which that leader tells. */
+export async function othersHaveLeader(
+  view: StoreView,
+  selfId: string,
+  peers: NodeConnector,
+): Promise<boolean> {
+  const answers = view.nodes().map(async ({ id, manager }) => {
+    if (!manager || id === selfId) return false;
+    const peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
+    try {
+      // it is answered only after a read from the leader
+      await peer.calls.standing({ raftId: manager.raftId });
+      return true;
+    } catch {
+      return false;
+    } finally {
+      peer.close();
+    }
+  });
+  return (await Promise.all(answers)).includes(true);
 }
 
 /** The problem that there is no leader, with the managers that are missing. */

@@ -46,9 +46,13 @@ class Round {
   /** Advances a move; false once it is finished or cancelled. */
   advance({ taskId }: Move): boolean {
     const task = this.view.record(taskId);
-    const handover = task && handoverOf(this.view, this.finder, task, this.context.now);
+    const startedAt = this.view.cluster().rebalance?.startedAt;
+    const handover = task && handoverOf(this.view, this.finder, task, this.context.now, startedAt);
     if (!task || !handover) return false;
     if (!isLive(task)) return this.isReplacementStarting(task, handover);
+    // the scheduler has found no better node after all
+    const wanted = handover.replacements.filter(isWanted);
+    if (wanted.some(({ nodeId }) => nodeId === task.nodeId)) return this.cancel(wanted);
     switch (handover.state) {
       case "none":
         this.waiting.push(task);
@@ -61,7 +65,7 @@ class Round {
         this.countMove(task, handover.until);
         return true;
       case "failed":
-        return this.cancel(handover.replacements.filter(isWanted));
+        return this.cancel(wanted);
     }
   }
 

@@ -44,6 +44,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
   if (filled.size < replicas) {
     const slots = freeSlots(
       filled,
+      empty,
       Math.min(replicas - filled.size, roomForTasks(service, view.recordsOfService(service.id))),
     );
     if (filled.size + slots.length < replicas) heldBack.add(service.id);
@@ -76,10 +77,14 @@ function isFilled(service: Service, slot: TaskRecord[], now: Millis): boolean {
   );
 }
 
-/** The lowest free slot numbers. */
-function freeSlots(filled: Map<number, unknown>, count: number): number[] {
-  const slots: number[] = [];
-  for (let slot = 1; slots.length < count; slot++) if (!filled.has(slot)) slots.push(slot);
+/** The slots whose tasks were lost with their nodes, which may come back; then the lowest free numbers. */
+function freeSlots(filled: Map<number, unknown>, empty: Map<number, TaskRecord[]>, count: number): number[] {
+  const isLost = (task: TaskRecord | undefined) =>
+    task?.desiredState === TaskState.TASK_STATE_SHUTDOWN &&
+    task.stoppedBy?.kind === CauseKind.CAUSE_NODE_DOWN;
+  const lost = new Set([...empty].flatMap(([slot, tasks]) => (isLost(tasks.at(-1)) ? slot : [])));
+  const slots = [...lost].sort((a, b) => a - b).slice(0, count);
+  for (let slot = 1; slots.length < count; slot++) if (!filled.has(slot) && !lost.has(slot)) slots.push(slot);
   return slots;
 }
 

@@ -1,0 +1,95 @@
+import assert from "node:assert/strict";
+import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { write } from "@creel/shared/kind";
+import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import type { Fault } from "../../src/paths/faults.ts";
+import { FaultHistory } from "../../src/paths/troubles.ts";
+import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
+import { Cluster } from "./support.ts";
+
+const MANAGERS = ["m1", "m2", "m3"];
+const paths = (kind: SymptomKind, froms: string[], tos: string[]): Fault[] =>
+  froms.flatMap((peerId) => tos.map((nodeId) => ({ kind, nodeId, peerId })));
+const OVERLAY_OF_W = paths(SymptomKind.SYMPTOM_OVERLAY, MANAGERS, ["w"]);
+
+describe("nodes that are half there", () => {
+  let cluster: Cluster;
+  let history: FaultHistory;
+  beforeEach(() => {
+    cluster = new Cluster();
+    history = new FaultHistory();
+  });
+
+  /** Rounds of five seconds that all find these faults. */
+  function rounds(count: number, faults: Fault[] = []): void {
+    for (let round = 0; round < count; round++) {
+      const troubles = history.judge(cluster.view, faults, [], cluster.now, "m1");
+      const before = cluster.view.of(NODE_TROUBLES).list();
+      cluster.apply(write(before.map(({ id }) => NODE_TROUBLES.remove(id))));
+      cluster.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));
+      cluster.run(5_000);
+    }
+  }
+  const causes = () => cluster.status().Problems.flatMap(({ Causes }) => Causes);
+
+  it("are a problem after 20 s, until 30 s after the last fault, also for a new leader", () => {
+    rounds(4, OVERLAY_OF_W);
+    assert.deepEqual(cluster.problems(), []);
+    rounds(1, OVERLAY_OF_W);
+    const problem = ["critical node-unreachable: host-w is only partly reachable"];
+    assert.deepEqual(cluster.problems(), problem);
+    history = new FaultHistory();
+    rounds(6);
+    assert.deepEqual(cluster.problems(), problem);
+    rounds(1);
+    assert.deepEqual(cluster.problems(), []);
+  });
+
+  it("are found at the end that all broken paths have in common", () => {
+    rounds(5, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["w"], ["m2", "m3"]));
+    assert.deepEqual(causes(), ["host-w cannot connect to host-m2, host-m3: let it reach their 2377/tcp"]);
+  });
+
+  it("include a node whose role does not change, and a node that goes down again and again", () => {
+    rounds(5, [{ kind: SymptomKind.SYMPTOM_RAFT, nodeId: "m2" }]);
+    assert.match(causes().join(), /^host-m2 is to be a worker, but has not left the managers/);
+    for (let time = 0; time < 3; time++) {
+      rounds(4);
+      history.wentDown("w", cluster.now);
+    }
+    rounds(1);
+    assert.match(causes().join(), /^host-w goes down and comes back again and again/);
+    rounds(12);
+    assert.deepEqual(causes(), []);
+  });
+
+  it("are not those that were down, and are back", () => {
+    rounds(3, OVERLAY_OF_W);
+    cluster.kill("w");
+    rounds(5, OVERLAY_OF_W);
+    cluster.revive("w");
+    rounds(1);
+    assert.deepEqual(cluster.problems(), []);
+  });
+
+  it("are the cause of what begins to fail on the networks of their tasks, and of nothing else", () => {
+    cluster.apply(putNetwork(aNetwork("net", "net")));
+    const service = (name: string, node: string, networks: { target: string }[]) => {
+      const placement = { constraints: [`node.id==${node}`] };
+      const task = aTaskSpec({ container: { image: name }, networks, placement });
+      cluster.service(name, aServiceSpec(name, 1, { task }));
+    };
+    service("db", "w", [{ target: "net" }]);
+    service("app", "m1", [{ target: "net" }]);
+    service("other", "m1", []);
+    rounds(2);
+    for (const name of ["app", "other"]) {
+      cluster.broken.set(name, TaskState.TASK_STATE_RUNNING);
+      cluster.fail(cluster.live(name)[0]?.id ?? "");
+    }
+    rounds(8, OVERLAY_OF_W);
+    const causedBy = cluster.status().Problems.map(({ Subject, CausedBy }) => [Subject.Name, CausedBy]);
+    assert.deepEqual(Object.fromEntries(causedBy), { "host-w": undefined, other: undefined, app: "node/w" });
+  });
+});
