@@ -6,8 +6,10 @@ import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { findNode } from "./find.ts";
+import { foldersOn, folderText } from "./folders.ts";
 import { moveVolumesOff, warnOfStoppedServices } from "./move-volumes.ts";
 
 interface UpdateOptions {
@@ -75,9 +77,12 @@ export function drain(command: Command, bind: Bind): void {
         forEachName(context, names, async (name) => {
           if (o.moveVolumes && context.planning)
             throw invalid("a plan cannot move volumes: leave out --move-volumes");
-          const { ID } = await findNode(context, name);
+          const { ID, Description } = await findNode(context, name);
+          // not the client of a plan, which records what it is asked
+          const folders = await foldersOn(new Client(context.client.host), ID);
           if (o.moveVolumes) await moveVolumesOff(context, ID);
           await updateNode(context, name, (spec) => ({ ...spec, Availability: "drain" }));
+          for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
           if (!context.planning) await warnOfStoppedServices(context, ID);
           return name;
         }),

@@ -8,6 +8,7 @@ import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";
 import { Client } from "../../rest/client.ts";
 import { findNode } from "./find.ts";
+import { foldersOn, folderText } from "./folders.ts";
 import { volumesOn } from "./move-volumes.ts";
 
 const NAMED_HOSTS = 3;
@@ -41,6 +42,9 @@ export async function planRetirement(context: Context, given: string): Promise<R
     throw invalid(
       `${name} is ${node.Status.State}, and has the data of ${namesOf(moving)}: start it, or restore the data elsewhere with creel backup restore`,
     );
+  const folders = await foldersOn(context.client, node.ID);
+  const tied = folders.find(({ tiedBy }) => tiedBy);
+  if (tied) throw invalid(`${name} cannot be retired: ${folderText(tied, name)}`);
   const taskLines = await planTasks(context, node, moving);
   const managers = others.filter(({ Spec }) => Spec.Role === "manager");
   // One takes its place if an even number would be left, which tolerates no more losses than the odd number below it.
@@ -60,6 +64,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
     `remove ${name} from the cluster`,
   ].map((line) => `  - ${line}`);
   const notes = [
+    ...folders.map((each) => `WARNING: ${folderText(each, name)}.`),
     ...(await visitorNotes(context.client, node)),
     ...(staying.length > 0
       ? [`These volumes belong to the machine, and stay there: ${namesOf(staying)}.`]

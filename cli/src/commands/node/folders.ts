@@ -1,0 +1,68 @@
+// The folders of a node in which services keep data. Unlike volumes, Creel does not move them.
+import type { RecordedPath } from "@creel/shared/api/stack-records";
+import { isSystemPath, isWithin } from "@creel/shared/data-files";
+import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
+import type { Client } from "../../rest/client.ts";
+import { unlessOlderDaemon } from "../stack/files.ts";
+
+/** A path of a node that a service uses. */
+export interface NodeFolder {
+  service: string;
+  path: string;
+  /** The path of its stack's file, if the record of that keeps the service on the node. */
+  tiedBy: string | undefined;
+}
+
+/** The stacks' data on the node, and what other tasks write to there. A task on each node has that node's. */
+export async function foldersOn(client: Client, nodeId: string): Promise<NodeFolder[]> {
+  const filters = JSON.stringify({ node: [nodeId], "desired-state": ["running"] });
+  const [services, tasks] = await Promise.all([
+    client.call("GET /services"),
+    client.call("GET /tasks", { query: { filters } }),
+  ]);
+  const records = new Map<string, RecordedPath[]>();
+  const found: NodeFolder[] = [];
+  for (const { ID, Spec } of services) {
+    const binds = (Spec.TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Type }) => Type === "bind");
+    if (
+      binds.length === 0 ||
+      Spec.Mode.Global ||
+      Spec.Mode.GlobalJob ||
+      Spec.Labels?.["creel.volumes"] === "anywhere"
+    )
+      continue;
+    const stack = Spec.Labels?.[STACK_LABEL] ?? "";
+    if (stack !== "" && !records.has(stack)) records.set(stack, await recordedPaths(client, stack));
+    const runsThere = tasks.some(({ ServiceID }) => ServiceID === ID);
+    for (const { Source, ReadOnly } of binds) {
+      const path = Source ?? "";
+      const tiedBy = records
+        .get(stack)
+        ?.find(
+          ({ Kind, NodePath, NodeIDs }) =>
+            Kind === "data" &&
+            NodePath &&
+            isWithin(NodePath, path) &&
+            (runsThere || NodeIDs?.join() === nodeId),
+        )?.Path;
+      if (tiedBy || (runsThere && !ReadOnly && !isSystemPath(path)))
+        found.push({ service: Spec.Name, path, tiedBy });
+    }
+  }
+  return found;
+}
+
+async function recordedPaths(client: Client, name: string): Promise<RecordedPath[]> {
+  if (!STACK_NAME.test(name)) return [];
+  const answer = await client
+    .call("POST /creel/stacks/:name/paths", { params: { name }, body: { Paths: [] } })
+    .catch(unlessOlderDaemon);
+  return answer?.Memory?.Paths ?? [];
+}
+
+/** What it means for a service that the node takes no tasks. */
+export function folderText({ service, path, tiedBy }: NodeFolder, node: string): string {
+  return tiedBy
+    ? `${service} cannot run while ${node} is drained, as its data is in ${path} on ${node}: to move it, drain that node, copy the data to another one, and run creel up --reset-path ${tiedBy}`
+    : `${service} writes to ${path} of ${node}, which stays there: on another node, it has what that one has at this path`;
+}

@@ -1,0 +1,173 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { StackMemory } from "@creel/shared/api/stack-records";
+import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
+import { FileTree } from "@creel/shared/gen/cluster/v1/task_options.ts";
+import { loadStack } from "../../src/compose/load.ts";
+import { type ClusterPaths, type DeployedMount, volumeName } from "../../src/compose/paths/known.ts";
+import { type Place, type PlaceOptions, placePaths } from "../../src/compose/paths/places.ts";
+
+describe("the paths of a stack, from one deployment to the next", () => {
+  let root: string;
+  let Memory: StackMemory;
+  let cluster: ClusterPaths;
+  let mounts: DeployedMount[];
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), "cc-"));
+    Memory = { Paths: [], Sent: [], OutdatedNodes: [], Recording: true };
+    mounts = [];
+    cluster = {
+      Nodes: ["a", "b"].map((ID) => ({ ID, Hostname: ID, Paths: [] })),
+      Volumes: [],
+      Memory,
+      mountsOf: () => mounts,
+      partsOf: (shown) => Memory.Sent.find(({ Source }) => Source === shown)?.Parts,
+    };
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  function folder(name: string, files: Record<string, string | Buffer> = {}): string {
+    for (const [path, text] of Object.entries({ ...files, "c.yaml": "" })) {
+      mkdirSync(dirname(join(root, name, path)), { recursive: true });
+      writeFileSync(join(root, name, path), text);
+    }
+    return join(root, name);
+  }
+  function inGit(dir: string): string {
+    for (const args of [
+      ["init", "-q"],
+      ["add", "."],
+    ])
+      execFileSync("git", args, { cwd: dir });
+    return dir;
+  }
+  /** Places the paths, and makes the cluster remember them. Returns them as they are shown, with the trees that are sent. */
+  function deploy(
+    dir: string,
+    volumes: string,
+    o?: PlaceOptions,
+    other = "",
+  ): Record<string, Place & { tree?: FileTree }> {
+    writeFileSync(
+      join(dir, "c.yaml"),
+      `services: {a: {image: a, volumes: [${volumes}]}, b: {image: b, volumes: [${other}]}}`,
+    );
+    const stack = loadStack(["c.yaml"], { read: readFileSync, env: {}, folder: dir });
+    const places = [...placePaths("s", stack, cluster, o).values()].map((place) => {
+      const { record, files, root: Source, isRecorded } = place;
+      if (isRecorded) Memory.Paths = [...Memory.Paths.filter(({ Path }) => Path !== record.Path), record];
+      if (record.Volume) cluster.Volumes.push(record.Volume);
+      if (Array.isArray(files)) return place;
+      const tree = FileTree.decode(files);
+      const Entries = tree.entries.map(({ path, type, data, mode, tracked }) => ({
+        Path: path,
+        Digest: entryDigest(type, data),
+        Mode: mode,
+        Tracked: tracked,
+      }));
+      Memory.Sent = [
+        { Source, Parts: [tree.id], Entries, Kept: [...tree.kept, ...dataPathsIn(tree.entries)] },
+        ...Memory.Sent,
+      ];
+      return { ...place, tree };
+    });
+    return Object.fromEntries(places.map((place) => [place.shown, place]));
+  }
+  const long = (source: string, more: string) => `{type: bind, source: ${source}, target: /t, ${more}}`;
+
+  it("are data by what is in them, by git, or because the file says so", () => {
+    const dir = inGit(
+      folder("p", { ".gitignore": "*.jpg", "kept/.gitkeep": "", "kept/a.jpg": "a", "src/a": "a" }),
+    );
+    folder("p", { "pg/PG_VERSION": "16", "pg/base/1": "x", "odd/rows": "SQLite format 3\0", "said/a": "a" });
+    const places = deploy(
+      dir,
+      `./kept:/k, ./src:/s, ./pg:/p, ./odd:/o, ${long("./said", "x-creel-kind: data")}`,
+    );
+    const once = Object.keys(places).filter((path) => places[path]!.tree?.once);
+    assert.deepEqual(once.sort(), ["./kept", "./odd", "./pg", "./said"]);
+    assert.equal(places["./src"]!.record.Kind, "mixed");
+    assert.throws(() => deploy(dir, long("./src", "x-creel-kind: code")), /must be data or configuration/);
+    assert.throws(() => deploy(dir, "./pg:/p", { overwrite: ["pg"] }), /no deployment overwrites/);
+  });
+
+  it("are not read if they are not to be sent, or belong to another service", () => {
+    const dir = folder("p", { "pg/large": Buffer.alloc(17 << 20) });
+    assert.throws(() => deploy(dir, "./pg:/p"), /too large.*x-creel-send: false/);
+    assert.deepEqual(deploy(dir, "./pg:/p", { keys: ["b"] }), {});
+    assert.deepEqual(deploy(dir, long("./pg", "x-creel-send: false"))["./pg"]!.files, []);
+    assert.match(deploy(dir, "./pg:/p")["./pg"]!.notices[0]!.Text, /files of this machine are not sent/);
+  });
+
+  it("lose only the files that git had, and keep the database among source", () => {
+    const ignore = { ".gitignore": "*.jpg\n*.db" };
+    deploy(
+      inGit(folder("p", { ...ignore, "app/a": "1", "app/old": "1", "app/x.jpg": "x", "app/app.db": "1" })),
+      "./app:/a",
+    );
+    const { tree } = deploy(inGit(folder("q", { ...ignore, "app/a": "2", "app/app.db": "2" })), "./app:/a")[
+      "./app"
+    ]!;
+    assert.deepEqual(
+      [tree!.entries.map(({ path }) => path), tree!.remove, tree!.kept],
+      [["", "a"], ["old"], ["app.db"]],
+    );
+  });
+
+  it("stay within their folder when a mount is narrowed, and get its changes", () => {
+    const { Volume } = deploy(folder("p", { "app/a": "1", "app/www/b": "1" }), "./app:/a")["./app"]!.record;
+    const { record, tree } = deploy(folder("q", { "app/www/b": "2" }), "./app/www:/w:ro")["./app/www"]!;
+    assert.deepEqual([record.Volume, record.Subpath, tree!.remove], [Volume, "content/www", []]);
+    assert.equal(`${tree!.entries.at(-1)!.data}`, "2");
+  });
+
+  it("do not become configuration unless the user resets them", () => {
+    const dir = folder("p", { "dist/a": "1" });
+    deploy(dir, "./dist:/d");
+    const mount = long("./dist", "x-creel-kind: configuration");
+    assert.throws(() => deploy(dir, mount), /would hide .* use --reset-path \.\/dist/);
+    assert.equal(deploy(dir, mount, { resetPath: ["./dist"] })["./dist"]!.isReset, true);
+    assert.equal(deploy(dir, mount)["./dist"]!.record.Volume, undefined);
+    assert.match(
+      deploy(folder("q"), "./dist:/d:ro")["./dist"]!.note,
+      /is not on this machine, and stays as it was sent/,
+    );
+  });
+
+  it("are found where release 0.3.0 has put them, which kept no record", () => {
+    cluster.Volumes = [volumeName("s", "./data"), volumeName("s", "./app.db", true)];
+    mounts = [{ Type: "bind", Source: "/srv/shop/rows", Target: "/r" }];
+    const dir = folder("p", { "data/up/a": "laptop", "app.db": "laptop", "rows/a": "laptop" });
+    const places = deploy(dir, "./data/up:/u:ro, ./app.db:/db, ./rows:/r");
+    assert.deepEqual(
+      ["./data/up", "./app.db", "./rows"].map((path) => {
+        const { record, files } = places[path]!;
+        return [record.Kind, record.Volume ?? record.NodePath, record.Subpath, files];
+      }),
+      [
+        ["data", cluster.Volumes[0], "up", []],
+        ["data", cluster.Volumes[1], "content", []],
+        ["data", "/srv/shop/rows", undefined, []],
+      ],
+    );
+  });
+
+  it("on a node are kept to it, and created there if the file asks for that", () => {
+    const dir = folder("p");
+    cluster.Nodes[1]!.Paths = [dir, "/srv/data", "/srv/conf"];
+    const places = deploy(
+      dir,
+      `/srv/data:/d, /srv/conf:/c:ro, ${long("./new", "bind: {create_host_path: true}")}`,
+    );
+    for (const path of ["/srv/data", "./new"]) assert.deepEqual(places[path]!.record.NodeIDs, ["b"]);
+    assert.deepEqual(places["/srv/conf"]!.constraints, ["node.id==b"]);
+    assert.equal(deploy(folder("q"), "./new/part:/p")["./new/part"]!.record.NodePath, join(dir, "new/part"));
+    Memory.Recording = false;
+    assert.deepEqual(deploy(dir, "/srv/data:/d")["/srv/data"]!.constraints, ["node.id==b"]);
+    cluster.Limited = true;
+    assert.equal(deploy(dir, "/srv/media:/m")["/srv/media"]!.kind, "nodes");
+  });
+});
