@@ -119,6 +119,7 @@ export class SimulatedEngine {
             volumes: [...this.#volumes.keys()],
             volumesCreatedAt: [...this.#volumes.values()],
             engineId: this.#machine,
+            proxyKey: this.#machine,
             featureLevel: FEATURE_LEVEL,
           }),
           instance: `${this.#boot}`,

@@ -9,6 +9,7 @@ import { MemoryDisk, steppedOpener } from "node-raft-server/simulation";
 import { SimulatedEngine } from "./engine.ts";
 import type { Environment } from "./environment.ts";
 import { servePaths } from "./paths.ts";
+import { SimulatedProxy } from "./proxy.ts";
 import { SimulatedServer } from "./rpc.ts";
 import { Process } from "./time.ts";
 
@@ -32,6 +33,7 @@ export class Machine {
   readonly #formerAddrs = new Set<string>();
   #process: Process | undefined;
   #worker: Worker | undefined;
+  #proxy: SimulatedProxy | undefined;
   #manager: Manager | undefined;
   #requestRole: (role: NodeRole) => void = () => {};
 
@@ -68,6 +70,10 @@ export class Machine {
 
   get manager(): Manager | undefined {
     return this.isRunning ? this.#manager : undefined;
+  }
+
+  get proxy(): SimulatedProxy | undefined {
+    return this.isRunning ? this.#proxy : undefined;
   }
 
   /** Error of the machine's clock, in ms. */
@@ -152,7 +158,10 @@ export class Machine {
       reconciler.request("role", () => this.#changeRole(process, server, role));
     this.#requestRole = requestRole;
     const connect = this.#env.rpc.dispatchers(process, () => identity.current());
+    this.#proxy = new SimulatedProxy(this.engine, process.clock, this.#random);
+    this.#proxy.serve(server);
     const worker = startWorker({
+      proxy: this.#proxy,
       nodeId: identity.current().nodeId,
       managers: this.#managers,
       connect: (addr) => connect(this.#followed(addr)),

@@ -1,4 +1,4 @@
-// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--trace FILE]
+// npm run sim -- --seed N [--seeds COUNT] [--minutes M] [--releases] [--trace FILE]
 import { writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,6 +10,7 @@ const { values } = parseArgs({
     seed: { type: "string", default: "1" },
     seeds: { type: "string", default: "1" },
     minutes: { type: "string", default: "5" },
+    releases: { type: "boolean", default: false },
     trace: { type: "string" },
   },
 });
@@ -29,7 +30,7 @@ let failed = 0;
 let passed = 0;
 const start = Date.now();
 for (let seed = first; seed < first + Number(values.seeds); seed++) {
-  const result = await simulate(seed, minutes);
+  const result = await simulate(seed, minutes, values.releases ? "releases" : "commands");
   const { failure, events, entries, acknowledged, digest } = result;
   if (failure === undefined) passed++;
   else {

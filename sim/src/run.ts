@@ -4,6 +4,7 @@ import { DataChecker } from "./checks/data-checker.ts";
 import { SlotChecker } from "./checks/slot-checker.ts";
 import { StopChecker } from "./checks/stop-checker.ts";
 import { Faults } from "./faults.ts";
+import { deployReleases } from "./releases/run.ts";
 import { Users } from "./users.ts";
 import { type Size, World } from "./world.ts";
 
@@ -23,8 +24,15 @@ export interface SimulationResult {
   acknowledged: number;
 }
 
-/** Simulates a cluster: `minutes` of commands and faults, then a quiet period until it has reached its desired state. */
-export async function simulate(seed: number, minutes: number): Promise<SimulationResult> {
+/** What the users do: commands for services and nodes, or deployments of a stack. */
+export type Workload = "commands" | "releases";
+
+/** Simulates a cluster: `minutes` of a workload and faults, then a quiet period until it has reached its desired state. */
+export async function simulate(
+  seed: number,
+  minutes: number,
+  workload: Workload = "commands",
+): Promise<SimulationResult> {
   const world = new World(seed, sizeOf(seed));
   const fail = (reason: string) => world.fail(reason);
   const onUnhandled = (error: unknown) =>
@@ -32,7 +40,8 @@ export async function simulate(seed: number, minutes: number): Promise<Simulatio
   process.on("unhandledRejection", onUnhandled);
   const acknowledged = new AcknowledgedChanges(world.logChecker, fail);
   try {
-    await runCommandsAndFaults(world, minutes, acknowledged, new SlotChecker(world.logChecker, fail));
+    if (workload === "releases") await deployReleases(world, minutes);
+    else await runCommandsAndFaults(world, minutes, acknowledged, new SlotChecker(world.logChecker, fail));
   } catch (error) {
     onUnhandled(error);
   } finally {

@@ -1,0 +1,121 @@
+import { type Clock, type Random, sleep } from "@creel/shared";
+import { NodeRole, type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Answer,
+  type NodeChecksServer,
+  NodeChecksService,
+  Outcome,
+  type Visits,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
+import {
+  type NodeProxyServer,
+  NodeProxyService,
+  type ProxyBackends,
+  type RoutingEntry,
+  type RoutingUpdate,
+} from "@creel/shared/gen/cluster/v1/routes.ts";
+import type { NodeServer } from "@creel/shared/tls";
+import { type HttpProxy, type Obstacle, TASK_LABEL } from "@creel/worker";
+import type { SimulatedEngine } from "./engine.ts";
+
+const ASK_MS = 250;
+const REFUSED: Answer = { outcome: Outcome.OUTCOME_REFUSED, status: 0 };
+
+/**
+ * What a task of the machine answers to a request. Its image's name determines that: `deaf` does not listen, `faulty` answers 500,
+ * and `flaky` does to a third of the requests. Undefined if the task does not run.
+ */
+export function answerOf(engine: SimulatedEngine, taskId: string, random: Random): Answer | undefined {
+  const container = engine.containers
+    .values()
+    .find(({ spec, state }) => state?.status === "running" && spec?.labels[TASK_LABEL] === taskId);
+  const image = container?.spec?.image;
+  if (image === undefined) return undefined;
+  if (/^(deaf|broken)/.test(image)) return REFUSED;
+  const fails = image.startsWith("faulty") || (image.startsWith("flaky") && random.next() < 1 / 3);
+  return { outcome: Outcome.OUTCOME_ANSWERED, status: fails ? 500 : 200 };
+}
+
+/** A machine's HTTP proxy, for as long as its daemon runs: the table that the leader sends, and the counts that it asks for. */
+export class SimulatedProxy implements HttpProxy {
+  readonly #engine: SimulatedEngine;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #table = new Map<string, RoutingEntry>();
+  /** By service: the number of the probation, and the visits of its tasks. */
+  readonly #visits = new Map<string, { probation: number; tasks: Record<string, Visits> }>();
+  readonly #draining = new Set<string>();
+
+  constructor(engine: SimulatedEngine, clock: Clock, random: Random) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  update({ full, set, remove }: RoutingUpdate): void {
+    if (full) this.#table.clear();
+    for (const key of remove) this.#table.delete(key);
+    for (const [key, entry] of Object.entries(set)) this.#table.set(key, entry);
+    for (const [id, { probation }] of this.#visits)
+      if (this.backendsOf(id)?.probation !== probation) this.#visits.delete(id);
+  }
+
+  hasRoutes(serviceId: string): boolean {
+    return this.backendsOf(serviceId) !== undefined;
+  }
+
+  async awaitAnswer(task: Task, signal: AbortSignal, tell: (obstacle: Obstacle) => void): Promise<boolean> {
+    for (; !signal.aborted; await sleep(this.#clock, ASK_MS, signal)) {
+      const answer = answerOf(this.#engine, task.id, this.#random);
+      if (answer?.outcome === Outcome.OUTCOME_ANSWERED) return true;
+      if (answer) tell({ code: TaskError.TASK_ERROR_UNREACHABLE, text: "it does not listen" });
+    }
+    return false;
+  }
+
+  async drain(taskId: string): Promise<void> {
+    this.#draining.add(taskId);
+  }
+
+  /** Whether it hands a request for one of its machine's tasks back, so that another task gets it. */
+  isDraining(taskId: string): boolean {
+    return this.#draining.has(taskId);
+  }
+
+  backendsOf(serviceId: string): ProxyBackends | undefined {
+    const kind = this.#table.get(`backends/${serviceId}`)?.kind;
+    return kind?.$case === "backends" ? kind.value : undefined;
+  }
+
+  /** Counts a visitor's request to one of this machine's tasks. */
+  count(serviceId: string, taskId: string, isError: boolean): void {
+    const probation = this.backendsOf(serviceId)?.probation ?? 0;
+    if (probation === 0) return;
+    const visits = this.#visits.get(serviceId) ?? { probation, tasks: {} };
+    const { requests = 0, errors = 0 } = visits.tasks[taskId] ?? {};
+    visits.tasks[taskId] = { requests: requests + 1, errors: errors + Number(isError) };
+    this.#visits.set(serviceId, visits);
+  }
+
+  /** Answers the managers' questions. */
+  serve(server: NodeServer): void {
+    const managers = [NodeRole.NODE_ROLE_MANAGER];
+    const proxy: NodeProxyServer = {
+      report: (_, done) => done(null, { problems: [], metrics: "" }),
+      log: (_, done) => done(null, { lines: [] }),
+    };
+    const checks: NodeChecksServer = {
+      ask: ({ request: { taskId, count } }, done) => {
+        const answers = Array.from(
+          { length: count },
+          () => answerOf(this.#engine, taskId, this.#random) ?? [],
+        );
+        done(null, { answers: answers.flat() });
+      },
+      countVisits: (_, done) =>
+        done(null, { tasks: Object.assign({}, ...this.#visits.values().map(({ tasks }) => tasks)) }),
+    };
+    server.add(NodeProxyService, proxy, { report: managers, log: managers });
+    server.add(NodeChecksService, checks, { ask: managers, countVisits: managers });
+  }
+}
