@@ -396,6 +396,14 @@ describe("a release", function () {
         assert.match(stdout, /rolled back as a new task cannot be reached: it listens on port 8001/);
         assert.equal(await visit(site("swarm"), 0), "v1");
       },
+      "cannot be reached does not converge with the defaults of docker service update": async () => {
+        await deployFirst(site("paused"));
+        const update = ["service", "update", "--env-add", "FAULT=loopback", "paused_web"];
+        const { code, stdout, stderr } = await docker(fixture.lab).run(update, { timeout: 300_000 });
+        assert.equal(code, 1, stdout);
+        assert.doesNotMatch(stdout, /converged/);
+        assert.match(stderr, /paused as a new task cannot be reached: it listens only on 127\.0\.0\.1:8000/);
+      },
     });
   });
 

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasEnded } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
+import { DryRun } from "../../src/plan/dry-run.ts";
 import { servingTasks } from "../../src/store/mod.ts";
+import { HandClock } from "../support/hand-clock.ts";
 import { Cluster, service } from "./cluster.ts";
 
 type Options = NonNullable<Parameters<typeof service>[2]>;
@@ -187,6 +189,20 @@ describe("a probation", function () {
       sim.finish();
       assert.deepEqual([sim.last.state, sim.serving()], ["failed", "web:1"]);
     }
+  });
+
+  it("takes no time in a plan, which makes room as the deployment would", async () => {
+    const sim = new Site();
+    const big = (version: number) => [
+      web(version, { ...replicas(3), ...reserving(5), update: { parallelism: 1, order: "start-first" } }),
+    ];
+    sim.up(big(1));
+    sim.onProbation(big(2));
+    sim.start(big(3));
+    const plan = new DryRun(sim.store, { clock: new HandClock(), random: sim.random });
+    assert.ok(await plan.runToEnd());
+    assert.deepEqual([sim.last.state, sim.serving()], ["completed", "web:3 web:3 web:3"]);
+    assert.ok(sim.last.endedAt - sim.now < 20_000);
   });
 
   it("does not keep the version that a rollback replaces", () => {

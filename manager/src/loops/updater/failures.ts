@@ -3,6 +3,7 @@ import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
+import { restartConditionOf } from "@creel/shared/restart";
 import {
   errorCodeOf,
   hasFailed,
@@ -35,7 +36,7 @@ export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, m
 
 /** Whether the end of a task speaks against its version, however long it has run: it has failed, or was meant to go on. */
 export function isBadEnd({ spec }: Service, task: TaskRecord): boolean {
-  return hasFailed(task) || (endedByItself(task) && (spec?.task?.restart?.condition || "any") === "any");
+  return hasFailed(task) || (endedByItself(task) && restartConditionOf(spec) === "any");
 }
 
 /** What the comparison with the earlier version has found. */

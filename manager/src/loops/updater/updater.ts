@@ -35,6 +35,9 @@ import {
 } from "./slot-state.ts";
 import { findUnaffectedTasks } from "./unaffected-tasks.ts";
 
+/** A rollback after a failure lasts at least so long: Docker's client tells of it only if it sees it under way. */
+const VISIBLE_MS = 2_000;
+
 /** Replaces tasks of older spec versions, a few slots at a time. Pauses or rolls back if new tasks fail. */
 export const updater: Loop = (view, changed, context) => {
   const serviceIds = servicesToReconcile(view, changed);
@@ -78,10 +81,15 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
   if (outdated.length === 0 && slots.every((s) => s.old.length === 0)) {
     if (probation && !probation.passed) return { actions: [] };
     const isWatched = settings.failureAction !== "continue" && !probation;
-    return finish(service, isWatched ? settings.monitor : 0, slots, context.now);
+    return finish(view, service, isWatched ? settings.monitor : 0, slots, context.now);
   }
   // the earlier tasks are asked how they answer before any of them is stopped
-  if (probation && !startsBeside(probation) && baselineTasks(view, service, probation).length > 0)
+  if (
+    probation &&
+    !probation.passed &&
+    !startsBeside(probation) &&
+    baselineTasks(view, service, probation).length > 0
+  )
     return { actions: [] };
   return updateSlots(service, settings, slots, outdated, context);
 }
@@ -144,10 +152,17 @@ function updateSlots(
 }
 
 /** All slots are updated: completes the update after the monitoring period of the last new task. */
-function finish(service: Service, watch: Millis, slots: SlotState[], now: Millis): LoopResult {
+function finish(
+  view: StoreView,
+  service: Service,
+  watch: Millis,
+  slots: SlotState[],
+  now: Millis,
+): LoopResult {
+  const failed = view.record(service.updateStatus?.taskId ?? "");
   const until = maxOf(
     slots.map((s) => busyUntil(s, watch)),
-    0,
+    failed ? failed.updatedAt + VISIBLE_MS : 0,
   );
   const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
   if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };

@@ -5,7 +5,7 @@ import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { Loop } from "../../loops/mod.ts";
 import { begin, prepare, spreadValues } from "./prepare.ts";
-import { abortProbations, passProbations, removeEndedProbations } from "./probation.ts";
+import { abortProbations, passProbations, removeEndedProbations, skipProbations } from "./probation.ts";
 import { keptWarnings, removeObsolete, restoreDisplaced } from "./removals.ts";
 import { type Round, requestContext, serviceIn } from "./round.ts";
 import { advanceSteps, stopsAll } from "./steps.ts";
@@ -18,6 +18,8 @@ export function deployments(planning: boolean): Loop {
   let leadsSince: Millis | undefined;
   return (view, _changed, context) => {
     leadsSince ??= context.now;
+    const skipped = planning ? skipProbations(view) : [];
+    if (skipped.length > 0) return { actions: skipped };
     const open = view
       .of(DEPLOYMENTS)
       .list()

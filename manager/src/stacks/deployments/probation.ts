@@ -11,6 +11,7 @@ import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { hostnameOf } from "@creel/shared/node-name";
+import { restartConditionOf } from "@creel/shared/restart";
 import { withdraw } from "../../loops/updater/failures.ts";
 import {
   canAskTasks,
@@ -93,10 +94,10 @@ export function beginAfterFailure(round: Round, { id }: Service, spec: ServiceSp
 
 function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probation>): void {
   const { view, deployment } = round;
-  const { condition = "", delay = 0 } = spec.task?.restart ?? {};
   const hasChecks = checksOfService(spec).length > 0;
-  const isPeriodic = !hasChecks && (condition || "any") === "any" && delay >= PERIODIC_MS;
-  if (round.planning || isJob({ spec }) || isPeriodic) return;
+  const isPeriodic =
+    !hasChecks && restartConditionOf(spec) === "any" && (spec.task?.restart?.delay ?? 0) >= PERIODIC_MS;
+  if (isJob({ spec }) || isPeriodic) return;
   const outdated = nodesWithout(PROBATION, view.nodes()).map(hostnameOf);
   if (outdated.length > 0) {
     round.warnings.push(
@@ -116,6 +117,7 @@ function begin(round: Round, id: string, spec: ServiceSpec, more: Partial<Probat
     deployment: deployment.id,
     overlap: Overlap.OVERLAP_NEVER,
     hasChecks,
+    passed: round.planning,
     ...more,
   });
   round.actions.push(write([PROBATIONS.put(probation)]));
@@ -155,6 +157,15 @@ export function passProbations(round: Round, leadsSince: Millis): void {
         open.map(({ probation }) => PROBATIONS.put({ ...probation, passed: true }, probation.meta?.version)),
       ),
     );
+}
+
+/** For a plan, in which nothing could prove itself: lets the probations pass that were under way. */
+export function skipProbations(view: StoreView): Action[] {
+  const open = view
+    .of(PROBATIONS)
+    .list()
+    .filter(({ passed }) => !passed);
+  return open.length > 0 ? [write(open.map((each) => PROBATIONS.put({ ...each, passed: true })))] : [];
 }
 
 /** Keeps visitors from what a deployment that has failed leaves behind. To be called before its services go back. */

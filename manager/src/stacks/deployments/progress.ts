@@ -84,8 +84,8 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
 
   if (planning) {
     const isUnplaced = slots.tasks.some((task) => isLive(task) && task.nodeId === "" && task.err !== "");
-    if (now >= verdict.deadline || isUnplaced) return DONE;
-    round.wakeAt = Math.min(round.wakeAt, verdict.deadline);
+    if (now >= verdict.deadline || (isUnplaced && !room.isComing)) return DONE;
+    round.wakeAt = Math.min(round.wakeAt, verdict.deadline, isUnplaced ? now + TICK_MS : Infinity);
     return progress;
   }
   round.wakeAt = Math.min(round.wakeAt, now + TICK_MS);

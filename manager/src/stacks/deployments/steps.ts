@@ -8,7 +8,7 @@ import { invalid } from "../../control/validation.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";
-import { beginAfterFailure, beginForNew, beginForUpdate } from "./probation.ts";
+import { beginAfterFailure, beginForNew, beginForUpdate, probationIn } from "./probation.ts";
 import { type Progress, progressOf } from "./progress.ts";
 import { displace } from "./removals.ts";
 import { makeRoom, type Room } from "./room.ts";
@@ -77,7 +77,7 @@ function targetFor(round: Round, step: DeploymentStep): Target {
 
 function apply(round: Round, step: DeploymentStep): void {
   const current = round.view.serviceByName(step.service);
-  const { spec } = targetFor(round, step);
+  const { spec, differences } = targetFor(round, step);
   const { origin } = serviceIn(round, step.service);
   try {
     if (step.attempts++ >= MAX_ATTEMPTS) throw invalid("others keep changing it");
@@ -86,6 +86,8 @@ function apply(round: Round, step: DeploymentStep): void {
       beginForNew(round, request(round, { $case: "createService", value }), spec);
     } else if (step.becomesJob && isJob(current) !== isJob({ spec }))
       request(round, { $case: "removeService", value: current.id });
+    // An earlier leader has got so far. A second update would make the new spec the one that a rollback restores.
+    else if (probationIn(round, current) && differences.length === 0) step.wasOnProbation = true;
     else {
       // first, so that no new task is ever without it
       beginForUpdate(round, current, spec);
