@@ -136,6 +136,15 @@ describe("a probation", function () {
     assert.equal(sim.up(more).state, "completed");
   });
 
+  it("fails a server that ends with status 0, also if it would not be restarted", () => {
+    const sim = new Site();
+    sim.short.add("web:2");
+    assert.equal(sim.up([web(2, { mayEnd: true })]).state, "failed");
+    sim.up([web(1, { mayEnd: true })]);
+    assert.equal(sim.up([web(2, { mayEnd: true })]).state, "failed");
+    assert.equal(sim.serving(), "web:1 web:1");
+  });
+
   it("begins again for a new service that ends at once, while its database starts", () => {
     const sim = new Site();
     sim.onProbation([service("db", "db:1"), service("app", "app:1", { after: { db: "started" } })]);

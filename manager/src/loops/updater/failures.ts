@@ -3,7 +3,8 @@ import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
-import { restartConditionOf } from "@creel/shared/restart";
+import { validRoutesOf } from "@creel/shared/route-labels";
+import { restartConditionOf } from "@creel/shared/stack";
 import {
   errorCodeOf,
   hasFailed,
@@ -35,8 +36,14 @@ export function unreachableAt({ spec }: Service, task: TaskRecord | undefined, m
 }
 
 /** Whether the end of a task speaks against its version, however long it has run: it has failed, or was meant to go on. */
-export function isBadEnd({ spec }: Service, task: TaskRecord): boolean {
-  return hasFailed(task) || (endedByItself(task) && restartConditionOf(spec) === "any");
+export function isBadEnd({ spec }: Service, task: TaskRecord, { earlier, hasChecks }: Probation): boolean {
+  if (hasFailed(task) || !endedByItself(task)) return hasFailed(task);
+  const replacesServer = earlier.length > 0 && (hasChecks || spec?.mayEnd === true);
+  return (
+    restartConditionOf(spec) === "any" ||
+    replacesServer ||
+    validRoutesOf(spec).some(({ redirect }) => !redirect)
+  );
 }
 
 /** What the comparison with the earlier version has found. */

@@ -104,7 +104,7 @@ function failureOfSlots(
 ): Failure | undefined {
   const failures = slots.flatMap((slot): Failure[] => {
     const { ended, replacement } = slot;
-    if (ended && (probation ? isBadEnd(service, ended) : hasFailedUpdate(slot, monitor)))
+    if (ended && (probation ? isBadEnd(service, ended, probation) : hasFailedUpdate(slot, monitor)))
       return [{ task: ended }];
     return replacement && now >= slot.unreachableUntil
       ? [{ task: replacement, text: `cannot be reached: ${replacement.err}` }]

@@ -11,7 +11,7 @@ import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import { hostnameOf } from "@creel/shared/node-name";
-import { restartConditionOf } from "@creel/shared/restart";
+import { restartConditionOf } from "@creel/shared/stack";
 import { withdraw } from "../../loops/updater/failures.ts";
 import {
   canAskTasks,

@@ -4,6 +4,7 @@ import { type Service, TaskError, TaskState } from "@creel/shared/gen/cluster/v1
 import type { Objection, Probation } from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { restartConditionOf } from "@creel/shared/stack";
 import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { taskName } from "../../causes/format.ts";
 import { type Progress, STARTED_MS } from "../../causes/progress.ts";
@@ -11,6 +12,7 @@ import { endedWithin } from "../../loops/restart-policy.ts";
 import { isBadEnd } from "../../loops/updater/failures.ts";
 import {
   errorCodeOf,
+  hasFailed,
   isLive,
   type StoreView,
   servingTasks,
@@ -68,10 +70,11 @@ export function probationFailure(
   const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
   const isExcused = (task: TaskRecord) =>
     probation.earlier.length === 0 &&
+    (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
     endedWithin(task, STARTED_MS) &&
     (hasCompany || task.runningSince === 0 || task.state === TaskState.TASK_STATE_COMPLETE);
   const ended = slots.tasks.filter(
-    (task) => task.updatedAt >= step.appliedAt && isBadEnd(service, task) && !isExcused(task),
+    (task) => task.updatedAt >= step.appliedAt && isBadEnd(service, task, probation) && !isExcused(task),
   );
   const share = new Set(ended.map((task) => slots.slotOf(task))).size / slots.wanted;
   return ended[0] && share > (service.spec?.update?.maxFailureRatio ?? 0)
