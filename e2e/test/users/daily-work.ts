@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Cli, cliWith } from "../../src/cli.ts";
+import { SshHosts } from "../../src/ssh-hosts.ts";
+import { until } from "../../src/wait.ts";
+import { QUICK, WAIT_MS, type World } from "./world.ts";
+
+/** The commands of a working day, over each way in which the client reaches a manager. */
+export function dailyWork(world: World): void {
+  const transports: Record<string, () => Promise<Cli>> = {
+    socket: async () => world.admin,
+    tls: async () => (await world.deployer("daily", "--stack", "day-tls")).creel,
+    async ssh() {
+      const hosts = new SshHosts(world.lab);
+      hosts.sh("node1", `mkdir /run/creel; ln -s ${world.lab.socket("node1")} /run/creel/creel.sock`);
+      return cliWith("creel", { ...hosts.env, DOCKER_HOST: "ssh://root@node1" });
+    },
+  };
+
+  it(`serves the daily work over ${Object.keys(transports).join(", ")}`, async () => {
+    const days = await Promise.allSettled(
+      Object.entries(transports).map(async ([name, connect]) =>
+        workingDay(world, await connect(), `day-${name}`),
+      ),
+    );
+    assert.deepEqual(
+      days.flatMap((day) => (day.status === "rejected" ? day.reason : [])),
+      [],
+    );
+  });
+}
+
+async function workingDay({ write, project, dir }: World, client: Cli, stack: string): Promise<void> {
+  const service = `${stack}_web`;
+  const release = (version: number) => {
+    write(
+      `${stack}/Dockerfile`,
+      `FROM base\nRUN --mount=type=secret,id=token echo ${version} $(cat /run/secrets/token) > /version\n`,
+    );
+    write(`${stack}/token`, "token");
+    write(`${stack}/app.conf`, `conf ${version}`);
+    const web = {
+      ...QUICK,
+      image: undefined,
+      build: { context: ".", secrets: ["token"] },
+      command: ["sh", "-c", "echo started; sleep 1000"],
+      volumes: ["./app.conf:/app.conf:ro", "data:/data"],
+    };
+    return project(stack, {
+      services: { web },
+      secrets: { token: { file: "./token" } },
+      volumes: { data: {} },
+    });
+  };
+  const seen = () => client.ok("exec", service, "cat", "/version", "/app.conf");
+
+  await client.ok("up", ...release(1));
+  assert.equal(await seen(), "1 token\nconf 1");
+  assert.match(await client.ok("plan", "up", ...release(2)), new RegExp(`${service} is updated`));
+  await client.ok("up", ...release(2));
+  assert.equal(await seen(), "2 token\nconf 2");
+  await until(
+    "the log",
+    async () => (await client.ok("service", "logs", service)).includes("started"),
+    WAIT_MS,
+  );
+  assert.match(await client.ok("why", service), /running/);
+  await client.ok("cp", write(`${stack}/in`, "copied"), `${service}:/data/file`);
+  await client.ok("cp", `${service}:/data/file`, join(dir, stack, "out"));
+  assert.equal(readFileSync(join(dir, stack, "out"), "utf8"), "copied");
+  const typed = await client.run(
+    ["stack", "run", ...release(2), "web", "sh", "-c", "cat - /data/file; exit 7"],
+    { input: "typed " },
+  );
+  assert.deepEqual([typed.stdout, typed.code], ["typed copied", 7], typed.stderr);
+  await client.ok("stack", "rollback", stack);
+  assert.equal(await seen(), "1 token\nconf 1");
+  assert.match(
+    await client.ok("down", "-v", "--force", ...release(2)),
+    new RegExp(`Removing volume ${stack}_data`),
+  );
+}

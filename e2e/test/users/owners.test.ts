@@ -1,0 +1,367 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { type Cli, cliWithConfig, docker } from "../../src/cli.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { addUser, type TestUser } from "../../src/users.ts";
+import { until } from "../../src/wait.ts";
+import { dailyWork } from "./daily-work.ts";
+import { randomSpecs } from "./random-specs.ts";
+import { ask, IDLE, QUICK, serve, useWorld, WAIT_MS } from "./world.ts";
+
+/** Its registry is a closed port of the lab's own nodes. */
+const REGISTRY = "127.0.0.1:1";
+
+describe("what belongs to a stack", function () {
+  this.timeout(600_000);
+  const world = useWorld();
+  const { project, write, sh } = world;
+  let ci: TestUser;
+  before(async () => {
+    ci = await world.deployer("ci", "--stack", "shop");
+  });
+
+  const refused = async (client: Cli, args: string[], words: RegExp) => {
+    const { stdout, stderr } = await client.fails(...args);
+    assert.match(stdout + stderr, words);
+  };
+  const create = (name: string, ...more: string[]) => [
+    ...["service", "create", "-d", "--stop-signal", "SIGKILL", "--name", name],
+    ...more,
+  ];
+  const context = (dockerfile: string) => dirname(write("context/Dockerfile", dockerfile));
+  const errorOf = (service: string, words: RegExp) =>
+    until(
+      `the error of ${service}`,
+      async () =>
+        words.test(await world.admin.ok("service", "ps", "--no-trunc", "--format", "{{.Error}}", service)),
+      WAIT_MS,
+    );
+
+  it("lets tasks and build steps reach only the published ports of others", async () => {
+    const { admin, lab } = world;
+    const on = (node: string) => ({ deploy: { placement: { constraints: [`node.hostname==${node}`] } } });
+    const web = { ...QUICK, ...on("node1"), command: serve("blog", 80, 81), ports: ["8080:80"] };
+    const [near, far] = ["node1", "node2"].map((node, i) => ({
+      ...IDLE,
+      ...on(node),
+      ports: [`809${i}:80`],
+    }));
+    const [blog, shop] = [
+      project("blog", { services: { web } }),
+      project("shop", { services: { near, far } }),
+    ];
+    await Promise.all([admin.ok("up", ...blog), ci.creel.ok("up", ...shop)]);
+    const plain = await admin.ok("run", "-d", "--stop-signal", "SIGKILL", "base", ...serve("plain", 80));
+    await ci.creel.ok(
+      "service",
+      "create",
+      "--stop-signal",
+      "SIGKILL",
+      "--constraint",
+      "node.hostname==node1",
+      "--name",
+      "shop_bare",
+      "base",
+      "sleep",
+      "1000",
+    );
+    const addressOf = (id: string, network: string) =>
+      admin.ok("inspect", "--format", `{{.NetworkSettings.Networks.${network}.IPAddress}}`, id);
+    const task = await admin.ok("ps", "-q", "--filter", "name=blog_web");
+    const [ingress, gateway] = [await addressOf(task, "ingress"), await addressOf(task, "creel_gwbridge")];
+    const published = ask(`${lab.node("node2").address}:8080`);
+    const closed = [`${ingress}:81`, `${gateway}:81`, await addressOf(plain, "bridge")];
+    const script = `${closed.map((each) => `${ask(each)} &`).join(" ")} wait; echo end`;
+    await Promise.all(
+      ["shop_near", "shop_far", "shop_bare"].map(async (service) => {
+        await until("the published port", async () => (await sh(service, published)) === "blog", WAIT_MS);
+        assert.equal(await sh(service, script), "end", service);
+      }),
+    );
+    assert.equal(await sh("shop_far", ask(`${ingress}:80`)), "blog");
+    await ci.creel.ok(
+      "build",
+      "-t",
+      "shop_seen",
+      context(`FROM base\nRUN (${published}; ${script}) > /seen\n`),
+    );
+    assert.equal(await admin.ok("run", "--rm", "shop_seen", "cat", "/seen"), "blog\nend");
+    await Promise.all([admin.ok("down", ...blog), ci.creel.ok("down", ...shop), admin.ok("rm", "-f", plain)]);
+    await ci.creel.ok("service", "rm", "shop_bare");
+  });
+
+  it("keeps a deployer from volumes with a device, also from one that a node gets later", async () => {
+    const { admin, lab } = world;
+    const file = write("node/marker", "of the node");
+    const options = ["type=none", "o=bind", `device=${dirname(file)}`];
+    const given = `src=shop_host,dst=/host,ro,${options.map((each) => `volume-opt=${each}`).join(",")}`;
+    await admin.ok(...create("shop_agent", "--replicas=0", "--mount", given, "base"));
+    const writer = (volume: string) => [
+      "--mount",
+      `src=${volume},dst=/m`,
+      "base",
+      "sh",
+      "-c",
+      "echo changed > /m/marker; sleep 1000",
+    ];
+    await refused(
+      ci.creel,
+      create("shop_thief", ...writer("shop_host")),
+      /the volume shop_host \(needs: creel user grant ci --volume shop_host\)/,
+    );
+
+    await ci.creel.ok(
+      ...create("shop_early", "--constraint", "node.labels.late==yes", ...writer("shop_late-{{.Task.Slot}}")),
+    );
+    await docker(lab, "node2").ok(
+      "volume",
+      "create",
+      ...options.flatMap((each) => ["--opt", each]),
+      "shop_late-1",
+    );
+    await admin.ok("node", "update", "--label-add", "late=yes", "node2");
+    await errorOf("shop_early", /the volume shop_late-1 has a plugin or a device on this node/);
+    assert.equal(readFileSync(file, "utf8"), "of the node");
+
+    await admin.ok("user", "grant", "ci", "--volume", "shop_host");
+    await ci.creel.ok(...create("shop_allowed", "--replicas=0", ...writer("shop_host")));
+    await ci.creel.ok("service", "rm", "shop_agent", "shop_early", "shop_allowed");
+  });
+
+  it("tells the volumes of shop and shop_eu apart by their records, also after down", async () => {
+    const stack = (name: string, volume: string) =>
+      project(name, {
+        services: { db: { ...IDLE, volumes: [`${volume}:/data`] } },
+        volumes: { [volume]: {} },
+      });
+    await ci.creel.ok("up", ...stack("shop", "eu_cache"));
+    await refused(
+      world.admin,
+      ["up", ...stack("shop_eu", "cache")],
+      /the volume shop_eu_cache belongs to the stack shop/,
+    );
+    await world.admin.ok("up", ...stack("shop_eu", "data"));
+    assert.match(await ci.creel.ok("up", ...stack("shop", "eu_cache")), /Nothing to change/);
+    await world.admin.ok("down", "-p", "shop_eu");
+    await refused(ci.creel, ["up", ...stack("shop", "eu_data")], /the volume shop_eu_data/);
+    assert.equal((await ci.call("DELETE", "/creel/volumes/shop_eu_data")).status, 403);
+    assert.match(
+      await ci.creel.ok("down", "-v", "--force", ...stack("shop", "eu_cache")),
+      /Removing volume shop_eu_cache/,
+    );
+  });
+
+  it("keeps a stack's names from a deployer on a shared network", async () => {
+    const { admin } = world;
+    await admin.ok("network", "create", "-d", "overlay", "--label", "creel.stacks=shop", "shared");
+    const networks = { shared: { external: true } };
+    const db = { ...QUICK, command: serve("blog", 80), networks: ["shared"], container_name: "the-db" };
+    await admin.ok("up", ...project("blog", { services: { db }, networks }));
+    const shop = (more: object) =>
+      project("shop", { services: { db: { ...db, command: serve("shop", 80), ...more } }, networks });
+    for (const hostname of ["db.blog.stack", "blog_db", 'db.{{"blog"}}.stack'])
+      await refused(
+        ci.creel,
+        create("shop_x", "--network", "shared", "--hostname", hostname, "base"),
+        /is a name of another stack/,
+      );
+    await refused(
+      ci.creel,
+      ["up", ...shop({ networks: { shared: { aliases: ["tasks.blog_db"] } } })],
+      /the alias tasks.blog_db/,
+    );
+    const disguised = "{{if .Node.ID}}db.blog.stack{{else}}harmless{{end}}";
+    await ci.creel.ok(
+      ...create("shop_x", "--network", "shared", "--hostname", disguised, "base", "sleep", "1000"),
+    );
+    await errorOf("shop_x", /the host name db.blog.stack is in the domain of another stack/);
+    await ci.creel.ok("up", ...shop({}));
+    const side = project("side", { services: { app: { ...IDLE, network_mode: "container:the-db" } } });
+    await admin.ok("up", ...side);
+    assert.equal(await sh("side_app", ask("127.0.0.1")), "blog");
+    await admin.ok("down", ...side);
+    await Promise.all([
+      admin.ok("down", "-p", "blog"),
+      ci.creel.ok("down", "-p", "shop"),
+      ci.creel.ok("service", "rm", "shop_x"),
+    ]);
+  });
+
+  it("gives a name of an image to the stack that makes it first, or to whom it is granted", async () => {
+    const { admin, lab } = world;
+    const base = `${REGISTRY}/blog/nginx-base:1`;
+    await loadEverywhere(lab, await Promise.all([busyboxImage("nginx:1"), busyboxImage(base)]));
+    const nginx = await world.deployer("nginx", "--stack", "nginx");
+    const build = (name: string) => ["build", "-q", "-t", name, context("FROM base\nENV MADE=here\n")];
+    await nginx.creel.ok(...create("nginx_web", "--replicas=0", "nginx:1"));
+    for (const name of ["nginx:1", "nginx:2", base])
+      await refused(
+        nginx.creel,
+        build(name),
+        /may not change the image .*needs: creel user grant nginx --image/,
+      );
+    await nginx.creel.ok(...create("nginx_squat", "--replicas=0", "--no-resolve-image", "shop-web"));
+    for (const name of ["shop-web", "shop-web:2", `${REGISTRY}/acme/shop:1`])
+      await ci.creel.ok(...build(name));
+
+    const archive = async (name: string) => ["load", "-i", write("image.tar", await busyboxImage(name))];
+    const before = await admin.ok("image", "ls", "-q", "nginx:1");
+    await refused(ci.docker, await archive("nginx:1"), /may not change the image nginx/);
+    await refused(ci.docker, await archive("acme/shop/api:1"), /--image acme\/shop\/api/);
+    await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /may not change the image/);
+    await refused(ci.docker, ["import", write("empty.tar", ""), "shop_imported"], /permission denied/);
+    assert.equal(await admin.ok("image", "ls", "-q", "nginx:1"), before);
+    await admin.ok("user", "grant", "ci", "--image", "acme/shop/*", "--image", `${REGISTRY}/tools/lint`);
+    assert.equal(await ci.docker.ok(...(await archive("acme/shop/api:1"))), "Loaded image: acme/shop/api:1");
+    await ci.docker.ok("tag", "acme/shop/api:1", "acme/shop/api:2");
+    await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /refused/i);
+    await nginx.creel.ok("service", "rm", "nginx_web", "nginx_squat");
+  });
+
+  it("shows the output of tasks only to who may read their logs, and lets none control a terminal", async () => {
+    const { admin, lab } = world;
+    const viewer = await addUser(lab, world.dir, "anna", "--role", "viewer");
+    await admin.ok("network", "create", "-d", "overlay", "--opt", "token=OPTION", "vpn");
+    const labels = { note: "a\x1b[2Jb" };
+    const web = {
+      ...IDLE,
+      post_start: [{ command: ["sh", "-c", "busybox printf 'OUT%s\\033]0;title\\007\\033[2J' PUT; exit 1"] }],
+      deploy: { labels },
+    };
+    const up = await admin.fails("up", ...project("blog", { services: { web } }));
+    await admin.ok(...create("blog_typo", "base", "login --password=ARGUMENT"));
+    await errorOf("blog_typo", /ARGUMENT/);
+    const commands = [
+      ["why", "blog_web"],
+      ["service", "ps", "--no-trunc", "blog_web"],
+      ["service", "inspect", "--pretty", "blog_web"],
+    ];
+    const shown = [
+      up.stdout,
+      up.stderr,
+      ...(await Promise.all(commands.map((args) => admin.ok(...args)))),
+    ].join("\n");
+    assert.match(shown, /OUTPUT/);
+    assert.doesNotMatch(shown, /(?!\n|\t)\p{Cc}/u);
+    const paths = [
+      ..."tasks services services/blog_web services/blog_typo networks networks/vpn containers/json?all=1".split(
+        " ",
+      ),
+      ..."deployments status jobs alerts why?node=node1 why?node=node2"
+        .split(" ")
+        .map((path) => `creel/${path}`),
+      `events?since=1&until=${Math.ceil(Date.now() / 1000)}`,
+    ];
+    const read = async (user: TestUser, all: string[]) =>
+      (await Promise.all(all.map((path) => user.call("GET", `/${path}`))))
+        .map(({ status, text }) => {
+          assert.equal(status, 200, text);
+          return text;
+        })
+        .join("\n");
+    assert.doesNotMatch(await read(ci, paths), /OUTPUT|ARGUMENT|OPTION/);
+    const viewed = await read(viewer, [...paths, "creel/why?service=blog_typo"]);
+    assert.match(viewed, /OUTPUT/);
+    assert.doesNotMatch(viewed, /ARGUMENT|OPTION/);
+    await admin.ok("service", "rm", "blog_typo", "blog_web");
+
+    await admin.ok("user", "rm", "anna");
+    await viewer.creel.fails("service", "ls");
+    assert.match(await admin.ok("audit", "--user", "anna"), /connect +refused: the user anna was removed/);
+  });
+
+  it("needs no right for a service that stays unchanged", async () => {
+    const stack = (version: string, db: object = {}) =>
+      project("shop", {
+        services: {
+          db: { ...IDLE, cap_add: ["IPC_LOCK"], ...db },
+          web: { ...IDLE, environment: { VERSION: version }, depends_on: ["db"] },
+        },
+      });
+    await world.admin.ok("up", ...stack("1"));
+    const task = await ci.creel.ok("service", "ps", "-q", "shop_db");
+    await ci.creel.ok("up", ...stack("2"), "web");
+    assert.equal(await sh("shop_web", "echo $VERSION"), "2");
+    assert.match(
+      await world.admin.ok("audit", "--user", "ci", "--last", "1"),
+      /stack deploy shop +ok: deployment 2: update service shop_web \(.*Env\)/,
+    );
+    await ci.creel.ok("stack", "rollback", "shop");
+    assert.equal(await sh("shop_web", "echo $VERSION"), "1");
+    await refused(
+      ci.creel,
+      ["up", ...stack("1", { command: "sleep 999" })],
+      /shop_db: an admin has given it the capability .*--capability IPC_LOCK/,
+    );
+    assert.equal(await ci.creel.ok("service", "ps", "-q", "shop_db"), task);
+    await ci.creel.ok("down", "-p", "shop");
+  });
+
+  it("lets admins grant paths, capabilities, host names and patterns of stacks", async () => {
+    const { admin } = world;
+    const media = dirname(write("srv/media/film", "a film"));
+    const stack = (name: string, mount = `${media}:/media:ro`) =>
+      project(name, { services: { web: { ...IDLE, cap_add: ["IPC_LOCK"], volumes: [mount] } } });
+    await refused(ci.creel, ["up", ...stack("shop")], new RegExp(`--path ${media}:ro`));
+    await refused(
+      ci.creel,
+      ["up", ...stack("shop", "/srv/creel-has-none:/media")],
+      /the bind mount of \/srv\/creel-has-none/,
+    );
+    await refused(ci.creel, ["up", ...stack("shop-pr-7")], /needs: creel user grant ci --stack shop-pr-7/);
+    const grants = [
+      "--path",
+      `${media}:ro`,
+      "--capability",
+      "ipc_lock",
+      "--hostname",
+      "*.shop.example",
+      "--stack",
+      "shop-pr-*",
+    ];
+    await admin.ok("user", "grant", "ci", ...grants);
+    await ci.creel.ok("up", ...stack("shop-pr-7"));
+    assert.equal(await ci.creel.ok("exec", "shop-pr-7_web", "cat", "/media/film"), "a film");
+    for (const mount of [`${media}:/media`, `${media}/film:/film:ro`])
+      await refused(ci.creel, ["up", ...stack("shop-pr-7", mount)], /the bind mount of/);
+    await refused(ci.creel, ["up", ...stack("shop-pr-7_eu")], /may not change the stack/);
+    const other = await world.deployer("other", "--stack", "other");
+    const route = (name: string) =>
+      create(
+        name,
+        "--replicas=0",
+        "--label",
+        "creel.http.hosts=pr7.shop.example",
+        "--label",
+        "creel.http.https=off",
+        "base",
+      );
+    await refused(other.creel, route("other_web"), /the host pr7.shop.example of another stack/);
+    await ci.creel.ok(...route("shop_site"));
+    await ci.creel.ok("service", "rm", "shop_site");
+
+    assert.match(
+      await ci.creel.ok("user", "inspect", "--pretty", "ci"),
+      /Stacks: +shop, shop-pr-\*\n.*Paths: .*media:ro\nCapabilities: IPC_LOCK\nHostnames: +\*\.shop\.example/s,
+    );
+    await refused(other.creel, ["user", "inspect", "ci"], /may not inspect another user/);
+    await refused(ci.creel, ["user", "grant", "ci", "--path", "/"], /permission denied/);
+    await refused(
+      admin,
+      ["user", "grant", "ci", "--path", "/srv", "--path", "/srv/a"],
+      /\/srv\/a is inside \/srv/,
+    );
+    await refused(admin, ["user", "grant", "ci", "--image", "acme/shop:1"], /without a tag/);
+    await world.deployer("ci", "--replace", "--stack", "shop", "--stack", "shop-pr-*");
+    const renewed = cliWithConfig("creel", world.dir, "ci");
+    assert.match(await renewed.ok("user", "inspect", "ci"), /IPC_LOCK/);
+    await admin.ok("user", "revoke", "ci", "--capability", "IPC_LOCK");
+    await refused(renewed, ["exec", "shop-pr-7_web", "true"], /the capability/);
+    await renewed.ok("down", "-p", "shop-pr-7");
+    ci = await world.deployer("ci", "--replace", "--stack", "shop");
+  });
+
+  dailyWork(world);
+  randomSpecs(world);
+});
