@@ -2,7 +2,7 @@ import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
 import type { MonitorBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
-import { withoutCommands } from "./task-errors.ts";
+import { HIDDEN, withoutCommands } from "./task-errors.ts";
 
 /** A deployer sees that other stacks have problems, but not their causes, as with `why`. */
 export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Promise<Scope>): MonitorBackend {
@@ -16,7 +16,11 @@ export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Prom
         yield verdicts.map((each) =>
           mayLookInto({ Kind: "service", ID: each.ID, Name: each.Name }, scope)
             ? withoutCommands(scope, each)
-            : { ...each, Cause: undefined },
+            : {
+                ...each,
+                Cause: undefined,
+                UpdateFailure: each.UpdateFailure && { ...each.UpdateFailure, Message: HIDDEN },
+              },
         );
       }
     },

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { root } from "../../../tools/src/root.ts";
 import { type Cli, cliWith } from "../../src/cli.ts";
 import { SshHosts } from "../../src/ssh-hosts.ts";
 import { until } from "../../src/wait.ts";
@@ -13,7 +14,11 @@ export function dailyWork(world: World): void {
     tls: async () => (await world.deployer("daily", "--stack", "day-tls")).creel,
     async ssh() {
       const hosts = new SshHosts(world.lab);
-      hosts.sh("node1", `mkdir /run/creel; ln -s ${world.lab.socket("node1")} /run/creel/creel.sock`);
+      hosts.sh(
+        "node1",
+        `mkdir /run/creel; ln -s ${world.lab.socket("node1")} /run/creel/creel.sock
+        ln -s ${root}/bin/creel /usr/bin/creel`,
+      );
       return cliWith("creel", { ...hosts.env, DOCKER_HOST: "ssh://root@node1" });
     },
   };
@@ -65,7 +70,7 @@ async function workingDay({ write, project, dir }: World, client: Cli, stack: st
     async () => (await client.ok("service", "logs", service)).includes("started"),
     WAIT_MS,
   );
-  assert.match(await client.ok("why", service), /running/);
+  assert.match(await client.ok("why", service), /1 of 1/);
   await client.ok("cp", write(`${stack}/in`, "copied"), `${service}:/data/file`);
   await client.ok("cp", `${service}:/data/file`, join(dir, stack, "out"));
   assert.equal(readFileSync(join(dir, stack, "out"), "utf8"), "copied");

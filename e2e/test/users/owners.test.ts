@@ -205,16 +205,20 @@ describe("what belongs to a stack", function () {
     for (const name of ["shop-web", "shop-web:2", `${REGISTRY}/acme/shop:1`])
       await ci.creel.ok(...build(name));
 
+    const granted = `${REGISTRY}/acme/shop`;
     const archive = async (name: string) => ["load", "-i", write("image.tar", await busyboxImage(name))];
     const before = await admin.ok("image", "ls", "-q", "nginx:1");
     await refused(ci.docker, await archive("nginx:1"), /may not change the image nginx/);
-    await refused(ci.docker, await archive("acme/shop/api:1"), /--image acme\/shop\/api/);
+    await refused(ci.docker, await archive(`${granted}/api:1`), /--image \S+\/acme\/shop\/api/);
     await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /may not change the image/);
     await refused(ci.docker, ["import", write("empty.tar", ""), "shop_imported"], /permission denied/);
     assert.equal(await admin.ok("image", "ls", "-q", "nginx:1"), before);
-    await admin.ok("user", "grant", "ci", "--image", "acme/shop/*", "--image", `${REGISTRY}/tools/lint`);
-    assert.equal(await ci.docker.ok(...(await archive("acme/shop/api:1"))), "Loaded image: acme/shop/api:1");
-    await ci.docker.ok("tag", "acme/shop/api:1", "acme/shop/api:2");
+    await admin.ok("user", "grant", "ci", "--image", `${granted}/*`, "--image", `${REGISTRY}/tools/lint`);
+    assert.equal(
+      await ci.docker.ok(...(await archive(`${granted}/api:1`))),
+      `Loaded image: ${granted}/api:1`,
+    );
+    await ci.docker.ok("tag", `${granted}/api:1`, `${granted}/api:2`);
     await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /refused/i);
     await nginx.creel.ok("service", "rm", "nginx_web", "nginx_squat");
   });
@@ -227,7 +231,7 @@ describe("what belongs to a stack", function () {
     const web = {
       ...IDLE,
       post_start: [{ command: ["sh", "-c", "busybox printf 'OUT%s\\033]0;title\\007\\033[2J' PUT; exit 1"] }],
-      deploy: { labels },
+      deploy: { labels, restart_policy: { max_attempts: 1, delay: "1ms" } },
     };
     const up = await admin.fails("up", ...project("blog", { services: { web } }));
     await admin.ok(...create("blog_typo", "base", "login --password=ARGUMENT"));

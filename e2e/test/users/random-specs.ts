@@ -211,7 +211,9 @@ async function tryWish(
     `the probe of ${name}`,
     async () => {
       const filters = encodeURIComponent(JSON.stringify({ service: [name] }));
-      const tasks: { Status: { State: string } }[] = JSON.parse((await user.call("GET", `/tasks?filters=${filters}`)).text);
+      const tasks: { Status: { State: string } }[] = JSON.parse(
+        (await user.call("GET", `/tasks?filters=${filters}`)).text,
+      );
       if (tasks.some(({ Status }) => Status.State === "rejected")) return refusal(JSON.stringify(tasks));
       const { text } = await user.call("GET", `/services/${name}/logs?stdout=1`);
       return (

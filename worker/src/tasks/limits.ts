@@ -6,7 +6,7 @@ import { hasDriver, isInOtherDomain } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { Engine } from "../dependencies.ts";
 
-/** Refuses the container of a deployer's task if its host name or one of its volumes is not its stack's. */
+/** Refuses the container of a deployer's task if its host name or one of its volumes is not its stack's. A volume that it creates gets the stack's label. */
 export async function checkLimits(
   engine: Pick<Engine, "findVolume">,
   task: Task,
@@ -20,10 +20,14 @@ export async function checkLimits(
     const stack = task.limits.volumes[source];
     // only an admin can have named a driver
     if (typeof stack !== "string" || hasDriver(volumeDriver, volumeOptions)) continue;
-    const volume = await engine.findVolume(spec.mounts[i]?.source ?? source);
-    if (!volume) continue;
+    const mount = spec.mounts[i]!;
+    const volume = await engine.findVolume(mount.source);
+    if (!volume) {
+      mount.volumeLabels = { ...mount.volumeLabels, [STACK_LABEL]: stack };
+      continue;
+    }
     const owner = volume.labels[STACK_LABEL] ?? stack;
-    const grant = `an admin can allow it with creel user grant USER --volume ${volume.name}`;
+    const grant = `deploy it again after an admin has run creel user grant USER --volume ${volume.name}`;
     if (owner !== stack) throw refuse(`the volume ${volume.name} belongs to the stack ${owner}: ${grant}`);
     if (hasDriver(volume.driver, volume.options))
       throw refuse(`the volume ${volume.name} has a plugin or a device on this node: ${grant}`);
