@@ -294,6 +294,11 @@ export const groups: CommandGroup[] = [
         async () => (await backupSettings()).init,
       ),
       command("ls", "list the backups", async () => (await volumeBackups()).ls, "list"),
+      command(
+        "password",
+        "change the password of the backups",
+        async () => (await backupSettings()).password,
+      ),
       command("prune", "remove the backups that are not kept", async () => (await volumeBackups()).prune),
       command(
         "restore",
@@ -303,8 +308,13 @@ export const groups: CommandGroup[] = [
       command("run", "back up now", async () => (await volumeBackups()).run),
       command(
         "status",
-        "show the settings, and what has failed",
-        async () => (await backupSettings()).status,
+        "show the settings, what is backed up and what is not",
+        async () => (await import("./commands/backup/status.ts")).status,
+      ),
+      command(
+        "undo",
+        "bring back what the last restore has replaced",
+        async () => (await import("./commands/backup/restore.ts")).undo,
       ),
       command("update", "change schedules and retention", async () => (await backupSettings()).update),
       command("verify", "restore the last backups on trial", async () => (await volumeBackups()).verify),
@@ -340,6 +350,11 @@ export const groups: CommandGroup[] = [
         "rebalance",
         "move tasks to emptier nodes",
         async () => (await import("./commands/cluster/rebalance.ts")).rebalance,
+      ),
+      command(
+        "recover",
+        "make machines a lost cluster again over SSH, from its backups",
+        async () => (await import("./commands/cluster/recover.ts")).recover,
       ),
       command("backup", "save the cluster's state to a file", async () => (await backups()).backup),
       command(
@@ -406,6 +421,16 @@ export const groups: CommandGroup[] = [
         "list jobs with their last result and next run",
         async () => (await jobList()).ls,
         "list",
+      ),
+      command(
+        "pause",
+        "stop running a job by its schedule",
+        async () => (await import("./commands/job/pause.ts")).pause,
+      ),
+      command(
+        "resume",
+        "run a job by its schedule again",
+        async () => (await import("./commands/job/pause.ts")).resume,
       ),
       command("run", "run a job now, and show its output", async () => (await jobRun()).run),
     ],

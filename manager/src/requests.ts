@@ -23,7 +23,7 @@ import { checkFeatures } from "./control/features.ts";
 import type { Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
 import { unaryMethod } from "./grpc/unary-method.ts";
-import { runJob } from "./jobs/requests.ts";
+import { pauseJob, runJob } from "./jobs/requests.ts";
 import type { Replica } from "./replica/replica.ts";
 import { isSameServiceSpec } from "./secrets-and-configs.ts";
 import { withRecord } from "./stacks/records.ts";
@@ -178,6 +178,8 @@ export function proposalFor(request: ControlRequest, context: RequestContext): P
       return storeStackValue(kind.value);
     case "forgetStack":
       return forgetStack(kind.value, context);
+    case "pauseJob":
+      return pauseJob(kind.value, context);
     case "runJob":
       return runJob(kind.value, context);
     default:

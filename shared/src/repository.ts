@@ -31,3 +31,25 @@ export function checkRepository(repository: Repository): void {
   if (unknown)
     throw refuse(`${unknown} is not one of restic's variables for credentials, such as AWS_ACCESS_KEY_ID`);
 }
+
+/** Has restic's ssh use the stored key and host keys, instead of those of the node's root. `write` makes a file, and returns its path. */
+export function sshOptions(
+  { location, sshKey, sshKnownHosts }: Repository,
+  write: (name: string, content: string) => string,
+): string[] {
+  if (!location.startsWith("sftp:") || (sshKey === "" && sshKnownHosts === "")) return [];
+  const file = (name: string, content: string) => `"${write(name, `${content.trimEnd()}\n`)}"`;
+  const url = location.startsWith("sftp://") ? new URL(location) : undefined;
+  const host = url ? url.hostname.replace(/^\[|\]$/g, "") : location.split(":")[1];
+  const command = [
+    "ssh -o BatchMode=yes",
+    sshKey && `-o IdentitiesOnly=yes -i ${file("key", sshKey)}`,
+    sshKnownHosts &&
+      `-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=${file("hosts", sshKnownHosts).slice(1, -1)}`,
+    url?.port && `-p ${url.port}`,
+    url?.username && `-l ${url.username}`,
+    `-s -- ${host} sftp`,
+  ];
+  // restic reads its options as CSV
+  return ["-o", `"sftp.command=${command.filter(Boolean).join(" ").replaceAll('"', '""')}"`];
+}

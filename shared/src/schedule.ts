@@ -1,6 +1,7 @@
+import { isDeepStrictEqual } from "node:util";
 import { durationInMillis } from "./duration.ts";
 import { CreelError } from "./errors/error.ts";
-import type { ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
+import type { Service, ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
 
 type Labels = Record<string, string> | null | undefined;
 
@@ -31,6 +32,19 @@ export function hasSchedule(spec: ServiceSpec | undefined): boolean {
   const mode = spec?.mode?.$case;
   const isJob = mode === "replicatedJob" || mode === "globalJob";
   return isJob && isScheduled(spec?.labels, spec?.task?.container?.labels);
+}
+
+/** Whether the job has lost its schedule, and has neither changed otherwise nor been run since. That is no reason to run it. */
+export function isResting({ spec, previousSpec, jobStatus }: Service): boolean {
+  if (!jobStatus || hasSchedule(spec)) return false;
+  if (jobStatus.restingIteration !== undefined) return jobStatus.restingIteration === jobStatus.iteration;
+  if (jobStatus.schedule) return jobStatus.schedule.runs.every(({ endedAt }) => endedAt > 0);
+  // the label was one of its containers, whose change has begun an iteration
+  const unlabelled = ({ task }: Partial<ServiceSpec> = {}) => ({
+    ...task,
+    container: { ...task?.container, labels: {} },
+  });
+  return hasSchedule(previousSpec) && isDeepStrictEqual(unlabelled(spec), unlabelled(previousSpec));
 }
 
 /** Reads the labels; throws if one is wrong. The pattern and the time zone are not checked. */

@@ -30,6 +30,8 @@ export async function checkChange(
       return scope.checkOwns("remove the service", view.service(kind.value)?.spec);
     case "runJob":
       return scope.checkOwns("run the job", view.service(kind.value)?.spec);
+    case "pauseJob":
+      return scope.checkOwns("pause the job", view.service(kind.value.id)?.spec);
     case "createNetwork":
       return checkNetwork(scope, kind.value.spec!);
     case "removeNetwork":

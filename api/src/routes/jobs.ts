@@ -22,4 +22,11 @@ export function jobRoutes(routes: RouteTable, { cluster }: ApiContext): void {
     });
     return { Iteration: Number(id) };
   });
+
+  for (const route of ["POST /creel/jobs/:id/pause", "POST /creel/jobs/:id/resume"] as const)
+    routes.add(route, "deploy:job", async ({ params }, reply) => {
+      const value = { id: (await serviceNamed(params.id)).id, paused: route.endsWith("pause") };
+      await cluster.control({ kind: { $case: "pauseJob", value } });
+      return reply.code(204).send();
+    });
 }

@@ -1,6 +1,6 @@
 import type { Millis } from "@creel/shared";
 import { type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule } from "@creel/shared/schedule";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { VerdictState } from "@creel/shared/verdict";
 import { endedByItself, mayRestart } from "../loops/restart-policy.ts";
 import {
@@ -96,7 +96,8 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
       return shortfallOf(slots(), now);
     },
   });
-  if (expected && !expected.only && hasSchedule(service.spec)) return verdict("converged");
+  if (expected && !expected.only && (hasSchedule(service.spec) || isResting(service)))
+    return verdict("converged");
 
   const update = expected?.only ? undefined : failedUpdateState(service, expected);
   if (update) return verdict(update, updateCause(view, service));

@@ -2,11 +2,12 @@ import type { Millis, WhyCause } from "@creel/shared";
 import type { Job, JobResult, JobRun } from "@creel/shared/api/jobs";
 import { nextTime, timeText } from "@creel/shared/cron";
 import type { Service, JobRun as StoredRun } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule } from "@creel/shared/schedule";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { newCause } from "../causes/format.ts";
 import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { resultOfTasks } from "./runs.ts";
+import { isSuspended } from "./schedules.ts";
 
 /** All jobs with their last runs, by name. */
 export function describeJobs(view: StoreView, now: Millis): Job[] {
@@ -18,8 +19,13 @@ export function describeJobs(view: StoreView, now: Millis): Job[] {
 export function describeJob(view: StoreView, job: Service, now: Millis): Job {
   const schedule = validScheduleOf(job);
   const status = job.jobStatus!;
-  const next = schedule && nextTime(schedule, status.schedule?.handledUntil ?? now);
-  const runs = hasSchedule(job.spec) ? (status.schedule?.runs ?? []) : [currentRun(view, job, now)];
+  const Paused = schedule !== undefined && isSuspended(view, status);
+  const next = schedule && !Paused ? nextTime(schedule, status.schedule?.handledUntil ?? now) : undefined;
+  const runs = hasSchedule(job.spec)
+    ? (status.schedule?.runs ?? [])
+    : isResting(job)
+      ? []
+      : [currentRun(view, job, now)];
   return {
     ID: job.id,
     Name: job.spec!.name,
@@ -27,6 +33,7 @@ export function describeJob(view: StoreView, job: Service, now: Millis): Job {
     Schedule: schedule?.pattern ?? "",
     TimeZone: schedule?.timeZone ?? "",
     ...(next !== undefined && { NextRun: timeText(next) }),
+    ...(Paused && { Paused }),
     Runs: runs.map(toRun).reverse(),
   };
 }

@@ -1,10 +1,11 @@
 import { CreelError } from "@creel/shared";
-import { hasSchedule } from "@creel/shared/schedule";
+import { requireFeatures } from "@creel/shared/features";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { invalid } from "../control/validation.ts";
 import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
-import { withSchedule } from "./schedules.ts";
+import { JOB_PAUSES, withSchedule } from "./schedules.ts";
 
 /** Begins a run of a job. The id of the reply is the run's iteration. */
 export function runJob(id: string, { view, clock }: RequestContext): Proposal {
@@ -16,7 +17,8 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   const schedule = validScheduleOf(job);
   if (!schedule && hasSchedule(job.spec)) throw invalid(`job ${name} has a wrong label creel.schedule`);
   let status = schedule ? withSchedule(job.jobStatus, schedule, now) : job.jobStatus;
-  if (!schedule || openRun(status)) {
+  if (isResting(job)) status = { ...status, schedule: undefined, restingIteration: status.iteration };
+  else if (!schedule || openRun(status)) {
     const end = resultOfTasks(view, job, now);
     if (!end)
       throw new CreelError("conflict", { message: `job ${name} is running: wait until it has ended` });
@@ -24,4 +26,21 @@ export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   }
   status = withNewRun(status, 0, now);
   return { actions: [setJobStatus(job, status)], id: String(status.iteration), warnings: [] };
+}
+
+/** Has the times of a job's schedule begin no runs, or do so again. Those of the pause are not made up for. */
+export function pauseJob(
+  { id, paused }: { id: string; paused: boolean },
+  { view, clock }: RequestContext,
+): Proposal {
+  requireFeatures([JOB_PAUSES], view.nodes());
+  const job = view.service(id);
+  if (!job) throw new CreelError("no_such_service", { id });
+  const schedule = job.jobStatus && validScheduleOf(job);
+  if (!job.jobStatus || !schedule) throw invalid(`service ${job.spec?.name} is not a job with a schedule`);
+  const status = withSchedule(job.jobStatus, schedule, clock.now());
+  const before = status.schedule!;
+  const handledUntil = before.paused ? clock.now() : before.handledUntil;
+  const next = { ...status, schedule: { ...before, handledUntil, paused: paused || undefined } };
+  return { actions: [setJobStatus(job, next)], id, warnings: [] };
 }

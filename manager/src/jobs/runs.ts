@@ -54,9 +54,10 @@ export function resultOfTasks(
   if (!end) return undefined;
   const at = end.tasks.reduce((time, task) => Math.max(time, task.statusAt), job.jobStatus!.lastExecution);
   if (end.failed) return { result: "failed", message: failureOf(view, end.failed), at };
-  return end.tasks.length === 0 && job.spec!.mode!.$case === "globalJob"
+  if (end.tasks.length > 0) return { result: "succeeded", message: "", at };
+  return job.spec!.mode!.$case === "globalJob"
     ? { result: "failed", message: "no node suits it", at }
-    : { result: "succeeded", message: "", at };
+    : { result: "skipped", message: "it is scaled to 0", at };
 }
 
 function failureOf(view: StoreView, task: TaskRecord): string {

@@ -1,14 +1,18 @@
 import type { Millis } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
-import { nodesWithout, SCHEDULES } from "@creel/shared/features";
+import { type Feature, nodesWithout, SCHEDULES } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { JobStatus, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule, type Schedule } from "@creel/shared/schedule";
+import { BACKUP_CONFIG_ID, RECOVERIES } from "@creel/shared/kinds/backups";
+import { hasSchedule, isResting, type Schedule } from "@creel/shared/schedule";
 import { changedServices } from "../loops/changed-services.ts";
 import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import type { Loop } from "../loops/loop.ts";
 import type { StoreView } from "../store/mod.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun, withoutRun } from "./runs.ts";
+
+/** Managers that know which jobs are paused or resting. */
+export const JOB_PAUSES: Feature = { what: "pausing a job", level: 3 };
 
 /** Times that were handled this far in the future were handled by a wrong clock. */
 const MAX_CLOCK_STEP_MS = 24 * 3_600_000;
@@ -27,13 +31,14 @@ export function schedules(): Loop {
     for (const id of ids) {
       due.delete(id);
       const job = view.service(id);
-      if (!job?.jobStatus || !(job.jobStatus.schedule || hasSchedule(job.spec))) continue;
+      if (!job?.jobStatus || !(job.jobStatus.schedule || hasSchedule(job.spec) || isUnrecorded(job)))
+        continue;
       due.set(id, Number.POSITIVE_INFINITY);
       if (nodesWithout(SCHEDULES, view.nodes()).length > 0) continue;
       const schedule = validScheduleOf(job);
-      const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(job.jobStatus);
+      const status = schedule ? advance(view, job, schedule, now) : withoutSchedule(view, job);
       if (status !== job.jobStatus) actions.push(setJobStatus(job, status));
-      if (schedule) due.set(id, dueAt(status, schedule));
+      if (schedule) due.set(id, dueAt(status, schedule, isSuspended(view, status)));
     }
     const wakeAt = [...due.values()].reduce((a, b) => Math.min(a, b), Number.POSITIVE_INFINITY);
     return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };
@@ -45,11 +50,28 @@ export function withSchedule(status: JobStatus, { pattern, timeZone }: Schedule,
   const times = `${pattern} ${timeZone}`;
   const known = status.schedule;
   if (known?.times === times && known.handledUntil < now + MAX_CLOCK_STEP_MS) return status;
-  return { ...status, schedule: { times, handledUntil: now, runs: known?.runs ?? [] } };
+  return {
+    ...status,
+    restingIteration: undefined,
+    schedule: { ...known, times, handledUntil: now, runs: known?.runs ?? [] },
+  };
 }
 
-function withoutSchedule(status: JobStatus): JobStatus {
-  return status.schedule ? { ...status, schedule: undefined } : status;
+/** Whether the times of the job's schedule begin no runs: it is paused, or the cluster is a rehearsal. */
+export function isSuspended(view: StoreView, { schedule }: JobStatus): boolean {
+  return schedule?.paused === true || view.of(RECOVERIES).get(BACKUP_CONFIG_ID)?.rehearsal === true;
+}
+
+function isUnrecorded(job: Service): boolean {
+  return isResting(job) && job.jobStatus?.restingIteration === undefined;
+}
+
+/** The status of a job without a valid schedule, which records whether it rests. Older managers go on telling that by the schedule. */
+export function withoutSchedule(view: StoreView, job: Service): JobStatus {
+  const status = job.jobStatus!;
+  if (!status.schedule && !isUnrecorded(job)) return status;
+  if (isResting(job) && nodesWithout(JOB_PAUSES, view.nodes()).length > 0) return status;
+  return { ...status, schedule: undefined, restingIteration: isResting(job) ? status.iteration : 0 };
 }
 
 function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis): JobStatus {
@@ -59,7 +81,7 @@ function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis)
   if (end) status = withEndedRun(status, end.result, end.message, now);
   else if (open && schedule.timeoutMs > 0 && now >= open.startedAt + schedule.timeoutMs)
     status = withEndedRun(status, "timed out", "it took longer than creel.schedule.timeout allows", now);
-  return handleTimes(status, schedule, now);
+  return isSuspended(view, status) ? status : handleTimes(status, schedule, now);
 }
 
 /** Handles the times that have come. Several of them lead to one run. */
@@ -86,10 +108,10 @@ function handleTimes(before: JobStatus, schedule: Schedule, now: Millis): JobSta
   return withNewRun(status, scheduledAt, now);
 }
 
-function dueAt(status: JobStatus, schedule: Schedule): Millis {
+function dueAt(status: JobStatus, schedule: Schedule, suspended: boolean): Millis {
   const open = openRun(status);
   return Math.min(
-    nextTime(schedule, status.schedule!.handledUntil) ?? Number.POSITIVE_INFINITY,
+    (suspended ? undefined : nextTime(schedule, status.schedule!.handledUntil)) ?? Number.POSITIVE_INFINITY,
     open && schedule.timeoutMs > 0 ? open.startedAt + schedule.timeoutMs : Number.POSITIVE_INFINITY,
   );
 }

@@ -2,7 +2,7 @@ import type { Millis } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule } from "@creel/shared/schedule";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import type { Replicas } from "../causes/replicas.ts";
@@ -33,7 +33,7 @@ export function jobFinding(
     causes,
   });
   // the user of a one-off task sees how it ends
-  if (job.spec?.labels["creel.run"] !== undefined) return undefined;
+  if (job.spec?.labels["creel.run"] !== undefined || isResting(job)) return undefined;
   if (hasSchedule(job.spec)) {
     const [cause] = scheduleCauses(job);
     if (cause) return finding(" has failed", cause.at || job.meta!.updatedAt, () => [cause.text]);
@@ -60,7 +60,7 @@ export function jobFinding(
 export function jobState(job: Service, { desired, completed }: Replicas, finding?: Finding): ServiceState {
   if (finding && finding.Severity !== "pending") return "failed";
   if (hasSchedule(job.spec)) return isInRun(job) ? "running" : "scheduled";
-  if (desired === 0) return "stopped";
+  if (desired === 0 || isResting(job)) return "stopped";
   return completed >= desired ? "completed" : "running";
 }
 

@@ -2,7 +2,7 @@ import { append, type Millis, type Why, type WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
-import { hasSchedule } from "@creel/shared/schedule";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
 import { volumeCauses } from "../backups/why.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
@@ -41,7 +41,7 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
     ),
   );
   causes.push(
-    ...(hasSchedule(service.spec) ? [] : emptySlots(view, service, tasks)),
+    ...(hasSchedule(service.spec) || isResting(service) ? [] : emptySlots(view, service, tasks)),
     ...scheduleCauses(service),
     ...volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
     ...updateCauses(view, service),

@@ -3,7 +3,7 @@ import { seededRandom } from "@creel/shared";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { checkSchedule } from "../../src/control/schedule.ts";
 import { describeJob } from "../../src/jobs/describe.ts";
-import { runJob } from "../../src/jobs/requests.ts";
+import { pauseJob, runJob } from "../../src/jobs/requests.ts";
 import { isLive, occupiesNode } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aTaskSpec } from "../support/specs.ts";
@@ -48,6 +48,51 @@ describe("jobs with a schedule", () => {
     for (const { Iteration } of runs(sim))
       assert.ok(tasks(sim).some((task) => task.group.jobIteration === Iteration));
     assert.ok(tasks(sim).length <= 11);
+  });
+
+  const request = (sim: Sim) =>
+    ({ view: sim.view, clock: { now: () => sim.now } }) as Parameters<typeof runJob>[1];
+
+  it("do not run when they lose their schedule, but by a command or a later change", () => {
+    const label = { "creel.schedule": "0 3 * * *" };
+    const plain = { ...spec(""), labels: {} };
+    const inContainer = { ...plain, task: aTaskSpec({ container: { image: "whoami:1", labels: label } }) };
+    for (const before of [{ ...plain, labels: label }, inContainer]) {
+      const sim = cluster(before);
+      sim.service("job", plain);
+      sim.run(MINUTE);
+      sim.service("job", { ...plain, labels: { other: "label" } });
+      sim.run(MINUTE);
+      assert.deepEqual([tasks(sim).length, results(sim)], [0, []]);
+      sim.apply(...runJob("job", request(sim)).actions);
+      sim.run(MINUTE);
+      assert.deepEqual([tasks(sim).length, results(sim)], [1, ["succeeded"]]);
+      sim.service("job", { ...plain, task: aTaskSpec({ forceUpdate: 1 }) });
+      sim.run(MINUTE);
+      assert.equal(tasks(sim).length, 2);
+    }
+  });
+
+  it("do not run while they are paused, and make up for nothing", () => {
+    const sim = cluster(spec("*/5 * * * *"));
+    sim.apply(...pauseJob({ id: "job", paused: true }, request(sim)).actions);
+    sim.service("job", spec("*/10 * * * *"));
+    sim.run(32 * MINUTE, 5_000);
+    sim.apply(...pauseJob({ id: "job", paused: false }, request(sim)).actions);
+    sim.run(MINUTE);
+    assert.deepEqual(results(sim), []);
+    sim.run(10 * MINUTE, 5_000);
+    assert.deepEqual(results(sim), ["succeeded"]);
+  });
+
+  it("do not succeed while they are scaled to 0", () => {
+    const mode = { $case: "replicatedJob" as const, value: { totalCompletions: 0, maxConcurrent: 0 } };
+    const sim = cluster({ ...spec("* * * * *"), mode });
+    sim.run(MINUTE);
+    assert.deepEqual(
+      runs(sim).map(({ Result, Message }) => [Result, Message]),
+      [["skipped", "it is scaled to 0"]],
+    );
   });
 
   it("run once on the days on which summer time begins and ends", () => {

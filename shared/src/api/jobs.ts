@@ -1,4 +1,4 @@
-/** How a run of a job has ended. `skipped`: the previous run had not ended. `missed`: the managers were away at its time. */
+/** How a run of a job has ended. `skipped`: the previous run had not ended, or the job is scaled to 0. `missed`: the managers were away at its time. */
 export type JobResult = "running" | "succeeded" | "failed" | "timed out" | "replaced" | "skipped" | "missed";
 
 /** One run of a job. Times are RFC 3339. */
@@ -25,6 +25,8 @@ export interface Job {
   Schedule: string;
   TimeZone: string;
   NextRun?: string;
+  /** The times of its schedule begin no runs. */
+  Paused?: boolean;
   /** The last ones, newest first. */
   Runs: JobRun[];
 }
@@ -37,4 +39,8 @@ export interface JobRoutes {
   "GET /creel/jobs/:id": { response: Job };
   /** Starts a run, unless one is under way. */
   "POST /creel/jobs/:id/run": { response: { Iteration: number } };
+  /** Has the times of its schedule begin no runs. One that is under way goes on. */
+  "POST /creel/jobs/:id/pause": { status: 204 };
+  /** Ends a pause. The times in it are not made up for. */
+  "POST /creel/jobs/:id/resume": { status: 204 };
 }

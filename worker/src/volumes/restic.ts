@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { CreelError } from "@creel/shared";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTreeSync } from "@creel/shared/remove-tree";
-import { shownRepository } from "@creel/shared/repository";
+import { shownRepository, sshOptions } from "@creel/shared/repository";
 import { failure, type StepContext, watched } from "./environment.ts";
 import { type Ended, lastLines, outputOf, type ProgramOptions, runProgram } from "./programs.ts";
 
@@ -80,6 +80,10 @@ async function attempt(
     RESTIC_CACHE_DIR: join(context.dir, "cache"),
     RESTIC_PROGRESS_FPS: "0.2",
   };
+  const file = (name: string, content: string) => {
+    writeFileSync(join(keys, name), content, { mode: 0o600 });
+    return join(keys, name);
+  };
   let pid = 0;
   let said = "";
   let last = { at: context.clock.now(), bytes: 0, time: 0 };
@@ -98,7 +102,7 @@ async function attempt(
   try {
     // restic reads this variable only from 0.16 on
     const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
-    const command = ["restic", ...sshOptions(repository, keys), ...roots, ...args];
+    const command = ["restic", ...sshOptions(repository, file), ...roots, ...args];
     return await watched(context, LOOK_MS, check, (inner) =>
       runProgram(inner, command, {
         ...options,
@@ -136,28 +140,6 @@ function orElse<T>(read: () => T, otherwise: T): T {
   } catch {
     return otherwise;
   }
-}
-
-/** Has restic's ssh use the stored key and host keys, instead of those of the node's root. */
-function sshOptions({ location, sshKey, sshKnownHosts }: Repository, dir: string): string[] {
-  if (!location.startsWith("sftp:") || (sshKey === "" && sshKnownHosts === "")) return [];
-  const file = (name: string, content: string) => {
-    writeFileSync(join(dir, name), `${content.trimEnd()}\n`, { mode: 0o600 });
-    return `"${join(dir, name)}"`;
-  };
-  const url = location.startsWith("sftp://") ? new URL(location) : undefined;
-  const host = url ? url.hostname.replace(/^\[|\]$/g, "") : location.split(":")[1];
-  const command = [
-    "ssh -o BatchMode=yes",
-    sshKey && `-o IdentitiesOnly=yes -i ${file("key", sshKey)}`,
-    sshKnownHosts &&
-      `-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=${file("hosts", sshKnownHosts).slice(1, -1)}`,
-    url?.port && `-p ${url.port}`,
-    url?.username && `-l ${url.username}`,
-    `-s -- ${host} sftp`,
-  ];
-  // restic reads its options as CSV
-  return ["-o", `"sftp.command=${command.filter(Boolean).join(" ").replaceAll('"', '""')}"`];
 }
 
 type Cause = "operation_failed" | "repository_missing" | "repository_password_wrong";

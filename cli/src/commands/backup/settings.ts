@@ -22,7 +22,8 @@ interface SettingsOptions {
   maxPause?: number;
 }
 
-interface InitOptions extends SettingsOptions {
+/** The options that open a repository. */
+export interface CredentialOptions {
   passwordFile: string;
   envFile?: string;
   sshKey?: string;
@@ -31,21 +32,12 @@ interface InitOptions extends SettingsOptions {
 
 /** `creel backup init` */
 export function init(command: Command, bind: Bind): void {
-  command
-    .argument("<repository>", "/FOLDER that all nodes share, sftp:USER@HOST:/FOLDER or s3:HOST/BUCKET")
-    .requiredOption("--password-file <file>", "password that encrypts the backups")
-    .option("--env-file <file>", "credentials of the storage, such as AWS_ACCESS_KEY_ID=…")
-    .option("--ssh-key <file>", "private key for sftp (default: that of root on each node)")
-    .option("--ssh-known-hosts <file>", "keys of the sftp server, as ssh-keyscan prints them");
-  settingsOptions(command).action(
-    bind(async (context: Context, Repository: string, o: InitOptions) => {
+  command.argument("<repository>", "/FOLDER that all nodes share, sftp:USER@HOST:/FOLDER or s3:HOST/BUCKET");
+  settingsOptions(credentialOptions(command)).action(
+    bind(async (context: Context, Repository: string, o: SettingsOptions & CredentialOptions) => {
       const body = {
         Repository,
-        // as restic reads such a file
-        Password: readTextFile(o.passwordFile).trim(),
-        Env: o.envFile === undefined ? {} : variablesIn(context, o.envFile),
-        SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),
-        SSHKnownHosts: o.sshKnownHosts && readTextFile(o.sshKnownHosts),
+        ...credentialsOf(context, o),
         ...changeOf(o),
       };
       const { Warnings } = await context.client.call("POST /creel/backups/init", { body });
@@ -94,6 +86,34 @@ export function password(command: Command, bind: Bind): void {
   examples(command, "creel backup password --password-file new-password");
 }
 
+/** Adds the options of {@link CredentialOptions}. */
+export function credentialOptions(command: Command): Command {
+  return command
+    .requiredOption("--password-file <file>", "password that encrypts the backups")
+    .option("--env-file <file>", "credentials of the storage, such as AWS_ACCESS_KEY_ID=…")
+    .option("--ssh-key <file>", "private key for sftp (default: that of root on each node)")
+    .option("--ssh-known-hosts <file>", "keys of the sftp server, as ssh-keyscan prints them");
+}
+
+/** Reads their files. */
+export function credentialsOf(
+  context: Context,
+  o: CredentialOptions,
+): {
+  Password: string;
+  Env: Record<string, string>;
+  SSHKey: string | undefined;
+  SSHKnownHosts: string | undefined;
+} {
+  return {
+    // as restic reads such a file
+    Password: readTextFile(o.passwordFile).trim(),
+    Env: o.envFile === undefined ? {} : variablesIn(context, o.envFile),
+    SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),
+    SSHKnownHosts: o.sshKnownHosts && readTextFile(o.sshKnownHosts),
+  };
+}
+
 function settingsOptions(command: Command): Command {
   return command
     .option("--schedule <times>", 'when to back up, as in a crontab, or off (default: "0 3 * * *")')
@@ -131,5 +151,3 @@ function variablesIn({ warn }: Context, path: string): Record<string, string> {
   for (const warning of problems.warnings) warn(warning);
   return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
 }
-
-export { status } from "./status.ts";

@@ -18,10 +18,11 @@ import {
 } from "../../machines/newcomer.ts";
 import { SSH_LABEL } from "../../machines/nodes.ts";
 import { packageOption } from "../../machines/package-sources.ts";
-import { MachineLines } from "../../machines/progress.ts";
+import { MachineLines, type Report } from "../../machines/progress.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { plural } from "../../output/format.ts";
 import { compareNatural } from "../../output/natural-order.ts";
+import type { Client } from "../../rest/client.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
 
 /** In the cluster's labels its name, by which a second run knows it; in a context's metadata the cluster's id. */
@@ -29,14 +30,43 @@ const CLUSTER_KEY = "creel.cluster";
 /** The first release that has `system dial-stdio`. */
 const FIRST_WITH_SSH = "0.3.0";
 
-interface CreateOptions extends NewcomerOptions {
+/** The options of the commands that make machines a cluster. */
+export interface CreateOptions extends NewcomerOptions {
   managers?: number;
   dispatcherHeartbeat?: number;
 }
 
+/** How the first machine gets its cluster: a new one, or one from a backup. */
+export interface Founding {
+  /** Whether an earlier run has given this manager the cluster, before it could save the context. */
+  isFounder(client: Client): Promise<boolean>;
+  /** The context may be that of the cluster's lost machines. */
+  replacesContext: boolean;
+  /** `knownId`: the id of the cluster that the context is for. */
+  found(founder: Newcomer, report: Report, knownId: string | undefined): Promise<void>;
+  /** Once all have joined. `ids`: of their nodes. */
+  finish(client: Client, ids: string[]): Promise<void>;
+}
+
 /** `creel cluster create` */
 export function create(command: Command, bind: Bind): void {
-  packageOption(command.argument("<name>", "name of the cluster's context"))
+  clusterArguments(command)
+    .option("--dispatcher-heartbeat <duration>", "time between two heartbeats of a node", parseDuration)
+    .action(
+      bind((context: Context, name: string, machines: string[], o: CreateOptions) =>
+        onMachines(context, name, machines, o, newCluster(context, name, o)),
+      ),
+    );
+  examples(
+    command,
+    "creel cluster create prod root@a root@b root@c",
+    "creel cluster create prod admin@10.0.0.1 --package creel_0.4.0_arm64.deb",
+  );
+}
+
+/** Adds the name, the machines, and the options of {@link onMachines}. */
+export function clusterArguments(command: Command): Command {
+  return packageOption(command.argument("<name>", "name of the cluster's context"))
     .argument("<machine...>", "[USER@]HOST[:PORT], as root or a user who may use sudo without a password")
     .option(
       "--managers <n>",
@@ -47,53 +77,68 @@ export function create(command: Command, bind: Bind): void {
       "--subnet <cidr>",
       "network in which the nodes talk (default: one that works, private if possible)",
       parseSubnet,
-    )
-    .option("--dispatcher-heartbeat <duration>", "time between two heartbeats of a node", parseDuration)
-    .action(
-      bind((context: Context, name: string, machines: string[], o: CreateOptions) => {
-        if (name.includes("@")) throw invalid(`name the cluster first: creel cluster create NAME ${name} …`);
-        checkName(name);
-        const managers = o.managers ?? (machines.length < 3 ? 1 : 3);
-        if (managers < 1 || managers > machines.length)
-          throw invalid(`--managers ${managers}: choose 1 to ${machines.length}, the number of machines`);
-        return withMachines(machines.map(parseTarget), (all) =>
-          createCluster(context, name, all, { ...o, managers }),
-        );
-      }),
     );
-  examples(
-    command,
-    "creel cluster create prod root@a root@b root@c",
-    "creel cluster create prod admin@10.0.0.1 --package creel_0.4.0_arm64.deb",
+}
+
+/** Installs Creel on the machines, makes them one cluster, and saves its context. */
+export function onMachines(
+  context: Context,
+  name: string,
+  machines: string[],
+  o: CreateOptions,
+  founding: Founding,
+): Promise<void> {
+  if (name.includes("@")) throw invalid(`name the cluster first: creel cluster create NAME ${name} …`);
+  checkName(name);
+  const managers = o.managers ?? (machines.length < 3 ? 1 : 3);
+  if (managers < 1 || managers > machines.length)
+    throw invalid(`--managers ${managers}: choose 1 to ${machines.length}, the number of machines`);
+  return withMachines(machines.map(parseTarget), (all) =>
+    createCluster(context, name, all, { ...o, managers }, founding),
   );
 }
 
-async function createCluster(
-  { print, warn }: Context,
-  name: string,
-  machines: Machine[],
-  o: CreateOptions & { managers: number },
-): Promise<void> {
-  const lines = new MachineLines(machines.map((machine) => machine.name));
-  const all = await examine(machines, o, lines);
-  await findFounder(name, all);
-  await chooseAddresses(all);
-  const warnings = await installAll(all, lines);
-  // A machine may have kept its data from an earlier installation.
-  const founder = (await findFounder(name, all)) ?? all[0]!;
-  const cluster = founder.machine.client;
-  if (!isMember(founder))
-    await lines.on(founder.machine.name, async (report) => {
+function newCluster({ print }: Context, name: string, o: CreateOptions): Founding {
+  return {
+    isFounder: async (client) => (await client.call("GET /swarm")).Spec.Labels?.[CLUSTER_KEY] === name,
+    replacesContext: false,
+    async found({ machine, candidates }, report) {
       report("creating the cluster");
       const Dispatcher =
         o.dispatcherHeartbeat === undefined ? {} : { HeartbeatPeriod: o.dispatcherHeartbeat };
-      await cluster.call("POST /swarm/init", {
+      await machine.client.call("POST /swarm/init", {
         body: {
-          AdvertiseAddr: founder.candidates[0],
+          AdvertiseAddr: candidates[0],
           FollowAddress: true,
           Spec: { Labels: { [CLUSTER_KEY]: name }, Dispatcher },
         },
       });
+    },
+    finish: async (_, ids) =>
+      print(
+        `\nThe cluster "${name}" is ready, with ${plural(ids.length, "node")}, and creel now uses it. Deploy a compose file with creel up.`,
+      ),
+  };
+}
+
+async function createCluster(
+  { warn }: Context,
+  name: string,
+  machines: Machine[],
+  o: CreateOptions & { managers: number },
+  founding: Founding,
+): Promise<void> {
+  const lines = new MachineLines(machines.map((machine) => machine.name));
+  const all = await examine(machines, o, lines);
+  await findFounder(name, all, founding);
+  await chooseAddresses(all);
+  const warnings = await installAll(all, lines);
+  // A machine may have kept its data from an earlier installation.
+  const founder = (await findFounder(name, all, founding)) ?? all[0]!;
+  const cluster = founder.machine.client;
+  if (!isMember(founder))
+    await lines.on(founder.machine.name, async (report) => {
+      await founding.found(founder, report, knownIdOf(name));
       founder.info = await cluster.call("GET /info");
     });
   const ids = new Map<Newcomer, string>();
@@ -125,22 +170,26 @@ async function createCluster(
     if (process.env[key])
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
   for (const warning of warnings) warn(`Warning: ${warning}`);
-  print(
-    `\nThe cluster "${name}" is ready, with ${plural(all.length, "node")}, and creel now uses it. Deploy a compose file with creel up.`,
-  );
+  await founding.finish(cluster, [...ids.values()]);
+}
+
+function knownIdOf(name: string): string | undefined {
+  const id = new ContextStore().find(name)?.Metadata?.[CLUSTER_KEY];
+  return typeof id === "string" ? id : undefined;
 }
 
 /** A manager of the cluster that an earlier run has begun. Throws if machines or the context belong to something else. */
-async function findFounder(name: string, all: Newcomer[]): Promise<Newcomer | undefined> {
+async function findFounder(name: string, all: Newcomer[], founding: Founding): Promise<Newcomer | undefined> {
   const context = new ContextStore().find(name);
-  const known = context?.Metadata?.[CLUSTER_KEY];
+  const known = knownIdOf(name);
   for (const each of all.filter(({ info }) => info?.Swarm.ControlAvailable)) {
-    const { ID, Spec } = await each.machine.client.call("GET /swarm");
-    if (context ? ID !== known : Spec.Labels?.[CLUSTER_KEY] !== name) continue;
+    const { client } = each.machine;
+    if (context ? (await client.call("GET /swarm")).ID !== known : !(await founding.isFounder(client)))
+      continue;
     refuseStrangers(all, await each.machine.client.call("GET /nodes"));
     return each;
   }
-  if (context)
+  if (context && !(founding.replacesContext && known))
     throw invalid(
       `the context "${name}" exists, and none of these machines manages its cluster: use creel node add, another name, or creel context rm ${name}`,
     );

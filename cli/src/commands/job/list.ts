@@ -13,7 +13,7 @@ const jobs: ListView<Job> = {
       Schedule ? `${Schedule}${TimeZone === "UTC" ? "" : ` (${TimeZone})`}` : "-",
     LastRun: ({ Runs }) => (Runs[0] ? ago(Runs[0].StartedAt) : "never"),
     Result: ({ Runs }) => Runs[0]?.Result ?? "-",
-    NextRun: ({ NextRun }) => (NextRun ? `${NextRun.slice(0, 19)}Z` : "-"),
+    NextRun: ({ NextRun, Paused }) => (NextRun ? `${NextRun.slice(0, 19)}Z` : Paused ? "paused" : "-"),
   },
   headings: {
     Name: "NAME",

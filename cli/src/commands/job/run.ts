@@ -74,7 +74,9 @@ async function followRun(
   });
   await Promise.all(logs.values());
   if (run.Result === "succeeded") return;
-  context.warn(`job ${run.Name} ${run.Result === "replaced" ? "was replaced" : run.Result}: ${run.Message}`);
+  context.warn(
+    `job ${run.Name} ${["replaced", "skipped"].includes(run.Result) ? `was ${run.Result}` : run.Result}: ${run.Message}`,
+  );
   throw new Exit(1);
 }
 

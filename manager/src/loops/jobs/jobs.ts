@@ -1,6 +1,6 @@
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { hasSchedule } from "@creel/shared/schedule";
+import { hasSchedule, isResting } from "@creel/shared/schedule";
 import {
   isJob,
   isLive,
@@ -32,6 +32,7 @@ function reconcile(view: StoreView, job: Service, context: LoopContext): Action[
   const all = view.recordsOfService(job.id);
   const earlier = all.filter((task) => !isOfCurrentRun(job, task));
   const actions = stop(earlier.filter(isWanted), CauseKind.CAUSE_UPDATE);
+  if (isResting(job)) return actions;
   if (hasSchedule(job.spec)) {
     const { iteration, schedule } = job.jobStatus!;
     const run = schedule?.runs.find((each) => each.iteration === iteration);

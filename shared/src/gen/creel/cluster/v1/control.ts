@@ -48,6 +48,7 @@ export interface ControlRequest {
     | //
     /** the service's id; the reply's id is the run's iteration */
     { $case: "runJob"; value: string }
+    | { $case: "pauseJob"; value: PauseJob }
     | { $case: "updateNode"; value: UpdateNode }
     | { $case: "removeNode"; value: RemoveNode }
     | { $case: "deploy"; value: Deploy }
@@ -76,6 +77,12 @@ export interface ControlRequest {
     | { $case: "adoptVolume"; value: AdoptVolume }
     | { $case: "writeObjects"; value: WriteObjects }
     | undefined;
+}
+
+export interface PauseJob {
+  /** of the service */
+  id: string;
+  paused: boolean;
 }
 
 export interface UpdateCluster {
@@ -261,6 +268,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "runJob":
         writer.uint32(682).string(message.kind.value);
         break;
+      case "pauseJob":
+        PauseJob.encode(message.kind.value, writer.uint32(1442).fork()).join();
+        break;
       case "updateNode":
         UpdateNode.encode(message.kind.value, writer.uint32(42).fork()).join();
         break;
@@ -381,6 +391,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             }
 
             message.kind = { $case: "runJob", value: reader.string() };
+            continue;
+          }
+          case 180: {
+            if (tag !== 1442) {
+              break;
+            }
+
+            message.kind = { $case: "pauseJob", value: PauseJob.decode(reader, reader.uint32()) };
             continue;
           }
           case 5: {
@@ -573,6 +591,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "runJob", value: globalThis.String(object.runJob) }
         : isSet(object.run_job)
         ? { $case: "runJob", value: globalThis.String(object.run_job) }
+        : isSet(object.pauseJob)
+        ? { $case: "pauseJob", value: PauseJob.fromJSON(object.pauseJob) }
+        : isSet(object.pause_job)
+        ? { $case: "pauseJob", value: PauseJob.fromJSON(object.pause_job) }
         : isSet(object.updateNode)
         ? { $case: "updateNode", value: UpdateNode.fromJSON(object.updateNode) }
         : isSet(object.update_node)
@@ -663,6 +685,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.restartService = message.kind.value;
     } else if (message.kind?.$case === "runJob") {
       obj.runJob = message.kind.value;
+    } else if (message.kind?.$case === "pauseJob") {
+      obj.pauseJob = PauseJob.toJSON(message.kind.value);
     } else if (message.kind?.$case === "updateNode") {
       obj.updateNode = UpdateNode.toJSON(message.kind.value);
     } else if (message.kind?.$case === "removeNode") {
@@ -744,6 +768,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "runJob": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "runJob", value: object.kind.value };
+        }
+        break;
+      }
+      case "pauseJob": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "pauseJob", value: PauseJob.fromPartial(object.kind.value) };
         }
         break;
       }
@@ -862,6 +892,91 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         break;
       }
     }
+    return message;
+  },
+};
+
+function createBasePauseJob(): PauseJob {
+  return { id: "", paused: false };
+}
+
+export const PauseJob: MessageFns<PauseJob> = {
+  encode(message: PauseJob, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.paused !== false) {
+      writer.uint32(16).bool(message.paused);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PauseJob {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePauseJob();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.paused = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): PauseJob {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      paused: isSet(object.paused) ? globalThis.Boolean(object.paused) : false,
+    };
+  },
+
+  toJSON(message: PauseJob): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.paused !== false) {
+      obj.paused = message.paused;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<PauseJob>): PauseJob {
+    return PauseJob.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PauseJob>): PauseJob {
+    const message = createBasePauseJob();
+    message.id = object.id ?? "";
+    message.paused = object.paused ?? false;
     return message;
   },
 };

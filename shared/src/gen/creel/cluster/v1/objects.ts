@@ -1062,7 +1062,11 @@ export interface JobStatus {
   /** time of that change */
   lastExecution: number;
   /** manager/jobs. With it, `iteration` counts runs and not changes. */
-  schedule: JobSchedule | undefined;
+  schedule:
+    | JobSchedule
+    | undefined;
+  /** manager/jobs, when the schedule is removed: this iteration gets no tasks */
+  restingIteration?: number | undefined;
 }
 
 export interface JobSchedule {
@@ -1071,6 +1075,8 @@ export interface JobSchedule {
   handledUntil: number;
   /** the last ones, in the order of their ends */
   runs: JobRun[];
+  /** its times begin no runs */
+  paused?: boolean | undefined;
 }
 
 export interface JobRun {
@@ -7940,7 +7946,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
 };
 
 function createBaseJobStatus(): JobStatus {
-  return { iteration: 0, lastExecution: 0, schedule: undefined };
+  return { iteration: 0, lastExecution: 0, schedule: undefined, restingIteration: undefined };
 }
 
 export const JobStatus: MessageFns<JobStatus> = {
@@ -7953,6 +7959,9 @@ export const JobStatus: MessageFns<JobStatus> = {
     }
     if (message.schedule !== undefined) {
       JobSchedule.encode(message.schedule, writer.uint32(682).fork()).join();
+    }
+    if (message.restingIteration !== undefined) {
+      writer.uint32(1440).uint64(message.restingIteration);
     }
     return writer;
   },
@@ -7994,6 +8003,14 @@ export const JobStatus: MessageFns<JobStatus> = {
             message.schedule = JobSchedule.decode(reader, reader.uint32());
             continue;
           }
+          case 180: {
+            if (tag !== 1440) {
+              break;
+            }
+
+            message.restingIteration = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8015,6 +8032,11 @@ export const JobStatus: MessageFns<JobStatus> = {
         ? globalThis.Number(object.last_execution)
         : 0,
       schedule: isSet(object.schedule) ? JobSchedule.fromJSON(object.schedule) : undefined,
+      restingIteration: isSet(object.restingIteration)
+        ? globalThis.Number(object.restingIteration)
+        : isSet(object.resting_iteration)
+        ? globalThis.Number(object.resting_iteration)
+        : undefined,
     };
   },
 
@@ -8029,6 +8051,9 @@ export const JobStatus: MessageFns<JobStatus> = {
     if (message.schedule !== undefined) {
       obj.schedule = JobSchedule.toJSON(message.schedule);
     }
+    if (message.restingIteration !== undefined) {
+      obj.restingIteration = Math.round(message.restingIteration);
+    }
     return obj;
   },
 
@@ -8042,12 +8067,13 @@ export const JobStatus: MessageFns<JobStatus> = {
     message.schedule = (object.schedule !== undefined && object.schedule !== null)
       ? JobSchedule.fromPartial(object.schedule)
       : undefined;
+    message.restingIteration = object.restingIteration ?? undefined;
     return message;
   },
 };
 
 function createBaseJobSchedule(): JobSchedule {
-  return { times: "", handledUntil: 0, runs: [] };
+  return { times: "", handledUntil: 0, runs: [], paused: undefined };
 }
 
 export const JobSchedule: MessageFns<JobSchedule> = {
@@ -8060,6 +8086,9 @@ export const JobSchedule: MessageFns<JobSchedule> = {
     }
     for (const v of message.runs) {
       JobRun.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.paused !== undefined) {
+      writer.uint32(1440).bool(message.paused);
     }
     return writer;
   },
@@ -8101,6 +8130,14 @@ export const JobSchedule: MessageFns<JobSchedule> = {
             message.runs.push(JobRun.decode(reader, reader.uint32()));
             continue;
           }
+          case 180: {
+            if (tag !== 1440) {
+              break;
+            }
+
+            message.paused = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8122,6 +8159,7 @@ export const JobSchedule: MessageFns<JobSchedule> = {
         ? globalThis.Number(object.handled_until)
         : 0,
       runs: globalThis.Array.isArray(object?.runs) ? object.runs.map((e: any) => JobRun.fromJSON(e)) : [],
+      paused: isSet(object.paused) ? globalThis.Boolean(object.paused) : undefined,
     };
   },
 
@@ -8136,6 +8174,9 @@ export const JobSchedule: MessageFns<JobSchedule> = {
     if (message.runs?.length) {
       obj.runs = message.runs.map((e) => JobRun.toJSON(e));
     }
+    if (message.paused !== undefined) {
+      obj.paused = message.paused;
+    }
     return obj;
   },
 
@@ -8147,6 +8188,7 @@ export const JobSchedule: MessageFns<JobSchedule> = {
     message.times = object.times ?? "";
     message.handledUntil = object.handledUntil ?? 0;
     message.runs = object.runs?.map((e) => JobRun.fromPartial(e)) || [];
+    message.paused = object.paused ?? undefined;
     return message;
   },
 };

@@ -1,0 +1,193 @@
+import type { Node } from "@creel/shared/api/nodes";
+import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { checkRepository, shownRepository, sshOptions } from "@creel/shared/repository";
+import type { Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+import { invalid } from "../../invalid.ts";
+import { FIND_ROOT, type Machine } from "../../machines/machine.ts";
+import type { Newcomer } from "../../machines/newcomer.ts";
+import { changeNode } from "../../machines/nodes.ts";
+import type { Report } from "../../machines/progress.ts";
+import { readTextFile } from "../../options/text-files.ts";
+import type { Client } from "../../rest/client.ts";
+import { NODE_SOCKET, quote } from "../../ssh/target.ts";
+import { restoreLost } from "../backup/restore.ts";
+import { type CredentialOptions, credentialOptions, credentialsOf } from "../backup/settings.ts";
+import { REHEARSE } from "./backup.ts";
+import { type CreateOptions, clusterArguments, onMachines } from "./create.ts";
+
+/** For the download of the state and its images. */
+const DOWNLOAD_MS = 6 * 3_600_000;
+
+interface Options extends CreateOptions, CredentialOptions {
+  repository: string;
+  snapshot?: string;
+  unlockKeyFile?: string;
+  rehearse?: boolean;
+}
+
+/** A backup of a cluster's state, as restic lists it. */
+export interface StateSnapshot {
+  id: string;
+  time: string;
+  tags: string[];
+}
+
+/** `creel cluster recover` */
+export function recover(command: Command, bind: Bind): void {
+  credentialOptions(
+    clusterArguments(command).requiredOption("--repository <location>", "as for creel backup init"),
+  )
+    .option("--snapshot <id>", "a backup of the cluster's state (default: the last)")
+    .option("--unlock-key-file <file>", "the unlock key that a locked cluster had at the time of the backup")
+    .option("--rehearse", REHEARSE)
+    .action(bind(recoverCluster));
+  examples(
+    command,
+    "creel cluster recover prod root@a root@b --repository s3:s3.example.com/backups --password-file password --env-file credentials",
+    "creel cluster recover drill root@spare --rehearse --repository /mnt/backups --password-file password",
+  );
+}
+
+async function recoverCluster(context: Context, name: string, machines: string[], o: Options): Promise<void> {
+  const {
+    Password: password,
+    Env: env,
+    SSHKey: sshKey = "",
+    SSHKnownHosts: sshKnownHosts = "",
+  } = credentialsOf(context, o);
+  const repository: Repository = { location: o.repository, password, env, sshKey, sshKnownHosts, keyId: "" };
+  checkRepository(repository);
+  const unlockKey = o.unlockKeyFile === undefined ? "" : readTextFile(o.unlockKeyFile).trim();
+  let taken = "";
+  await onMachines(context, name, machines, o, {
+    async isFounder(client) {
+      const { Repository, Rehearsal = false } = await client.call("GET /creel/backups");
+      return Repository === shownRepository(o.repository) && Rehearsal === Boolean(o.rehearse);
+    },
+    // a rehearsal must not take the place of the real cluster
+    replacesContext: !o.rehearse,
+    async found(founder, report, knownId) {
+      report("reading the repository");
+      const listed = await withRestic(
+        founder.machine,
+        repository,
+        "list the backups",
+        "restic snapshots --json --tag creel,state",
+      );
+      const snapshot = chooseState(JSON.parse(listed.split("\n").at(-1) ?? "") ?? [], o.snapshot, knownId);
+      taken = stateText(snapshot);
+      await restoreState(founder, report, { repository, snapshot, unlockKey, rehearse: Boolean(o.rehearse) });
+    },
+    async finish(client, ids) {
+      if (taken) context.print(`\nThe cluster's state is that of ${taken}.`);
+      const former = await inheritLabels(client, ids);
+      if (former.length > 0)
+        context.print(
+          `Once their data is back, remove the former nodes: creel node rm ${former.map(({ ID }) => ID).join(" ")}`,
+        );
+      const { Places = [] } = await client.call("GET /creel/backups");
+      for (const { Name, Services, NotBackedUp } of Places.filter(({ Gap }) => Gap))
+        context.warn(`Warning: ${Name} of ${Services.join(", ")} had no backup: ${NotBackedUp}`);
+      await restoreLost({ ...context, client }, {});
+      context.print(
+        `The cluster "${name}" is ${o.rehearse ? "rehearsed" : "recovered"}, and creel now uses it.`,
+      );
+    },
+  });
+}
+
+/** The requested state, or else the last one. If two clusters have written to the repository side by side, the user has to choose. */
+export function chooseState(
+  all: StateSnapshot[],
+  id: string | undefined,
+  clusterId: string | undefined,
+): StateSnapshot {
+  const isMeant = (each: StateSnapshot) =>
+    each.id.startsWith(id ?? "") && (!clusterId || tagOf(each, "cluster") === clusterId);
+  const found = all.filter(isMeant).sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
+  const last = found.at(-1);
+  const whose = clusterId ? `cluster ${clusterId}, which this context is for` : "a cluster";
+  if (!last) throw invalid(`the repository has no backup ${id ? `${id} ` : ""}of the state of ${whose}`);
+  const lines = [
+    ...Map.groupBy(found, (each) => `${tagOf(each, "cluster")} ${tagOf(each, "writer")}`).values(),
+  ];
+  const begin = Date.parse(lines.find((line) => line.includes(last))?.[0]?.time ?? "");
+  // a cluster that was recovered begins to write after the lost one has ended
+  const rivals = lines
+    .flatMap((line) => line.slice(-1))
+    .filter((each) => tagOf(each, "cluster") !== tagOf(last, "cluster") || Date.parse(each.time) >= begin);
+  if (rivals.length > 1)
+    throw invalid(
+      `several clusters have written to the repository; choose one with --snapshot:${rivals.map((each) => `\n    ${stateText(each)}`).join("")}`,
+    );
+  return last;
+}
+
+function tagOf({ tags }: StateSnapshot, key: string): string {
+  return tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
+}
+
+function stateText(snapshot: StateSnapshot): string {
+  const time = `${new Date(snapshot.time).toISOString().slice(0, 19)}Z`;
+  const whose = `cluster ${tagOf(snapshot, "cluster")}${tagOf(snapshot, "writer") && " after a recovery"}`;
+  return `backup ${snapshot.id.slice(0, 8)} of ${time}, made on ${tagOf(snapshot, "node")} by ${whose}`;
+}
+
+async function restoreState(
+  { machine, candidates }: Newcomer,
+  report: Report,
+  what: { repository: Repository; snapshot: StateSnapshot; unlockKey: string; rehearse: boolean },
+): Promise<void> {
+  report("restoring the cluster's state and its images");
+  const creel = `"$root/bin/creel" -H unix://${NODE_SOCKET}`;
+  const options = `--password-file "$keys/password" --advertise-addr ${quote(candidates[0] ?? "")}`;
+  const script = `${FIND_ROOT}
+    restic restore ${quote(what.snapshot.id)} --target "$files"
+    [ ! -e "$files/images.tar" ] || ${creel} load -i "$files/images.tar"
+    ${creel} cluster restore "$files/cluster.backup" ${options} ${what.rehearse ? "--rehearse" : ""} < "$keys/unlock"`;
+  await withRestic(machine, what.repository, "restore the cluster", script, {
+    unlock: `${what.unlockKey}\n`,
+  });
+}
+
+/** Runs a script in which `restic` reads the repository. The credentials go by its input, and are files only in memory. */
+function withRestic(
+  machine: Machine,
+  repository: Repository,
+  what: string,
+  script: string,
+  more: Record<string, string> = {},
+): Promise<string> {
+  const keys = `/run/creel-recover-${process.pid}`;
+  const files: Record<string, string> = { ...more, password: repository.password };
+  const ssh = sshOptions(repository, (name, content) => {
+    files[name] = content;
+    return `${keys}/${name}`;
+  });
+  const roots = repository.env.RESTIC_CACERT ? ["--cacert", repository.env.RESTIC_CACERT] : [];
+  const options = [...ssh, ...roots, "--no-lock", "--no-cache", "--password-file", `${keys}/password`];
+  const variables = { ...repository.env, RESTIC_REPOSITORY: repository.location };
+  const input = [
+    ...Object.entries(variables).map(([name, value]) => `export ${name}=${quote(value)}`),
+    ...Object.entries(files).map(([name, content]) => `printf %s ${quote(content)} > "$keys/${name}"`),
+  ].join("\n");
+  const frame = `keys=${keys}; mkdir -m 700 "$keys"; files=$(mktemp -d /var/tmp/creel-recover.XXXXXX)
+    trap 'rm -rf "$keys" "$files"' EXIT
+    umask 077; eval "$(cat)"
+    restic() { command restic ${options.map(quote).join(" ")} "$@"; }
+    ${script}`;
+  return machine.run(what, frame, { input: Buffer.from(input), timeoutMs: DOWNLOAD_MS });
+}
+
+/** Gives each new node the labels of the former one with its host name, which constraints may ask for. Returns the former nodes. */
+async function inheritLabels(client: Client, ids: string[]): Promise<Node[]> {
+  const nodes = await client.call("GET /nodes");
+  const former = nodes.filter(({ ID, Status }) => !ids.includes(ID) && Status.State !== "ready");
+  for (const { ID, Description, Spec } of nodes.filter((node) => ids.includes(node.ID))) {
+    const namesake = former.find((node) => node.Description.Hostname === Description.Hostname);
+    if (namesake) await changeNode(client, ID, { Labels: { ...namesake.Spec.Labels, ...Spec.Labels } });
+  }
+  return former;
+}
