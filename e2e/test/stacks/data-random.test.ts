@@ -69,7 +69,7 @@ class Life {
       this.#mounts = mounts;
       for (const [path, text] of first) this.#data.set(path, text);
       for (const folder of written(mounts)) this.#touched.add(folder);
-    } else assert.match(stdout + stderr, /use --overwrite \.\/|its data is in .* on node2/);
+    } else assert.match(stdout + stderr, /use --overwrite \.\/|wait .*volume is on another node/);
     if (this.#touched.size > 0)
       await Promise.all([...this.#mounts].map(([key, each]) => this.#look(client, key, each, code === 0)));
     return code === 0;

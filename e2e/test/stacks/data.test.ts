@@ -146,13 +146,13 @@ describe("the data of a stack", function () {
   it("is not sent, and no port is opened, before a user on a terminal has agreed", async () => {
     const notes = project("notes", {
       "compose.yaml": `services: {web: ${service("hostname: web")}}`,
-      ".env": "KEY=1",
+      "src/.env": "KEY=1",
     });
     await notes.ok("up", "-q");
     const override = join(notes.dir, "compose.override.yaml");
-    writeFileSync(override, 'services: {web: {ports: ["5432:5432"], volumes: [".:/app"]}}');
+    writeFileSync(override, 'services: {web: {ports: ["5432:5432"], volumes: ["./src:/app"]}}');
     const told =
-      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +port 5432\/tcp opens on every node.*\n +\.\/ is sent.* among them \.env\n/;
+      /^Stack notes on .*, from compose\.yaml, compose\.override\.yaml\n.*last deployment was from compose\.yaml, and.*\n +port 5432\/tcp opens on every node.*\n +\.\/src is sent.* among them \.env\n/;
     assert.match(await notes.ok("plan", "up"), told);
     const terminal = new Terminal(300, {
       DOCKER_HOST: `unix://${fixture.lab.socket("node1")}`,
@@ -171,7 +171,7 @@ describe("the data of a stack", function () {
     }
     await until("it is sent", () => notes.sh("web", "cat /app/.env"));
     rmSync(override);
-    assert.match(await notes.ok("up", "-q"), /volume notes_project-\w+-sent \(\.\/\) is left behind/);
+    assert.match(await notes.ok("up", "-q"), /volume notes_src-\w+-sent \(\.\/src\) is left behind/);
     await notes.ok("down", "-v", "--force");
   });
 });
