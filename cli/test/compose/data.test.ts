@@ -137,6 +137,12 @@ describe("the paths of a stack, from one deployment to the next", () => {
     );
   });
 
+  it("stay configuration when a folder around them becomes data", () => {
+    deploy(folder("p", { "data/conf/a": "1" }), "./data/conf:/c:ro");
+    const { kind, record } = deploy(folder("q"), "./data/conf:/c:ro", {}, "./data:/d")["./data/conf"]!;
+    assert.deepEqual([kind, record.Kind, record.Volume], ["sent", "configuration", undefined]);
+  });
+
   it("are found where release 0.3.0 has put them, which kept no record", () => {
     cluster.Volumes = [volumeName("s", "./data"), volumeName("s", "./app.db", true)];
     mounts = [{ Type: "bind", Source: "/srv/shop/rows", Target: "/r" }];

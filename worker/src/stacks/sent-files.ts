@@ -55,7 +55,7 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
     async copy(task) {
       const mounts: Mount[] = [];
       for (const [i, files] of task.files.entries()) {
-        if (volumeOf(task, files)) continue;
+        if (volumeOf(task, files) || files.parts.length === 0) continue;
         const path = join(dir, task.id, `${i}`);
         await mkdir(dir, { recursive: true, mode: 0o711 });
         await mkdir(path, { recursive: true, mode: 0o711 });

@@ -39,6 +39,8 @@ type UpOptions = FileOptions &
     deps?: boolean;
     json?: boolean;
     probation?: number;
+    /** The command is `stack deploy`. */
+    isLikeDocker?: boolean;
   };
 
 /** Adds the options that `creel up` and `creel stack deploy` share. */
@@ -112,7 +114,7 @@ export function deploy(command: Command, bind: Bind): void {
           { file: o.composeFile, project: validStackName(name) },
           { build: o.build },
         );
-        await run(context, name, stack, [], { ...o, project: name }, false);
+        await run(context, name, stack, [], { ...o, project: name, isLikeDocker: true }, false);
       }),
     );
   examples(command, "creel stack deploy -c compose.yaml shop", "creel stack deploy -c - shop < compose.yaml");
@@ -134,7 +136,7 @@ async function run(
   const paths = await askForPaths(context, name, stack);
   const source = sourceOf(stack);
   const heading = await headingOf(context, name, source);
-  const isTold = isPlan ? !o.json : !o.quiet;
+  const isTold = isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (isTold) (isPlan ? context.print : context.warn)(heading);
   if (!paths) {
     const { deployByClient } = await import("./older-managers/deploy.ts");

@@ -80,7 +80,7 @@ export async function prepare(
   stack: LoadedStack,
   keys: string[],
   paths: StackPaths,
-  o: BuildOptions & PlaceOptions,
+  o: BuildOptions & PlaceOptions & { isLikeDocker?: boolean },
 ): Promise<Prepared> {
   const { model } = stack;
   const objects = await fetchObjects(context.client, name);
@@ -121,12 +121,13 @@ export async function prepare(
   );
   const handOn = (spec: StackServiceSpec, key: string) => {
     const deployed = cluster.mountsOf(key);
+    const hasBegun = deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
     // an older node would start a service that runs already with empty volumes
     const mustWait =
       paths.Memory?.OutdatedNodes.length !== 0 &&
-      objects.services.some(({ Spec }) => Spec.Name === spec.Name) &&
-      !deployed.some(({ Target }) => handedOnVolume(deployed, Target ?? ""));
-    if (!mustWait) handOnVolumes(spec, { stack: name, key }, ofImages[keys.indexOf(key)], deployed);
+      objects.services.some(({ Spec }) => Spec.Name === spec.Name);
+    if (hasBegun || !(mustWait || o.isLikeDocker))
+      handOnVolumes(spec, { stack: name, key }, ofImages[keys.indexOf(key)], deployed);
   };
 
   if (o.withRegistryAuth) shareCredentials(context, stack);

@@ -45,7 +45,12 @@ export function decide(facts: Facts, mounted: MountedPath, earlier: Decision[]):
     return { mounted, record: confirmed(mounted, known), isNew: false, ...(isPart && { outer: root }) };
   }
   if (mounted.uses.length === 0) return undefined;
-  const part = outer && partOf(outer, mounted);
+  // what the stack has sent as configuration does not vanish into a folder around it
+  const staysCopy =
+    !isReset &&
+    facts.cluster.partsOf(mounted.shown) &&
+    (!mounted.hasContent || mounted.guess() === "configuration");
+  const part = outer && !staysCopy && partOf(outer, mounted);
   if (part) return { mounted, record: part, isNew: false, ...(root && { outer: root }) };
   const record = { Path: mounted.shown, ...placeAnew(facts, mounted, isReset) };
   return {

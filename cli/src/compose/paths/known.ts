@@ -2,12 +2,13 @@
 import { createHash } from "node:crypto";
 import { homedir } from "node:os";
 import { basename, dirname, posix, resolve } from "node:path";
-import type { RecordedPath } from "@creel/shared/api/stack-records";
+import type { RecordedPath, SentListing } from "@creel/shared/api/stack-records";
 import type { StackPaths } from "@creel/shared/api/stacks";
+import { isWithin } from "@creel/shared/data-files";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import type { LoadedStack } from "../load.ts";
-import { pathWithin } from "./local.ts";
+import { isPlaceholder, pathWithin } from "./local.ts";
 import { MountedPath } from "./mounted.ts";
 
 /** A mount of a service that is deployed. */
@@ -120,10 +121,8 @@ export class KnownData {
     const isUsed = (volume: string) => mountsOfVolume(volume).length > 0;
     if (isUsed(sent) || (Volumes.includes(sent) && !isUsed(created))) {
       const listing = Memory?.Sent.find(({ Source }) => Source === Path);
-      const isFile = listing
-        ? listing.Entries[0]?.Digest !== "folder"
-        : mounted.hasContent && mounted.isLocalFile;
-      return { Path, Kind: isFile ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
+      const isData = listing ? hasOnlyData(listing) : mounted.hasContent && mounted.isLocalFile;
+      return { Path, Kind: isData ? "data" : "mixed", Volume: sent, Subpath: SENT_SUBPATH };
     }
     // one that was only ever read is empty
     const mayHaveData =
@@ -132,4 +131,12 @@ export class KnownData {
       ? { Path, Kind: "data", Volume: created }
       : undefined;
   }
+}
+
+/** Whether what was sent into a volume is a single file, or a folder with nothing but databases and the like. */
+function hasOnlyData({ Entries, Kept }: SentListing): boolean {
+  const files = Entries.filter(({ Path, Digest }) => Digest !== "folder" && !isPlaceholder(Path));
+  return (
+    files.length > 0 && files.every(({ Path }) => Path === "" || Kept.some((each) => isWithin(each, Path)))
+  );
 }
