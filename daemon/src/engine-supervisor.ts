@@ -14,6 +14,7 @@ import { Backoff, type Clock, CreelError, isCreelError, type Logger, messageOf, 
 import type { EngineClient } from "@creel/worker";
 import type { BridgeSettings } from "./bridge-settings.ts";
 import { livePid } from "./pidfile.ts";
+import { holdStartReserve, releaseStartReserve } from "./start-reserve.ts";
 
 const PROGRAM = /creel-engine/;
 const START_TIMEOUT_MS = 30_000;
@@ -199,6 +200,7 @@ export class EngineSupervisor {
     mkdirSync(dataRoot, { recursive: true, mode: 0o711 });
     mkdirSync(execRoot, { recursive: true, mode: 0o711 });
     mkdirSync(dirname(socket), { recursive: true });
+    releaseStartReserve(dataRoot);
     const logFile = join(dataRoot, "engine.log");
     const log = openSync(logFile, "a", 0o640);
     const logOffset = fstatSync(log).size;
@@ -225,6 +227,7 @@ export class EngineSupervisor {
         throw new CreelError("timeout", { what: `creel-engine (see ${logFile})`, ms: START_TIMEOUT_MS });
       await sleep(this.#clock, 10);
     }
+    holdStartReserve(dataRoot, this.#logger);
     this.#isChild = ended === undefined;
     this.#suspend(false);
     this.#logger.info({ pid: child.pid, socket }, "creel-engine started");

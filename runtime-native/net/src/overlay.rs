@@ -313,6 +313,10 @@ impl Overlay {
                 return Ok(());
             }
         }
+        // The bridge forgets its neighbours whenever its hardware address is set, also to the same one.
+        for (address, mac) in self.attached.clone() {
+            self.route_to(address, Some(mac))?;
+        }
         self.vips.clear();
         self.answer_for(vips, &BTreeMap::new())
     }

@@ -4,13 +4,20 @@ import { checkDocs } from "./docs.ts";
 import { sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkPurity } from "./purity.ts";
+import { checkRemovals } from "./removals.ts";
 import { checkSizes } from "./sizes.ts";
 import { checkSpreads } from "./spreads.ts";
 
 const files = sources();
-const complaints = [checkImports, checkCycles, checkSizes, checkPurity, checkSpreads, checkDocs].flatMap(
-  (check) => check(files),
-);
+const complaints = [
+  checkImports,
+  checkCycles,
+  checkSizes,
+  checkPurity,
+  checkRemovals,
+  checkSpreads,
+  checkDocs,
+].flatMap((check) => check(files));
 for (const complaint of complaints) console.error(complaint);
 console.log(`tidy: ${files.length} files, ${complaints.length} complaints`);
 process.exit(complaints.length === 0 ? 0 : 1);

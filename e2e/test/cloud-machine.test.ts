@@ -1,0 +1,98 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { root } from "../../tools/src/root.ts";
+import { joinCluster } from "../src/cluster-setup.ts";
+import { useLab } from "../src/fixture.ts";
+import { loadTestImages } from "../src/images.ts";
+import { SshHosts } from "../src/ssh-hosts.ts";
+import { until } from "../src/wait.ts";
+
+describe("a new cloud machine", function () {
+  this.timeout(300_000);
+  const fixture = useLab({ nodes: 2, managers: 1, join: false });
+  let hosts: SshHosts;
+  const started: ChildProcess[] = [];
+  const start = (program: string, ...args: string[]) => {
+    const child = spawn(program, args, { env: { ...process.env, ...hosts.env } });
+    const seen = { text: "" };
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (seen.text += chunk));
+    started.push(child);
+    return { child, seen };
+  };
+
+  before(() => {
+    const { lab } = fixture;
+    hosts = new SshHosts(lab);
+    for (const { name } of lab.nodes)
+      hosts.sh(
+        name,
+        `mkdir -p /run/creel /run/checkout /run/systemd/system; ln -s ${lab.socket(name)} /run/creel/creel.sock
+        mount --bind ${root} /run/checkout; ln -s /run/checkout/bin/creel /run/checkout/bin/creeld /usr/bin
+        groupadd -f creel; chgrp creel ${lab.socket(name)}; chmod 660 ${lab.socket(name)}
+        # apt has no mirror here
+        rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/*`,
+      );
+    // ssh reaches it at an address that the cloud translates
+    const proxy = "ProxyCommand ssh -W 127.0.0.1:22 root@node1";
+    hosts.configure(`Host cloud\n  HostName 10.255.0.1\n  ${proxy}\n  ControlPath ${hosts.dir}/shared-%r`);
+  });
+  after(() => {
+    for (const child of started) child.kill();
+  });
+
+  it("says as which user to log in", async () => {
+    const key = readFileSync(join(hosts.dir, "other-key.pub"), "utf8").trim();
+    const command = String.raw`echo 'Please login as the user \"admin\" rather than root.';echo;exit 142`;
+    hosts.sh("node1", `cat >> /etc/ssh/lab-keys <<'END'\ncommand="${command}" ${key}\nEND`);
+    const { address } = fixture.lab.node("node1");
+    hosts.configure(`Host image\n  HostName ${address}\n  IdentityFile ${hosts.dir}/other-key`);
+    const { stderr } = await hosts.creel.fails("cluster", "create", "prod", "root@image");
+    assert.equal(stderr, "creel: root@image wants you to log in as admin: use admin@image\n");
+  });
+
+  it("becomes a cluster after cloud-init, beside Docker's bridge, while a shared connection is open", async () => {
+    hosts.sh(
+      "node1",
+      `ip link add docker0 type bridge; ip address add 10.0.99.1/24 dev docker0; ip link set docker0 up
+      mkdir /run/cloud-init; touch /run/cloud-init/status.json`,
+    );
+    start("ssh", "-M", "admin@cloud", "sleep 1000");
+    await until("the shared connection", async () => existsSync(join(hosts.dir, "shared-admin")));
+    const { child, seen } = start(join(root, "bin/creel"), "cluster", "create", "prod", "admin@cloud");
+    await until(
+      "it waits",
+      async () => seen.text.includes("waiting for cloud-init") || assert.fail(seen.text),
+    );
+    hosts.sh("node1", "touch /run/cloud-init/result.json");
+    await until("it has ended", async () => child.exitCode !== null, 200_000);
+    assert.ok(seen.text.includes(`manager at ${fixture.lab.node("node1").address}\n`), seen.text);
+    assert.equal(JSON.parse(await hosts.creel.ok("status", "--json")).Name, "prod");
+  });
+
+  it("warns of host names before it is retired, and an open dashboard turns to another manager", async () => {
+    const { lab } = fixture;
+    await joinCluster(lab, "node2", "manager");
+    await loadTestImages(lab);
+    const both = "host=ssh://root@node1,host=ssh://root@node2";
+    await hosts.creel.ok("context", "create", "both", "--docker", both);
+    await hosts.creel.ok("service", "create", "-q", "--name", "web", "-p", "8080:8080", "whoami");
+    const { seen } = start(join(root, "bin/creel"), "-c", "both", "dashboard", "--no-open");
+    const [, address, token] = await until(
+      "its address",
+      async () => /(http:\S+)#token=(\S+)/.exec(seen.text) ?? false,
+    );
+    const watch = async (): Promise<string> => {
+      const response = await fetch(`${address}api/watch`, { headers: { authorization: `Bearer ${token}` } });
+      for await (const chunk of response.body!) return Buffer.from(chunk).toString();
+      return "";
+    };
+    assert.match(await watch(), /"Leader":"node1"/);
+    assert.match(
+      await hosts.creel.ok("-c", "both", "node", "retire", "-y", "node1"),
+      /Host names or a load balancer may point at node1 \(10\.213/,
+    );
+    assert.match(await watch(), /"Leader":"node2"/);
+  });
+});
