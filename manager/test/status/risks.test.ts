@@ -33,7 +33,12 @@ describe("the cluster's risks", () => {
     cluster.service("db", aServiceSpec("db", 1, { task: aTaskSpec({ container: { image: "db", mounts } }) }));
     cluster.run(10_000);
     assert.match(risks().join(), /^no-backups: there are no backups of 1 volume: data; .*creel backup init/);
-    const config = BackupConfig.fromPartial({ id: BACKUP_CONFIG_ID, repository: { location: "/backups" } });
+    const config = BackupConfig.fromPartial({
+      id: BACKUP_CONFIG_ID,
+      repository: { location: "/backups" },
+      schedule: "0 3 * * *",
+      verifySchedule: "0 4 * * 0",
+    });
     cluster.apply(write([BACKUP_CONFIGS.put(config)]));
     assert.deepEqual(risks(), []);
   });
