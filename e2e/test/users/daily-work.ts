@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/src/root.ts";
 import { type Cli, cliWith } from "../../src/cli.ts";
@@ -36,8 +36,12 @@ export function dailyWork(world: World): void {
   });
 }
 
-async function workingDay({ write, project, dir }: World, client: Cli, stack: string): Promise<void> {
+async function workingDay({ lab, write, project, dir }: World, client: Cli, stack: string): Promise<void> {
   const service = `${stack}_web`;
+  // only the client has the project: the hosts of a lab see this machine's files, unless something is mounted over them
+  mkdirSync(join(dir, stack));
+  for (const { name } of lab.nodes)
+    lab.exec(name, ["mount", "-t", "tmpfs", "-o", "size=1m", "none", join(dir, stack)]);
   const release = (version: number) => {
     write(
       `${stack}/Dockerfile`,
