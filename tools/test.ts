@@ -132,6 +132,10 @@ const lanes: Stage[][] = [
       name: "simulation",
       command: [bin("node"), join(root, "sim/src/main.ts"), "--seeds", long ? "200" : "40"],
     }),
+    gently({
+      name: "simulation of releases",
+      command: [bin("node"), join(root, "sim/src/main.ts"), "--releases", "--seeds", long ? "100" : "6"],
+    }),
   ],
 ];
 

@@ -25,8 +25,6 @@ class Site extends Cluster {
 
   constructor() {
     super();
-    for (const { id, status, description } of this.view.nodes())
-      this.setNode(id, status, { ...description!, featureLevel: 3, port: 2377, proxyKey: id });
     this.deploy("web:1");
     this.deploy("web:2");
   }
@@ -35,7 +33,19 @@ class Site extends Cluster {
     return this.view.serviceByName("shop_web")!;
   }
 
+  setProxies(hasProxy: boolean): void {
+    for (const { id, status, description } of this.view.nodes())
+      this.setNode(id, status, {
+        ...description!,
+        featureLevel: 3,
+        port: 2377,
+        proxyKey: hasProxy ? id : "",
+      });
+  }
+
   deploy(image: string, replicas = 2): void {
+    // nothing here answers the requests of a probation, and nodes without a proxy get none
+    this.setProxies(false);
     const labels = {
       "com.docker.stack.namespace": "shop",
       "creel.http.hosts": "shop.internal",
@@ -62,6 +72,7 @@ class Site extends Cluster {
     this.apply(...proposalFor(request, context).actions);
     for (let i = 0; i < 100 && !deploymentsOf(this.view, "shop").every(hasEnded); i++) this.run(1_000);
     assert.equal(deploymentsOf(this.view, "shop").at(-1)!.state, "completed");
+    this.setProxies(true);
   }
 
   newWatch(): FailureWatch {
