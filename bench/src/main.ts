@@ -20,6 +20,7 @@ const BENCHES: Record<string, () => Promise<Bench>> = {
   deploy: async () => (await import("./deploy.ts")).deploy,
   share: async () => (await import("./share.ts")).share,
   move: async () => (await import("./move.ts")).move,
+  backup: async () => (await import("./backup.ts")).backup,
   api: async () => (await import("./api.ts")).api,
   idle: async () => (await import("./idle.ts")).idle,
   dashboard: async () => (await import("./dashboard/bench.ts")).dashboard,

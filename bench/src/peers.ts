@@ -20,6 +20,7 @@ const PACKAGES = {
   "nats-server": "nats-server",
   ip: "iproute2",
   nft: "nftables",
+  restic: "restic",
   rsync: "rsync",
   sshd: "openssh-server",
   busybox: "busybox-static",

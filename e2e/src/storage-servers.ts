@@ -59,6 +59,25 @@ export class StorageServer {
     ]).start();
   }
 
+  /** rclone's server for restic, which removes nothing but locks. */
+  static appendOnly(lab: Lab): Promise<StorageServer> {
+    const [dir, host, port] = [join(lab.dir, "append-only"), hostOf(lab), 8000];
+    mkdirSync(dir);
+    const options = [
+      "--append-only",
+      "--addr",
+      `${host}:${port}`,
+      "--user",
+      "creel",
+      "--pass",
+      "secret",
+      "--config",
+      "",
+    ];
+    const command = [join(newerPrograms(), "rclone"), "serve", "restic", ...options, dir];
+    return new StorageServer(command, { host, port }, [`rest:http://creel:secret@${host}:${port}/`]).start();
+  }
+
   /** OpenSSH's server, for SFTP only. */
   static sftp(lab: Lab): Promise<StorageServer> {
     const [host, port, key, hosts] = [

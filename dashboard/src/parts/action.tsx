@@ -13,6 +13,8 @@ const TITLES: Record<Action["Kind"], string> = {
   run: "Run",
   drain: "Drain",
   activate: "Activate",
+  backup: "Back up",
+  restore: "Restore",
 };
 const TYPING_MS = 200;
 
@@ -64,7 +66,8 @@ function ActionDialog({ action: first, name, close }: ActionProps & { close(): v
       clearTimeout(timer);
     };
   }, [wanted]);
-  const isReady = planned.of === wanted && planned.Plan !== undefined && !outcome.isBusy && !outcome.warnings;
+  const isReady =
+    planned.of === wanted && planned.Version !== undefined && !outcome.isBusy && !outcome.warnings;
 
   async function submit(event: Event): Promise<void> {
     event.preventDefault();
@@ -72,7 +75,7 @@ function ActionDialog({ action: first, name, close }: ActionProps & { close(): v
     setOutcome({ isBusy: true });
     try {
       const { Warnings } = await apply({ ...action, Version: planned.Version });
-      const news = Warnings.filter((warning) => !planned.Plan!.Warnings.includes(warning));
+      const news = Warnings.filter((warning) => !planned.Plan?.Warnings.includes(warning));
       if (news.length === 0) dialog.current?.close();
       else setOutcome({ warnings: news });
     } catch (error) {
@@ -110,7 +113,9 @@ function ActionDialog({ action: first, name, close }: ActionProps & { close(): v
           {planned.Plan ? (
             <Plan plan={planned.Plan} />
           ) : (
-            <p class={planned.error ? "failure" : "muted"}>{planned.error ?? "Planning…"}</p>
+            <p class={planned.error ? "failure" : planned.Text ? "" : "muted"}>
+              {planned.error ?? planned.Text ?? "Planning…"}
+            </p>
           )}
           {outcome.error && <p class="failure">{outcome.error}</p>}
           <Note>{outcome.warnings && `Done. ${outcome.warnings.join(" ")}`}</Note>

@@ -31,7 +31,7 @@ const COLUMNS: Column<Job>[] = [
   {
     title: "Next run",
     class: "narrow",
-    cell: ({ NextRun }) => <Time at={NextRun} />,
+    cell: ({ NextRun, Paused }) => (Paused ? <span class="muted">paused</span> : <Time at={NextRun} />),
     by: ({ NextRun }) => NextRun ?? "~",
   },
 ];

@@ -1,6 +1,8 @@
-import type { BackupResult, BackupStatus } from "@creel/shared/api/backups";
+import type { BackupPlace, BackupResult, BackupStatus } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { mayChange } from "../cluster.ts";
 import { bytes } from "../format.ts";
+import { ActionButton } from "../parts/action.tsx";
 import { Card, Empty, Facts, Note, Page, Search, State, searched, Time } from "../parts/basics.tsx";
 import { NONE, NodeLink, ServiceLink, stateColumn } from "../parts/columns.tsx";
 import { Problems, problems } from "../parts/problems.tsx";
@@ -72,6 +74,47 @@ function volumeColumns(sizes: Map<string, number>): Column<ClusterVolume>[] {
   ];
 }
 
+function placeColumns({ Places = [], Rehearsal }: BackupStatus): Column<BackupPlace>[] {
+  const actions = ({ Name: ID, Node, Backup }: BackupPlace) => {
+    const From = Places.filter(({ Name }) => Name === ID).length > 1 ? Node : undefined;
+    return (
+      <span class="title">
+        {Backup && !Rehearsal && <ActionButton action={{ Kind: "backup", ID }} name={ID} />}
+        {Backup?.At && <ActionButton action={{ Kind: "restore", ID, From }} name={ID} />}
+      </span>
+    );
+  };
+  return [
+    {
+      title: "Place",
+      cell: ({ Name }) => (
+        <span class="name" title={Name}>
+          {Name}
+        </span>
+      ),
+    },
+    { title: "Node", class: "minor", cell: ({ Node }) => Node || NONE },
+    {
+      title: "Size",
+      class: "number narrow",
+      cell: ({ Backup }) => (Backup?.Size === undefined ? NONE : bytes(Backup.Size)),
+    },
+    {
+      title: "Last backup",
+      class: "text",
+      cell: ({ Backup, NotBackedUp, Gap }) =>
+        Backup && !NotBackedUp ? (
+          <LastBackup of={Backup} />
+        ) : (
+          <span class={Gap ? "failure" : "muted"}>not backed up: {NotBackedUp}</span>
+        ),
+    },
+    ...(mayChange()
+      ? [{ title: "Action", class: "number", cell: actions } satisfies Column<BackupPlace>]
+      : []),
+  ];
+}
+
 const OPERATION_COLUMNS: Column<VolumeOperation>[] = [
   {
     title: "Operation",
@@ -94,7 +137,7 @@ export function VolumesView() {
   const columns = volumeColumns(new Map(measured.map((volume) => [keyOf(volume), volume.Size])));
   return (
     <Page title="Volumes" tools={<Search label="Filter volumes" />}>
-      <Problems all={problems().filter(({ Kind }) => Kind === "backup-failed")} />
+      <Problems all={problems().filter(({ Subject }) => Subject.Kind === "backups")} />
       <Note>{error}</Note>
       {value && (
         <Card>
@@ -109,6 +152,18 @@ export function VolumesView() {
           />
         </Card>
       )}
+      {backups?.Repository && backups.Places?.length ? (
+        <Card title="What tasks write to">
+          <Table
+            label="places"
+            items={backups.Places}
+            columns={placeColumns(backups)}
+            keyOf={({ Name, Node, Services }) => `${Name} ${Node} ${Services}`}
+            rows={20}
+            empty={<Empty title="Nothing" />}
+          />
+        </Card>
+      ) : null}
       {backups && (
         <div class="columns">
           <Card title="Backups, restores and moves">

@@ -27,6 +27,7 @@ export function programsImage(): Promise<Buffer> {
       content: readFileSync(path),
     })),
     { path: "data/", mode: 0o777 },
+    { path: "wal/", mode: 0o777 },
   ];
   return buildImage({ tag: "programs:1", files, env: [`PATH=${home}/bin:/usr/sbin:/usr/bin:/bin`] });
 }

@@ -48,7 +48,10 @@ function withKeeper(fixture: Fixture) {
       const content = randomBytes(100_000);
       writeFileSync(file("file"), content);
       assert.match(await ok("backup", "run"), method);
-      assert.match(await ok("backup", "verify"), /^data: .* restores\ncluster state: .* restores\n$/);
+      assert.match(
+        await ok("backup", "verify"),
+        /^data: .* restores; keeper runs .* on the copy\ncluster state: .* restores; the state opens.*\n$/,
+      );
       rmSync(file("file"));
       await ok("backup", "restore", "data");
       assert.deepEqual(readFileSync(file("file")), content);

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
+  copyFileSync,
   existsSync,
   readdirSync,
   readFileSync,
   renameSync,
   statSync,
-  truncateSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
@@ -181,7 +181,7 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
       /the last backup of volume dumped failed: the dump command/,
     );
     assert.equal((await run("backup", "status")).code, 1);
-    assert.match(await ok("backup", "ls", "dumped"), /^SNAPSHOT.*\n\w{8} +dumped +\S+ +node1 +dump$/);
+    assert.match(await ok("backup", "ls", "dumped"), /^SNAPSHOT.*\n\w{8} +dumped +\S+ +node1 +dump +\d+B$/);
     await ok("backup", "restore", "dumped", "--to", "again", "--node", "node2");
     assert.deepEqual(readdirSync(dataOf("node2", "again")), ["read"]);
     assert.equal(readFileSync(join(dataOf("node2", "again"), "read"), "utf8"), "of dumped\n");
@@ -259,6 +259,8 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     );
     await ok("backup", "update", "--schedule", "off", "--verify-schedule", "off");
     await operationsEnded(fixture.lab);
+    // the last regular one may have waited for a trial, and so have come before the last backup
+    await ok("backup", "prune");
     assert.equal((await ok("backup", "ls", "-q", "nightly", "cache")).split("\n").length, 2);
     assert.deepEqual(
       JSON.parse(repository.restic("snapshots", "--json", "--tag", "creel-unfinished")) ?? [],
@@ -267,39 +269,43 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     assert.match(await ok("volume", "ls", "--cluster"), /cache .* excluded/);
   });
 
+  /** Makes the pauses on node1 last some seconds, as with very many files. */
+  async function withLongPauses(work: () => Promise<void>): Promise<void> {
+    const { lab } = fixture;
+    const [real, slow] = [join(lab.dir, "find"), join(lab.dir, "slow-find")];
+    copyFileSync("/usr/bin/find", real);
+    const journal = join(lab.dir, "node1/data/backups/paused");
+    writeFileSync(slow, `#!/bin/sh\n[ ! -e ${journal} ] || sleep 4\nexec ${real} "$@"\n`, { mode: 0o755 });
+    assert.equal(lab.exec("node1", ["mount", "--bind", slow, "/usr/bin/find"]).code, 0);
+    await work().finally(() => lab.exec("node1", ["umount", "-l", "/usr/bin/find"]));
+  }
+
   const disturbances = {
     "a user resumes the task": (id: string) => fixture.lab.rest("node1").post(`/containers/${id}/unpause`),
     "creeld is killed": () => killProgram(fixture.lab, "node1", "creeld"),
   };
   for (const [i, [name, disturb]] of Object.entries(disturbances).entries())
-    it(`${name} during the pause: that pass is no backup, and the task goes on`, async () => {
-      const { lab } = fixture;
-      await service("still", [`still${i}`]);
-      const operation = await ok("backup", "run", "-d", `still${i}`);
-      const filters = encodeURIComponent('{"status":["paused"]}');
-      const paused = async () =>
-        (await lab.rest("node1").get<{ Id: string }[]>(`/containers/json?filters=${filters}`))[0];
-      await disturb((await until("the pause", paused, 240_000, 10)).Id);
-      const [, id] = /backed up as (\w+), with a pause/.exec(await ok("operation", "wait", operation))!;
-      assert.equal(await ok("backup", "ls", "-q", `still${i}`), id);
-      assert.equal(await paused(), undefined);
-    });
+    it(`${name} during the pause: that pass is no backup, and the task goes on`, () =>
+      withLongPauses(async () => {
+        const { lab } = fixture;
+        await service("still", [`still${i}`]);
+        const operation = await ok("backup", "run", "-d", `still${i}`);
+        const filters = encodeURIComponent('{"status":["paused"]}');
+        const paused = async () =>
+          (await lab.rest("node1").get<{ Id: string }[]>(`/containers/json?filters=${filters}`))[0];
+        await disturb((await until("the pause", paused, 240_000, 10)).Id);
+        const [, id] = /backed up as (\w+), with a pause/.exec(await ok("operation", "wait", operation))!;
+        assert.equal(await ok("backup", "ls", "-q", `still${i}`), id);
+        assert.equal(await paused(), undefined);
+      }));
 
   it("a pause ends at its limit", async () => {
     await service("slow", ["slow"]);
     await ok("backup", "update", "--max-pause", "1s");
     try {
-      const backup = fails(/took longer than the 1 s for which tasks may be paused/, "backup", "run", "slow");
-      await until(
-        "the pause",
-        async () => existsSync(join(fixture.lab.dir, "node1/data/backups/paused")),
-        240_000,
-        5,
+      await withLongPauses(() =>
+        fails(/took longer than the 1 s for which tasks may be paused/, "backup", "run", "slow"),
       );
-      const file = join(dataOf("node1", "slow"), "file");
-      // takes no room, and long to read
-      truncateSync(file, 100e9);
-      await backup.finally(() => truncateSync(file));
       assert.equal(await ok("backup", "ls", "-q", "slow"), "");
     } finally {
       await ok("backup", "update", "--max-pause", "1m");

@@ -179,6 +179,18 @@ describe("alerts, metrics and the dashboard", function () {
       /^creel_backup_last_success_timestamp_seconds\{volume="data",node="node1"\} \d{10}/m,
     );
     assertValidMetrics(await metrics());
+    await view("volumes");
+    await press("Restore data");
+    await confirm("Restore", /start again with backup \w{8} of/);
+    await shows(/restored on node1 from backup/);
+    await press("Back up data");
+    await confirm("Back up", /is backed up with/);
+    await until(
+      "the backup",
+      async () => (await cli().ok("backup", "ls", "-q")).split("\n").length === 2,
+      120_000,
+      1_000,
+    );
     renameSync(repository, `${repository}.away`);
     await cli().fails("backup", "run", "data");
     await view("volumes");

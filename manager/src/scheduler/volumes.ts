@@ -64,10 +64,11 @@ export class VolumePlacement {
     ]);
   }
 
-  /** Whether the task mounts its stack's data in a folder of a node. */
-  hasNodePaths({ serviceId, spec }: TaskRecord): boolean {
-    const service = this.#view.service(serviceId);
-    return service !== undefined && nodePathsOf(this.#view, service, spec).length > 0;
+  /** Whether the task mounts its stack's data in a folder of a node, or a folder that a restore concerns. */
+  hasNodePaths(task: TaskRecord): boolean {
+    const service = this.#view.service(task.serviceId);
+    if (folderNodes(this.#view, task)) return true;
+    return service !== undefined && nodePathsOf(this.#view, service, task.spec).length > 0;
   }
 
   #nodesOfVolumes(task: TaskRecord): DataNodes | undefined {

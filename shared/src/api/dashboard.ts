@@ -33,9 +33,20 @@ export interface LogBatch {
 
 /** A change that the dashboard offers. */
 export interface Action {
-  Kind: "scale" | "restart" | "rollback" | "rollback-stack" | "run" | "drain" | "activate";
-  /** Of the service or node; a stack's name. */
+  Kind:
+    | "scale"
+    | "restart"
+    | "rollback"
+    | "rollback-stack"
+    | "run"
+    | "drain"
+    | "activate"
+    | "backup"
+    | "restore";
+  /** Of the service or node; a stack's or a volume's name. */
   ID: string;
+  /** The host name of the node whose volume is meant, if several have one of that name. */
+  From?: string;
   /** The number of the deployment that a stack goes back to. */
   To?: number;
   Replicas?: number;
@@ -44,6 +55,8 @@ export interface Action {
 }
 
 export interface PlannedChange {
-  Plan: PlanResponse;
+  Plan?: PlanResponse;
+  /** What happens, for an action without a plan. */
+  Text?: string;
   Version: number;
 }

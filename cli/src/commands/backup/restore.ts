@@ -86,8 +86,8 @@ async function candidates({ client }: Context): Promise<Candidate[]> {
   return [...volumes, ...folders];
 }
 
-/** `creel backup restore --lost` */
-export async function restoreLost(context: Context, o: Options): Promise<void> {
+/** `creel backup restore --lost`, without the volumes and folders that are named in `except`. */
+export async function restoreLost(context: Context, o: Options, except: string[] = []): Promise<void> {
   let volumes: Candidate[] = [];
   await interruptible(context, "nothing was restored", async (signal) => {
     let said = false;
@@ -100,7 +100,8 @@ export async function restoreLost(context: Context, o: Options): Promise<void> {
     });
   });
   const lost = volumes.filter(
-    ({ State, PerNode }) => State !== "present" && !(PerNode && State.startsWith("node")),
+    ({ Name, State, PerNode }) =>
+      State !== "present" && !except.includes(Name) && !(PerNode && State.startsWith("node")),
   );
   if (lost.length === 0) return context.print("No service has lost a volume.");
   const operations: VolumeOperation[] = [];

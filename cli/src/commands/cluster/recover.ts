@@ -90,7 +90,18 @@ async function recoverCluster(context: Context, name: string, machines: string[]
       const { Places = [] } = await client.call("GET /creel/backups");
       for (const { Name, Services, NotBackedUp } of Places.filter(({ Gap }) => Gap))
         context.warn(`Warning: ${Name} of ${Services.join(", ")} had no backup: ${NotBackedUp}`);
-      await restoreLost({ ...context, client }, {});
+      const leftOut = Places.filter(
+        ({ Kind, State, NotBackedUp, PerNode }) => Kind === "volume" && State && NotBackedUp && !PerNode,
+      );
+      try {
+        await restoreLost(
+          { ...context, client },
+          {},
+          leftOut.map(({ Name }) => Name),
+        );
+      } finally {
+        await startEmpty({ ...context, client }, new Set(leftOut.map(({ Name }) => Name)));
+      }
       context.print(
         `The cluster "${name}" is ${o.rehearse ? "rehearsed" : "recovered"}, and creel now uses it.`,
       );
@@ -179,6 +190,25 @@ function withRestic(
     restic() { command restic ${options.map(quote).join(" ")} "$@"; }
     ${script}`;
   return machine.run(what, frame, { input: Buffer.from(input), timeoutMs: DOWNLOAD_MS });
+}
+
+/** Lets services start without the lost volumes that a label has left out of the backups, beside their other data. */
+async function startEmpty({ client, print }: Context, names: Set<string>): Promise<void> {
+  const { Places = [] } = await client.call("GET /creel/backups");
+  const nodes = (await client.call("GET /nodes")).filter(({ Status }) => Status.State === "ready");
+  for (const name of names) {
+    const lost = Places.find(({ Name, State }) => Name === name && State !== "present");
+    if (!lost) continue;
+    const beside = Places.find(
+      ({ State, Services }) => State === "present" && Services.some((each) => lost.Services.includes(each)),
+    );
+    const node = nodes.find(({ Description }) => Description.Hostname === (beside ?? lost).Node) ?? nodes[0];
+    await client.call("POST /creel/volumes/:name/adopt", {
+      params: { name },
+      body: { Node: node?.ID ?? "" },
+    });
+    print(`${name} was left out of the backups, and starts empty on ${node?.Description.Hostname}`);
+  }
 }
 
 /** Gives each new node the labels of the former one with its host name, which constraints may ask for. Returns the former nodes. */

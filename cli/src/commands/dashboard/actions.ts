@@ -5,6 +5,7 @@ import type { RouteKey } from "@creel/shared/api/routes";
 import { invalid } from "../../invalid.ts";
 import type { Client } from "../../rest/client.ts";
 import { author } from "../stack/prepare.ts";
+import { planBackupAction, startBackupAction } from "./backups.ts";
 
 const KINDS: Action["Kind"][] = [
   "scale",
@@ -14,6 +15,8 @@ const KINDS: Action["Kind"][] = [
   "run",
   "drain",
   "activate",
+  "backup",
+  "restore",
 ];
 
 /** The request of an action, and the same as a plan takes it. */
@@ -26,18 +29,21 @@ interface Change {
   planned: PlannedRequest;
 }
 
+const isOfVolume = ({ Kind }: Action): boolean => Kind === "backup" || Kind === "restore";
+
 export function readAction(body: unknown): Action {
-  const { Kind, ID, Replicas, To, Version } = Object(body) as Action;
+  const { Kind, ID, From, Replicas, To, Version } = Object(body) as Action;
   if (!KINDS.includes(Kind) || typeof ID !== "string" || ID === "")
     throw invalid("this is no action of the dashboard");
   if (Kind === "scale" && !(Number.isSafeInteger(Replicas) && Replicas! >= 0))
     throw invalid("the number of replicas must be a whole number");
   if (Kind === "rollback-stack" && !Number.isSafeInteger(To))
     throw invalid("a rollback needs the number of a deployment");
-  return { Kind, ID, Replicas, To, Version };
+  return { Kind, ID, Replicas, To, Version, ...(typeof From === "string" && { From }) };
 }
 
 export async function planAction(client: Client, action: Action): Promise<PlannedChange> {
+  if (isOfVolume(action)) return await planBackupAction(client, action);
   if (action.Kind === "rollback-stack") {
     const Version = await lastDeployment(client, action.ID);
     return {
@@ -52,6 +58,7 @@ export async function planAction(client: Client, action: Action): Promise<Planne
 /** Sends the request that was planned. The manager refuses it if the object's spec has changed since. */
 export async function carryOut(client: Client, action: Action): Promise<{ Warnings: string[] }> {
   if (!Number.isSafeInteger(action.Version)) throw invalid("an action needs the version of its plan");
+  if (isOfVolume(action)) return await startBackupAction(client, action).then(() => ({ Warnings: [] }));
   if (action.Kind === "rollback-stack") {
     if ((await lastDeployment(client, action.ID)) !== action.Version)
       throw invalid("deployment out of sequence");

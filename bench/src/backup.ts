@@ -1,0 +1,84 @@
+import { execFile, execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import type { Bench } from "./bench.ts";
+import { folder, startCreel } from "./creel.ts";
+import { type Measure, measure } from "./measure.ts";
+import { interleave } from "./rounds.ts";
+import { dataOn, operationEnded, seconds, startOnVolume } from "./volume.ts";
+
+/** `CREEL_BENCH_FILES=20000` makes a short run. */
+const FILES = Number(process.env.CREEL_BENCH_FILES ?? 1_000_000);
+const FILE_BYTES = 5_000;
+const PER_FOLDER = 1_000;
+/** So that files also change between the passes of a backup. */
+const SCRIPT = `trap 'exit 0' TERM
+while :; do
+  dd if=/dev/urandom of=/data/0/$((RANDOM % ${PER_FOLDER})) bs=${FILE_BYTES} count=1 2>&-
+  sleep 0.05 & wait
+done`;
+
+function writeFile(data: string, number: number): void {
+  const folder = join(data, String(Math.floor(number / PER_FOLDER)));
+  if (number % PER_FOLDER === 0) mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, String(number % PER_FOLDER)), randomBytes(FILE_BYTES));
+}
+
+/** The backup of a volume in use of which 1 % has changed, beside plain restic on the same files. */
+export const backup: Bench = {
+  peers: [],
+  needs: ["restic", "rsync", "busybox"],
+  rounds: 3,
+  async run({ cleanup, rounds, log }): Promise<Measure[]> {
+    const dir = folder(cleanup);
+    const lab = await startCreel(join(dir, "c"), 1, 1, cleanup);
+    const [rest, data] = [lab.rest("node1"), dataOn(lab, "node1")];
+    log(`writing ${FILES} files, ${(FILES * FILE_BYTES) / 1e9} GB`);
+    await startOnVolume(lab, SCRIPT, () => {
+      for (let i = 0; i < FILES; i++) writeFile(data, i);
+    });
+    const never = { Schedule: "off", VerifySchedule: "off", MaxPauseMs: 600_000 };
+    await rest.post("/creel/backups/init", { Repository: join(dir, "ours"), Password: "bench", ...never });
+    const env = {
+      ...process.env,
+      RESTIC_PASSWORD: "bench",
+      RESTIC_REPOSITORY: join(dir, "plain"),
+      RESTIC_CACHE_DIR: join(dir, "cache"),
+    };
+    execFileSync("restic", ["init"], { env });
+    const pauses: number[] = [];
+    const ours = async () => {
+      const { PausedMs = 0 } = await operationEnded(lab, "/creel/backups/run", { Volumes: ["data"] });
+      pauses.push(PausedMs / 1000);
+    };
+    const plain = () => promisify(execFile)("restic", ["backup", "-q", data], { env });
+    log("the first backups, which are not measured");
+    await ours();
+    await plain();
+    // Each side sees each change once, whatever their order.
+    const changed = { creel: 0, restic: 0 };
+    const afterChange = (side: keyof typeof changed, work: () => Promise<unknown>) => () => {
+      const round = ++changed[side];
+      if (round > Math.min(changed.creel, changed.restic))
+        for (let i = round % 100; i < FILES; i += 100) writeFile(data, i);
+      return seconds(work);
+    };
+    const times = await interleave(rounds, {
+      creel: afterChange("creel", ours),
+      restic: afterChange("restic", plain),
+    });
+    const peer = { name: "restic", samples: times.restic };
+    return [
+      measure({ name: `pause, ${FILES} files`, unit: "s", better: "less" }, pauses.slice(1), undefined, {
+        of: "value",
+        atMost: 1,
+      }),
+      measure({ name: "the whole backup", unit: "s", better: "less" }, times.creel, peer, {
+        of: "ratio",
+        atMost: 1.3,
+      }),
+    ];
+  },
+};

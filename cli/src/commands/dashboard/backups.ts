@@ -1,0 +1,37 @@
+// The dashboard's actions on a volume or folder. They change no spec, so their plan is a sentence.
+import type { BackupSnapshot } from "@creel/shared/api/backups";
+import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
+import { invalid } from "../../invalid.ts";
+import type { Client } from "../../rest/client.ts";
+
+/** The version of a restore is the time of its backup. */
+export async function planBackupAction(client: Client, action: Action): Promise<PlannedChange> {
+  if (action.Kind === "backup")
+    return {
+      Text: "It is backed up with the other volumes of its tasks, which may pause for a moment.",
+      Version: 0,
+    };
+  const { ID, Time, Node } = await lastBackup(client, action);
+  const text = `Its tasks stop, and start again with backup ${ID.slice(0, 8)} of ${Time.slice(0, 19)}Z, made on ${Node}. Their other volumes of that moment are restored too. creel backup undo ${action.ID} brings the present data back.`;
+  return { Text: text, Version: Date.parse(Time) };
+}
+
+/** Starts the operation; a restore only if no backup was made since its plan. */
+export async function startBackupAction(client: Client, action: Action): Promise<void> {
+  if (action.Kind === "backup")
+    return void (await client.call("POST /creel/backups/run", { body: { Volumes: [action.ID] } }));
+  const { ID, Time } = await lastBackup(client, action);
+  if (Date.parse(Time) !== action.Version) throw invalid("backup out of sequence");
+  await client.call("POST /creel/backups/restore", {
+    body: { Volume: action.ID, Snapshot: ID, From: action.From },
+  });
+}
+
+async function lastBackup(client: Client, { ID: name, From }: Action): Promise<BackupSnapshot> {
+  const all = await client.call("GET /creel/backups/snapshots");
+  const last = all.findLast(
+    ({ Volume, Node, Own }) => Volume === name && Own !== false && (!From || Node === From),
+  );
+  if (!last) throw invalid(`this cluster has no backup of ${name}`);
+  return last;
+}

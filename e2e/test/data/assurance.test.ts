@@ -1,0 +1,326 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { removeServices } from "../../src/cleanup.ts";
+import { creel } from "../../src/cli.ts";
+import { FolderRepository } from "../../src/database/backups.ts";
+import { useLab } from "../../src/fixture.ts";
+import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { takeOffline } from "../../src/offline.ts";
+import { StorageServer } from "../../src/storage-servers.ts";
+import { until } from "../../src/wait.ts";
+
+/** Declares a test of the long run. */
+const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
+
+describe("backups that succeed can be relied on", function () {
+  this.timeout(900_000);
+  // node2 is a spare machine
+  const fixture = useLab({ nodes: process.env.CREEL_TEST_LONG ? 2 : 1, join: false });
+  let repository: FolderRepository;
+  let count = 0;
+  const on = (node: string) => {
+    const ends = async (status: number, args: string[]) => {
+      const { code, stdout, stderr } = await creel(fixture.lab, node).run(args, { timeout: 600_000 });
+      assert.equal(code, status, `${args.join(" ")}: ${stdout}${stderr}`);
+      return (stdout + stderr).trimEnd();
+    };
+    return { ok: (...args: string[]) => ends(0, args), fails: (...args: string[]) => ends(1, args) };
+  };
+  const { ok, fails } = on("node1");
+  const path = (...names: string[]) => join(fixture.lab.dir, ...names);
+  const fileOf = (volume: string, name = "file") => path("node1/data/volumes", volume, "_data", name);
+  /** Starts a service with a volume of its name at /data. */
+  const service = async (
+    name: string,
+    options: string[] = [],
+    script = "exec sleep 9999",
+    image = "busybox",
+  ) => {
+    const mount = ["--mount", `source=${name},target=/data`];
+    await ok(
+      "service",
+      "create",
+      "-q",
+      "--name",
+      name,
+      "--init",
+      ...mount,
+      ...options,
+      image,
+      "sh",
+      "-c",
+      script,
+    );
+    writeFileSync(fileOf(name), "first");
+  };
+
+  before(async () => {
+    takeOffline(fixture.lab);
+    await loadEverywhere(fixture.lab, [await busyboxImage()]);
+    await ok("swarm", "init", "--advertise-addr", fixture.lab.node("node1").address);
+  });
+  beforeEach(async () => {
+    repository = new FolderRepository(fixture.lab, path(`repository${++count}`));
+    await repository.init();
+  });
+  afterEach(() => removeServices(fixture.lab));
+
+  it("an image's VOLUME below a named volume, and a folder of no stack, are problems until somebody chooses", async () => {
+    for (const folder of ["image", "folder"]) mkdirSync(path(folder));
+    writeFileSync(path("image/Dockerfile"), "FROM busybox\nVOLUME /data/pg\n");
+    await ok("build", "-q", "-t", "declaring", path("image"));
+    const bind = ["--mount", `type=bind,source=${path("folder")},target=/folder`];
+    await service("gaps", bind, "touch /data/pg/rows; exec sleep 9999", "declaring");
+    const status = await fails("backup", "status");
+    assert.match(
+      status,
+      /^\/data\/pg +gaps .* not backed up: the image has a VOLUME here, so these files are not in gaps/m,
+    );
+    assert.match(status, /^Problem: +\S+folder of gaps is not backed up: .*creel.backup=true/m);
+    assert.match((await creel(fixture.lab).run(["status"])).stdout, /the backups have \d gaps?/);
+    const labels = ["--label-add", "creel.backup=true", "--label-add", "creel.backup.exclude=/data/pg"];
+    await ok("service", "update", "-q", ...labels, "gaps");
+    assert.match(await ok("backup", "status"), /^\/data\/pg .* left out by the label creel.backup.exclude/m);
+  });
+
+  long("a restore takes a task's volume and folder together, and is undone", async () => {
+    mkdirSync(path("own"));
+    await service("pair", [
+      "--label",
+      "creel.backup=true",
+      "--mount",
+      `type=bind,source=${path("own")},target=/own`,
+    ]);
+    const write = (text: string) =>
+      ok("exec", "pair", "sh", "-c", `echo ${text} | busybox tee /data/file /own/file`);
+    const read = () => ok("exec", "pair", "cat", "/data/file", "/own/file");
+    await write("old");
+    await ok("backup", "run", "pair");
+    assert.match(await ok("backup", "ls", path("own")), /own +\S+ +node1 +pause +4B$/);
+    await write("new");
+    assert.match(
+      await ok("backup", "restore", "pair"),
+      /^Restoring pair and \S+own from backup \w{8} of \S+, made on node1 by this cluster/,
+    );
+    assert.equal(await read(), "old\nold");
+    await ok("backup", "undo", "pair");
+    assert.equal(await read(), "new\nnew");
+    await ok("backup", "restore", "--only", path("own"));
+    assert.equal(await read(), "new\nold");
+  });
+
+  long(
+    "a trial fails if the service does not start on the copy, and says so if it needs the network",
+    async () => {
+      const check = ["--health-cmd", "test -e /tmp/up", "--health-interval", "1s", "--health-retries", "60"];
+      await service(
+        "picky",
+        check,
+        "[ -e /data/bad ] && echo PANIC && exit 3; touch /tmp/up; exec sleep 9999",
+      );
+      await service("needy", [], "[ -e /sys/class/net/eth0 ] || exit 4; exec sleep 9999");
+      writeFileSync(fileOf("picky", "bad"), "");
+      await ok("backup", "run", "picky", "needy");
+      assert.match(
+        await fails("backup", "verify", "picky"),
+        /picky does not start on the restored copy .* exit 3: PANIC/,
+      );
+      assert.match(
+        await ok("backup", "verify", "needy"),
+        /only its files were compared, as needy is not ready without a network/,
+      );
+    },
+  );
+
+  long("a volume that is suddenly nearly empty is a problem, and its large backup stays", async () => {
+    await service("shrunk");
+    writeFileSync(fileOf("shrunk"), randomBytes(5 << 20));
+    await ok(
+      "backup",
+      "update",
+      "--keep-last",
+      "1",
+      "--keep-daily",
+      "0",
+      "--keep-weekly",
+      "0",
+      "--keep-monthly",
+      "0",
+    );
+    await ok("backup", "run", "shrunk");
+    rmSync(fileOf("shrunk"));
+    assert.match(
+      await ok("backup", "run", "shrunk"),
+      /WARNING: volume shrunk is nearly empty: it had 5.2\d*MB/,
+    );
+    await ok("backup", "prune");
+    assert.equal((await ok("backup", "ls", "-q", "shrunk")).split("\n").length, 2);
+    await fails("backup", "status");
+    await ok("backup", "run", "--accept", "shrunk");
+    await ok("backup", "prune");
+    assert.equal(
+      JSON.parse(repository.restic("snapshots", "--json")).length,
+      2,
+      "the last one, and its confirmation",
+    );
+    await ok("backup", "status");
+  });
+
+  long("a snapshot without its confirmation is no backup", async () => {
+    await service("unsure");
+    await ok("backup", "run", "unsure");
+    const good = await ok("backup", "ls", "-q", "unsure");
+    const [{ tags }] = JSON.parse(repository.restic("snapshots", "--json", "--tag", "creel"));
+    const rejected = (tags as string[]).join().replace(/moment=\w+/, "moment=rejected");
+    repository.restic("backup", "--host", "unsure", "--tag", rejected, repository.passwordFile);
+    assert.equal(await ok("backup", "ls", "-q", "unsure"), good);
+  });
+
+  long("after a damaged pack, the next backup restores", async () => {
+    await service("hurt", ["--label", "creel.backup.verify=files"]);
+    const content = randomBytes(300_000);
+    writeFileSync(fileOf("hurt"), content);
+    await ok("backup", "run", "hurt");
+    const files = readdirSync(join(repository.path, "data"), { recursive: true, encoding: "utf8" });
+    const pack = files
+      .map((name) => join(repository.path, "data", name))
+      .find((each) => statSync(each).size > 300_000)!;
+    writeFileSync(pack, readFileSync(pack).fill(0, 1_000, 2_000));
+    await fails("backup", "verify", "hurt");
+    assert.match(await ok("backup", "run", "hurt"), /backed up as \w{8}.*; backup \w{8} restores/);
+    await ok("backup", "restore", "hurt", "--to", "healed");
+    assert.deepEqual(readFileSync(fileOf("healed")), content);
+  });
+
+  long(
+    "a dump is restored by its own command, a hanging one holds up no backup, and a label schedules them",
+    async () => {
+      const restore = (command: string) => `creel.backup.restore=${command}`;
+      await service("dumper", [
+        "--label",
+        "creel.backup.dump=cat /data/file",
+        "--label",
+        restore("cat > /data/old"),
+      ]);
+      await ok("backup", "run", "dumper");
+      await ok("service", "update", "-q", "--label-add", restore("sleep 9999"), "dumper");
+      await ok("backup", "restore", "dumper", "--to", "again");
+      assert.equal(readFileSync(fileOf("again", "old"), "utf8"), "first");
+      await ok("backup", "run", "dumper");
+      const hanging = await ok("backup", "verify", "-d", "dumper");
+      await ok("service", "update", "-q", "--label-add", "creel.backup.schedule=*/30 * * * * *", "dumper");
+      const three = async () =>
+        (await ok("operation", "ls")).match(/backup +dumper .* succeeded/g)!.length >= 3;
+      await until("a backup by the label", three, 300_000, 2_000);
+      await ok("operation", "cancel", hanging);
+      await ok("service", "update", "-q", "--label-rm", "creel.backup.schedule", "dumper");
+    },
+  );
+
+  long("a password that restic has changed fails the trial, until the cluster has it too", async () => {
+    await ok("backup", "run");
+    for (const name of ["second", "third"]) writeFileSync(path(name), name);
+    repository.restic("key", "passwd", "--new-password-file", path("second"));
+    assert.match(await fails("backup", "verify"), /a recovery would fail: .*creel backup password/);
+    await ok("backup", "password", "--password-file", path("second"));
+    assert.match(
+      await ok("backup", "password", "--password-file", path("third")),
+      /former password does not open.*\n.*the state opens/,
+    );
+    writeFileSync(repository.passwordFile, "third");
+    assert.equal(JSON.parse(repository.restic("key", "list", "--json")).length, 2);
+    await ok("backup", "status");
+  });
+
+  long(
+    "a spare machine does not touch production's backups, and is noticed unless it rehearses",
+    async () => {
+      const spare = on("node2");
+      await service("prod");
+      await ok(
+        "backup",
+        "update",
+        "--keep-last",
+        "1",
+        "--keep-daily",
+        "0",
+        "--keep-weekly",
+        "0",
+        "--keep-monthly",
+        "0",
+      );
+      await ok("backup", "run");
+      repository.restic("restore", "latest", "--tag", "state", "--target", path("state"));
+      const restore = [
+        "cluster",
+        "restore",
+        path("state/cluster.backup"),
+        "--password-file",
+        repository.passwordFile,
+      ];
+      await spare.ok(...restore, "--rehearse");
+      assert.match(await spare.fails("backup", "run"), /is a rehearsal, and only reads/);
+      await spare.ok("backup", "restore", "--lost");
+      assert.equal(await spare.ok("exec", "prod", "cat", "/data/file"), "first");
+      await spare.ok("swarm", "leave", "--force");
+
+      await spare.ok(...restore);
+      await spare.ok("backup", "restore", "--lost");
+      writeFileSync(fileOf("prod"), "second");
+      await ok("backup", "run", "prod");
+      assert.match(
+        await spare.ok("backup", "run"),
+        /WARNING: .* made on node1 by another cluster with this id/,
+      );
+      await ok("backup", "restore", "prod");
+      assert.equal(readFileSync(fileOf("prod"), "utf8"), "second");
+      await ok("backup", "prune");
+      assert.match(await fails("backup", "status"), /made on node2 by another cluster with this id/);
+      await spare.ok("swarm", "leave", "--force");
+    },
+  );
+
+  long("an append-only repository works, and its password may need a newer restic", async () => {
+    const server = await StorageServer.appendOnly(fixture.lab);
+    try {
+      const init = (location: string) => [
+        "backup",
+        "init",
+        location,
+        "--password-file",
+        repository.passwordFile,
+      ];
+      const [location = ""] = server.initArguments;
+      writeFileSync(path("rest"), "RESTIC_REST_USERNAME=creel\nRESTIC_REST_PASSWORD=secret\n");
+      if (/^restic 0\.1[45]/.test(repository.restic("version")))
+        assert.match(
+          await fails(...init(location.replace("creel:secret@", "")), "--env-file", path("rest")),
+          /need restic 0.16/,
+        );
+      await ok(
+        ...init(location),
+        "--keep-last",
+        "1",
+        "--keep-daily",
+        "0",
+        "--keep-weekly",
+        "0",
+        "--keep-monthly",
+        "0",
+      );
+      await service("kept");
+      await ok("backup", "run", "kept");
+      assert.match(
+        await ok("backup", "run"),
+        /old backups: the repository refuses removals, so the retention is off/,
+      );
+      assert.match(await ok("backup", "prune"), /all are kept/);
+      assert.match(await ok("backup", "status"), /Kept: +all/);
+      assert.ok(!existsSync(path("node1/data/backups/paused")));
+    } finally {
+      await server.kill();
+    }
+  });
+});

@@ -1,0 +1,169 @@
+import assert from "node:assert/strict";
+import {
+  BackupRecord,
+  Operation,
+  Recovery,
+  RepositorySnapshot,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { write } from "@creel/shared/kind";
+import { BACKUP_CONFIG_ID, BACKUP_CONFIGS, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { backupStatus } from "../../src/backups/describe.ts";
+import { holdingsNamed } from "../../src/backups/inventory.ts";
+import { dumpOf, isWholeDump } from "../../src/backups/labels.ts";
+import { excludes } from "../../src/backups/operations/volumes.ts";
+import { twinAmong } from "../../src/backups/recovery.ts";
+import { backupsOf } from "../../src/backups/requests.ts";
+import { restoreOf } from "../../src/backups/restore.ts";
+import { extraTime } from "../../src/backups/schedule.ts";
+import { configIn, defaultConfig } from "../../src/backups/settings.ts";
+import { Sim } from "../support/sim.ts";
+import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
+
+const [MINUTE, HOUR] = [60_000, 3_600_000];
+const volume = (source: string, more = {}) => ({ type: "volume", source, target: `/${source}`, ...more });
+const bind = (source: string, more = {}) => ({ type: "bind", source, target: source, ...more });
+const IN_STACK = { [STACK_LABEL]: "shop" };
+
+function cluster(): Sim {
+  const sim = new Sim();
+  sim.now = Date.parse("2027-01-01T12:00:00Z");
+  sim.cluster();
+  sim.nodes("n1");
+  sim.apply(write([BACKUP_CONFIGS.put(defaultConfig(sim.now))]));
+  return sim;
+}
+
+function service(sim: Sim, name: string, mounts: object[], labels: Record<string, string> = {}): void {
+  sim.service(
+    name,
+    aServiceSpec(name, 1, { labels, task: aTaskSpec({ container: { image: "whoami:1", mounts } }) }),
+  );
+  sim.run(10_000);
+}
+
+const record = (sim: Sim, fields: Parameters<typeof BackupRecord.fromPartial>[0]) =>
+  sim.apply(write([BACKUP_RECORDS.put(BackupRecord.fromPartial(fields))]));
+const moments = (sim: Sim) =>
+  backupsOf(sim.view, []).flatMap(({ volumes }) =>
+    volumes.length > 0 ? volumes.map(({ name }) => name).join() : [],
+  );
+const problems = (sim: Sim, now = sim.now) => backupStatus(sim.view, now).Problems;
+
+describe("what backups cover", () => {
+  it("is each volume and own folder, together with those of the same writer, whatever a reader's label says", () => {
+    const sim = cluster();
+    service(sim, "db", [volume("data"), volume("wal")]);
+    const bound = volume("bound", { volumeOptions: { type: "none", o: "bind", device: "/srv/bound/" } });
+    service(sim, "app", [volume("uploads"), bind("/srv/shop"), bind("/srv/shop/part"), bound], IN_STACK);
+    service(sim, "proxy", [volume("uploads", { readOnly: true })], { "creel.backup": "false" });
+    assert.deepEqual(moments(sim), ["data,wal", "uploads,/srv/bound,/srv/shop"]);
+    assert.deepEqual(problems(sim), []);
+  });
+
+  it("has gaps, which are problems unless a label has chosen them", () => {
+    const sim = cluster();
+    const nfs = volume("shared", { volumeOptions: { type: "nfs", device: ":/share" } });
+    const mounts = [nfs, bind("/etc"), bind("/var/run/docker.sock"), { type: "tmpfs", target: "/tmp" }];
+    service(sim, "app", mounts, IN_STACK);
+    assert.deepEqual(problems(sim), [
+      "shared of app is not backed up: its data is on :/share",
+      "/etc of app is not backed up: it is a folder of the node's system",
+    ]);
+    service(sim, "app", mounts, { ...IN_STACK, "creel.backup.exclude": "/shared, /etc/" });
+    assert.deepEqual([problems(sim), backupStatus(sim.view, sim.now).Places?.length], [[], 4]);
+  });
+
+  it("is more than a dump if another service has a part of the volume", () => {
+    const sim = cluster();
+    const isWhole = () => {
+      const { services } = holdingsNamed(sim.view, "data")[0]!;
+      return isWholeDump(dumpOf(services, "data")!, services, "data");
+    };
+    service(sim, "db", [volume("data")], { "creel.backup.dump": "a", "creel.backup.restore": "b" });
+    service(sim, "reader", [volume("data", { readOnly: true })]);
+    assert.equal(isWhole(), true);
+    service(sim, "app", [volume("data", { subpath: "uploads" })]);
+    assert.equal(isWhole(), false);
+  });
+});
+
+describe("the times of backups", () => {
+  it("one that has not come three hours after its time is overdue", () => {
+    const sim = cluster();
+    service(sim, "db", [volume("data")]);
+    for (const id of ["data", "@cluster"]) record(sim, { id, last: { time: sim.now } });
+    assert.deepEqual(problems(sim, sim.now + 17 * HOUR), []);
+    assert.match(
+      problems(sim, sim.now + 19 * HOUR)[0]!,
+      /^the backup of volume data is overdue: the last one is of 2027-01-01 12:00/,
+    );
+  });
+
+  it("one that has failed is tried again, later each time, and a label gives others", () => {
+    const sim = cluster();
+    service(sim, "db", [volume("data")]);
+    const wait = () =>
+      extraTime(sim.view, configIn(sim.view)!, holdingsNamed(sim.view, "data")[0])! - sim.now;
+    const waits = [1, 2, 30].map((count) => {
+      record(sim, { id: "data", failure: { at: sim.now, count } });
+      return wait();
+    });
+    assert.deepEqual(waits, [5 * MINUTE, 10 * MINUTE, 4 * HOUR]);
+    service(sim, "db", [volume("data", { volumeLabels: { "creel.backup.schedule": "0 * * * *" } })]);
+    record(sim, { id: "data", last: { time: sim.now } });
+    assert.equal(sim.now + wait(), Date.parse("2027-01-01T13:00:00Z"));
+  });
+
+  it("neither a backup nor a restore waits for a verification", () => {
+    const of = (kind: string) => Operation.fromPartial({ kind, volumes: [{ name: "data" }] });
+    const waits = ["backup", "restore", "prune", "verify"].map((kind) => excludes(of(kind), of("verify")));
+    assert.deepEqual(waits, [false, false, true, true]);
+  });
+});
+
+describe("a cluster that was restored", () => {
+  function restored(): Sim {
+    const sim = cluster();
+    const recovery = { id: BACKUP_CONFIG_ID, writer: "new", ancestors: [{ writer: "", until: sim.now }] };
+    sim.apply(write([RECOVERIES.put(Recovery.fromPartial(recovery))]));
+    return sim;
+  }
+
+  it("takes the first one's snapshots only up to its own beginning, and notices later ones", () => {
+    const sim = restored();
+    const snapshot = (id: string, writer: string, time: number) =>
+      RepositorySnapshot.fromPartial({
+        id,
+        writer,
+        time,
+        series: "data",
+        volume: "data",
+        clusterId: sim.view.cluster().id,
+      });
+    const all = [snapshot("before", "", sim.now - HOUR), snapshot("drill", "other", sim.now - MINUTE)];
+    assert.equal(twinAmong(sim.view, all, sim.now), undefined);
+    all.push(snapshot("after", "", sim.now + MINUTE));
+    service(sim, "db", [volume("data")]);
+    assert.equal(restoreOf(sim.view, { Volume: "data" }, all, sim.now).snapshot?.id, "before");
+    assert.match(
+      twinAmong(sim.view, all, sim.now + HOUR)!.message,
+      /^backup after .* another cluster with this id/,
+    );
+    assert.equal(twinAmong(sim.view, all, sim.now + 100 * HOUR), undefined);
+  });
+
+  it("starts no task without the data of its folder", () => {
+    const sim = restored();
+    const home = { nodeId: "gone", hostname: "old", engineId: "disk" };
+    record(sim, { id: "/srv/shop@old", home, last: { volume: "/srv/shop", hostname: "old" } });
+    service(sim, "app", [bind("/srv/shop")], IN_STACK);
+    assert.match(
+      sim.view.recordsOfService("app")[0]!.err,
+      /was on old: restore its backup with creel backup restore \/srv\/shop/,
+    );
+    sim.apply(write([BACKUP_RECORDS.remove("/srv/shop@old")]));
+    sim.run(10_000);
+    assert.deepEqual(sim.perNode("app"), { n1: 1 });
+  });
+});
