@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Alert, AlertList, AlertMessage } from "@creel/shared/api/alerts";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/cli.ts";
 import { nodesReady } from "../../src/cluster-setup.ts";
@@ -28,6 +27,12 @@ const HOME = "node3";
 /** In the long run, it has a disk of its own. */
 const SMALL = "node2";
 const ALL = ["node1", "node2", HOME];
+
+interface Alert {
+  State: string;
+  Summary: string;
+  Causes: string[];
+}
 
 interface Row {
   name: string;
@@ -165,7 +170,7 @@ describe("faults that leave the machines running, under a database and its clien
 
   /** A message may come twice, with the same id, if a leader is lost just after sending it. */
   function alertsAt(path: string): Alert[] {
-    const messages = hooks.accepted(path).map(({ body }): AlertMessage => JSON.parse(body));
+    const messages = hooks.accepted(path).map(({ body }): { ID: string; Alerts: Alert[] } => JSON.parse(body));
     return [...new Map(messages.map(({ ID, Alerts }) => [ID, Alerts])).values()]
       .flat()
       .filter(({ State }) => State === "firing");
@@ -223,7 +228,7 @@ describe("faults that leave the machines running, under a database and its clien
     await ledger?.client.stop();
   });
   afterEach(async () => {
-    const list = () => fixture.lab.rest("node1").get<AlertList>("/creel/alerts");
+    const list = () => fixture.lab.rest("node1").get<{ Receivers: { Name: string }[]; Firing: Alert[] }>("/creel/alerts");
     for (const { Name } of (await until("the receivers", list)).Receivers)
       await cli().ok("alert", "rm", Name);
     await until("the alerts are forgotten", async () => (await list()).Firing.length === 0);

@@ -22,7 +22,7 @@ export interface Report {
   connected: string[];
   unconnected: string[];
   proxyBlocked: string[];
-  /** Those from which no packet of the overlay has come back, or only small ones. */
+  /** Those from which no packet of the overlay has come back for a while, or only small ones. */
   overlayBlocked: string[];
   largeLost: string[];
 }
@@ -100,7 +100,10 @@ function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
     connected: those((target) => !isUnconnected(target)),
     unconnected: those(isUnconnected),
     proxyBlocked: those((target) => reply.proxyBlocked.includes(nodeAddress(target))),
-    overlayBlocked: those(({ dataPathAddr }) => overlay.get(dataPathAddr)?.passed === 0),
+    overlayBlocked: those(({ dataPathAddr }) => {
+      const path = overlay.get(dataPathAddr);
+      return path?.passed === 0 || path?.wasSilent === true;
+    }),
     largeLost: those(({ dataPathAddr }) => {
       const { passed = 0, mtu = 0 } = overlay.get(dataPathAddr) ?? {};
       return passed > 0 && passed < mtu;

@@ -21,6 +21,7 @@ use crate::tunnel::Tunnel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
+use std::time::Instant;
 
 const VXLAN_PORT: u16 = 4789;
 
@@ -45,6 +46,8 @@ pub(crate) struct Controller {
     pub(crate) sandboxes: BTreeMap<String, Sandbox>,
     /// The data-path addresses of nodes that do not answer.
     pub(crate) silent_nodes: BTreeSet<Ipv4Addr>,
+    /// When nodes were last among these, for a few seconds.
+    pub(crate) silent_until: BTreeMap<Ipv4Addr, Instant>,
     /// The sandboxes that may not open connections, because they fill the conntrack table.
     pub(crate) blocked: BTreeSet<String>,
 }
@@ -71,6 +74,7 @@ impl Controller {
             networks: BTreeMap::new(),
             sandboxes: BTreeMap::new(),
             silent_nodes: BTreeSet::new(),
+            silent_until: BTreeMap::new(),
             blocked: BTreeSet::new(),
         };
         controller.underlay = match config.underlay {

@@ -228,7 +228,12 @@ impl Host {
     /// Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds.
     pub fn try_paths(&self) -> Result<Vec<NodePath>> {
         let (nodes, mtu) = self.controller().paths_to_try();
-        node_probe::try_paths(&self.netns, &nodes, mtu)
+        let mut paths = node_probe::try_paths(&self.netns, &nodes, mtu)?;
+        let controller = self.controller();
+        for path in &mut paths {
+            path.was_silent = controller.was_silent(path.node);
+        }
+        Ok(paths)
     }
 
     /// Called when the process ends: removes Creel's rules from the host's firewall and restores its forwarding

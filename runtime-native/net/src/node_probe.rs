@@ -119,6 +119,8 @@ pub struct NodePath {
     pub mtu: u32,
     /// The largest of the tried sizes that came back; 0: none.
     pub passed: u32,
+    /// The continuous probe has missed its answers in the last seconds.
+    pub was_silent: bool,
 }
 
 /// Tries the paths to `nodes`: their ingress addresses, each with the data-path address.
@@ -136,6 +138,7 @@ pub(crate) fn try_paths(
         node: *node,
         mtu,
         passed: 0,
+        was_silent: false,
     };
     let mut paths: BTreeMap<_, _> = nodes
         .iter()

@@ -6,6 +6,10 @@ use crate::error::Result;
 use crate::model::Peer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+
+/// About the time from one try of the paths to the next, which the managers ask for.
+const LATELY: Duration = Duration::from_secs(4);
 
 impl Controller {
     /// The other nodes' ingress and data-path addresses, and the MTU of the ingress network.
@@ -21,6 +25,12 @@ impl Controller {
         (others.map(|peer| (peer.address, peer.vtep)).collect(), mtu)
     }
 
+    /// Whether the node with this data-path address does not answer, or has not a moment ago.
+    pub(crate) fn was_silent(&self, node: Ipv4Addr) -> bool {
+        let until = self.silent_until.get(&node);
+        self.silent_nodes.contains(&node) || until.is_some_and(|at| at.elapsed() < LATELY)
+    }
+
     fn node_peers(&self) -> impl Iterator<Item = &Peer> {
         self.ingress()
             .flat_map(|n| n.record.peers.values())
@@ -30,6 +40,10 @@ impl Controller {
     /// Only these nodes do not answer (by ingress address): new connections use backends on others. Open connections
     /// remain, because a node may soon answer again.
     pub(crate) fn set_silent_nodes(&mut self, nodes: &BTreeSet<Ipv4Addr>) -> Result<()> {
+        self.silent_until.retain(|_, at| at.elapsed() < LATELY);
+        for node in &self.silent_nodes {
+            self.silent_until.insert(*node, Instant::now());
+        }
         let silent = self.node_peers().filter(|peer| nodes.contains(&peer.address));
         self.silent_nodes = silent.map(|peer| peer.vtep).collect();
         tracing::info!(nodes = ?self.silent_nodes, "nodes that do not answer and get no new connections");

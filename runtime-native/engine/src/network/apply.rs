@@ -34,6 +34,7 @@ impl Networks {
             data_path_addr: path.node.to_string(),
             mtu: path.mtu,
             passed: path.passed,
+            was_silent: Some(path.was_silent),
         };
         Ok(paths.into_iter().map(convert).collect())
     }

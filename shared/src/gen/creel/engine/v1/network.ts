@@ -155,6 +155,8 @@ export interface OverlayPath {
   mtu: number;
   /** the largest of the tried sizes that came back; 0: none */
   passed: number;
+  /** in the last seconds, it has left several requests in a row without an answer */
+  wasSilent?: boolean | undefined;
 }
 
 /** Where an overlay address lives. `node` peers are the ingress addresses of whole nodes. */
@@ -2320,7 +2322,7 @@ export const OverlayPaths: MessageFns<OverlayPaths> = {
 };
 
 function createBaseOverlayPath(): OverlayPath {
-  return { dataPathAddr: "", mtu: 0, passed: 0 };
+  return { dataPathAddr: "", mtu: 0, passed: 0, wasSilent: undefined };
 }
 
 export const OverlayPath: MessageFns<OverlayPath> = {
@@ -2333,6 +2335,9 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     }
     if (message.passed !== 0) {
       writer.uint32(24).uint32(message.passed);
+    }
+    if (message.wasSilent !== undefined) {
+      writer.uint32(1280).bool(message.wasSilent);
     }
     return writer;
   },
@@ -2374,6 +2379,14 @@ export const OverlayPath: MessageFns<OverlayPath> = {
             message.passed = reader.uint32();
             continue;
           }
+          case 160: {
+            if (tag !== 1280) {
+              break;
+            }
+
+            message.wasSilent = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2395,6 +2408,11 @@ export const OverlayPath: MessageFns<OverlayPath> = {
         : "",
       mtu: isSet(object.mtu) ? globalThis.Number(object.mtu) : 0,
       passed: isSet(object.passed) ? globalThis.Number(object.passed) : 0,
+      wasSilent: isSet(object.wasSilent)
+        ? globalThis.Boolean(object.wasSilent)
+        : isSet(object.was_silent)
+        ? globalThis.Boolean(object.was_silent)
+        : undefined,
     };
   },
 
@@ -2409,6 +2427,9 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     if (message.passed !== 0) {
       obj.passed = Math.round(message.passed);
     }
+    if (message.wasSilent !== undefined) {
+      obj.wasSilent = message.wasSilent;
+    }
     return obj;
   },
 
@@ -2420,6 +2441,7 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     message.dataPathAddr = object.dataPathAddr ?? "";
     message.mtu = object.mtu ?? 0;
     message.passed = object.passed ?? 0;
+    message.wasSilent = object.wasSilent ?? undefined;
     return message;
   },
 };
