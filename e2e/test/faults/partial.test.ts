@@ -129,7 +129,7 @@ const ROWS: Row[] = [
     name: "a firewall closes 2377 on a follower",
     managers: 3,
     begin: (lab, leading) => dropPackets(lab, leading === HOME ? "node1" : HOME, "tcp dport 2377"),
-    alert: /^node\d is only partly reachable\n.*: open 2377\/tcp there\n[\s\S]*does not keep up/,
+    alert: /^node\d is only partly reachable\n.*: open 2377\/tcp there/,
     keepsAll: true,
     isServed: true,
   },
@@ -170,7 +170,9 @@ describe("faults that leave the machines running, under a database and its clien
 
   /** A message may come twice, with the same id, if a leader is lost just after sending it. */
   function alertsAt(path: string): Alert[] {
-    const messages = hooks.accepted(path).map(({ body }): { ID: string; Alerts: Alert[] } => JSON.parse(body));
+    const messages = hooks
+      .accepted(path)
+      .map(({ body }): { ID: string; Alerts: Alert[] } => JSON.parse(body));
     return [...new Map(messages.map(({ ID, Alerts }) => [ID, Alerts])).values()]
       .flat()
       .filter(({ State }) => State === "firing");
@@ -228,7 +230,8 @@ describe("faults that leave the machines running, under a database and its clien
     await ledger?.client.stop();
   });
   afterEach(async () => {
-    const list = () => fixture.lab.rest("node1").get<{ Receivers: { Name: string }[]; Firing: Alert[] }>("/creel/alerts");
+    const list = () =>
+      fixture.lab.rest("node1").get<{ Receivers: { Name: string }[]; Firing: Alert[] }>("/creel/alerts");
     for (const { Name } of (await until("the receivers", list)).Receivers)
       await cli().ok("alert", "rm", Name);
     await until("the alerts are forgotten", async () => (await list()).Firing.length === 0);

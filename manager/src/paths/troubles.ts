@@ -37,13 +37,16 @@ export class FaultHistory {
   judge(view: StoreView, found: Fault[], cutOff: Fault[], at: Millis, leaderId: string): NodeTrouble[] {
     const stored = view.of(NODE_TROUBLES);
     this.#firstRoundAt ??= at;
-    // a node that is down is a problem of its own, and begins with a clean record when it is back
+    // a node that is down or has lost its address is a problem of its own, and begins with a clean record when that is over
+    const hasLostAddress = (id: string) => view.node(id)?.description?.lostAddress !== undefined;
     const counts = (fault: TimedFault) =>
       Math.abs(at - fault.at) <= WINDOW_MS &&
-      [fault.nodeId, fault.peerId ?? fault.nodeId].every((id) => isReady(view.node(id)));
+      [fault.nodeId, fault.peerId ?? fault.nodeId].every(
+        (id) => isReady(view.node(id)) && !hasLostAddress(id),
+      );
     this.#faults = [...this.#faults, ...found.map((fault) => ({ ...fault, at }))].filter(counts);
     const blamed = blame(this.#faults, (id) => (stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0));
-    for (const id of this.#downs.keys()) if (!view.node(id)) this.#downs.delete(id);
+    for (const id of this.#downs.keys()) if (!view.node(id) || hasLostAddress(id)) this.#downs.delete(id);
     const isNewLeader = at - this.#firstRoundAt < CALM_MS;
     return view.nodes().flatMap((node): NodeTrouble[] => {
       const known = stored.get(node.id);
@@ -52,6 +55,9 @@ export class FaultHistory {
       const flaps = this.#flaps(node.id, at);
       const confirmed = flaps.length > 0 || (recent.length > 0 && (known?.confirmed || lasts(faults)));
       if (!confirmed && known?.confirmed && isNewLeader && isReady(node)) return [known];
+      // the next fault is judged by itself
+      if (!confirmed && known?.confirmed)
+        this.#faults = this.#faults.filter(({ nodeId, peerId }) => nodeId !== node.id && peerId !== node.id);
       // before it is confirmed, only what may explain other problems is recorded
       const shown = confirmed ? recent : recent.filter((fault) => fault.at === at && isOnOverlay(fault));
       const lost = cutOff.filter(({ nodeId }) => nodeId === node.id);

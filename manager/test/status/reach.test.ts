@@ -46,6 +46,23 @@ describe("nodes that are half there", () => {
     assert.deepEqual(cluster.problems(), []);
   });
 
+  it("are judged afresh after their trouble has ended", () => {
+    rounds(6, OVERLAY_OF_W);
+    rounds(6);
+    rounds(2, OVERLAY_OF_W);
+    assert.deepEqual(cluster.problems(), []);
+  });
+
+  it("are not those that have had another address for a while", () => {
+    const { status, description } = cluster.view.node("w") ?? {};
+    const lostAddress = { address: "10.9.0.1", since: cluster.now, uplink: "", uplinkAddress: "" };
+    cluster.setNode("w", status, description && { ...description, lostAddress });
+    rounds(6, OVERLAY_OF_W);
+    cluster.setNode("w", status, description);
+    rounds(1);
+    assert.deepEqual(cluster.problems(), []);
+  });
+
   it("are found at the end that all broken paths have in common", () => {
     rounds(5, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["w"], ["m2", "m3"]));
     assert.deepEqual(causes(), ["host-w cannot connect to host-m2, host-m3: let it reach their 2377/tcp"]);
