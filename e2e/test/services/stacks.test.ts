@@ -111,8 +111,8 @@ describe("stacks", function () {
       const before = await store();
       const said = await cli.ok("stack", "deploy", ...WAIT, "-c", compose, "-c", more, "shop");
       assert.match(said, /Creating service shop_extra/);
-      assert.match(said, /Updating service shop_app \(id: \w+\): Mode.Replicated/);
-      assert.match(said, /Updating service shop_web \(id: \w+\): TaskTemplate.ContainerSpec.Env/);
+      assert.match(said, /Updating service shop_app \(id: \w+\): deploy\.replicas/);
+      assert.match(said, /Updating service shop_web \(id: \w+\): environment\.GREETING/);
       assert.doesNotMatch(said, /shop_store/);
       assert.equal(await store(), before);
       assert.match(await visit(1), new RegExp(`^hello: visit ${visits + 1} by`));
@@ -126,7 +126,7 @@ describe("stacks", function () {
       await cli.ok("service", "scale", "-d", "shop_app=1");
       const said = await cli.ok("up", "-p", "shop", "-f", compose, "--prune", ...WAIT);
       assert.match(said, /^Removing service shop_extra$/m);
-      assert.match(said, /Updating service shop_app .*Mode/);
+      assert.match(said, /Updating service shop_app .*deploy\.replicas/);
       assert.match(
         await on().ok("stack", "services", "--format", "{{.Name}} {{.Replicas}}", "shop"),
         /^shop_app 2\/2$/m,
@@ -290,7 +290,7 @@ describe("stacks", function () {
       await on.ok("stack", "deploy", ...given, "keys");
       // docker drops this one key silently
       const once = await cli.ok("stack", "deploy", "-d", ...given, "keys");
-      assert.match(once, /^Updating service keys_long \(id: \w+\): TaskTemplate.ContainerSpec.OomScoreAdj$/);
+      assert.match(once, /^Updating service keys_long \(id: \w+\): oom_score_adj$/);
       assert.match(
         await cli.ok("stack", "deploy", "-d", ...given, "keys"),
         /^Nothing to change in stack keys$/,
