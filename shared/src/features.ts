@@ -79,6 +79,11 @@ const FEATURES: readonly Feature[] = [
   SECRET_DRIVERS,
   { what: "allowing access to hosts", level: 0, cluster: (spec) => spec.allowHostAccess },
   { what: "a time for spreading replicas", level: 3, cluster: (spec) => spec.spreadAfter !== undefined },
+  {
+    what: "mounting an image",
+    level: 3,
+    task: ({ container }) => container?.mounts.some(({ type }) => type === "image"),
+  },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
   { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },
   { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },

@@ -208,6 +208,7 @@ export function toDockerMount(mount: Mount): ItemOf<ContainerSpec["Mounts"]> {
         : undefined,
     };
   }
+  if (mount.type === "image" && mount.subpath) out.ImageOptions = { Subpath: mount.subpath };
   if (mount.type === "tmpfs" && (mount.tmpfsSize || mount.tmpfsMode || mount.tmpfsOptions.length > 0)) {
     out.TmpfsOptions = {
       SizeBytes: mount.tmpfsSize || undefined,

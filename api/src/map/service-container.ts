@@ -3,7 +3,6 @@ import type { ItemOf } from "@creel/shared/api/common";
 import { OWN_CONTAINER_FIELDS, type ServiceContainer } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
 import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { isAddress } from "./addresses.ts";
 import { checkCapabilities } from "./capabilities.ts";
 import { nonEmpty, nonEmptyMap, unlessEmpty } from "./empty.ts";
@@ -94,7 +93,7 @@ const FIELDS = {
   tty: flag("TTY"),
   openStdin: flag("OpenStdin"),
   readOnly: flag("ReadOnly"),
-  mounts: list("Mounts", readMount, toDockerMount),
+  mounts: list("Mounts", fromMount, toDockerMount),
   stopSignal: text("StopSignal"),
   stopGracePeriod: field("StopGracePeriod", toMillis, showGracePeriod),
   stopGracePeriodNanos: field(
@@ -166,13 +165,6 @@ export function keepOwnContainerFields(
   for (const [key, { name }] of ROWS)
     if (name && name in OWN_CONTAINER_FIELDS && !(name in sent))
       Object.assign(container, { [key]: before[key] });
-}
-
-function readMount(mount: ItemOf<ServiceContainer["Mounts"]>): Mount {
-  if (mount.Type !== "image") return fromMount(mount);
-  throw new CreelError("unsupported", {
-    message: "services cannot mount images: only single containers can",
-  });
 }
 
 function readSeccomp(privileges: ServiceContainer["Privileges"]): string {

@@ -20,7 +20,7 @@ import { Progress } from "./progress.ts";
 import { type Replicas, replicasOf } from "./replicas.ts";
 import { type Shortfall, shortfallOf } from "./shortfall.ts";
 import { stuckCause } from "./stuck.ts";
-import { waitingCause } from "./waiting.ts";
+import { endBefore, waitingCause } from "./waiting.ts";
 
 /** How long new tasks have to be ready before their service has converged. */
 const STEADY_MS = 1_000;
@@ -210,7 +210,9 @@ function timeoutCause(view: StoreView, { tasks }: Progress, waiting: VerdictCaus
   const task = waiting.task ?? tasks.findLast(isLive);
   const hasLog = task !== undefined && task.state >= TaskState.TASK_STATE_STARTING;
   const what =
-    task && waiting.code === "starting" ? `${taskName(view, task)} has not become healthy` : waiting.text;
+    task && waiting.code === "starting"
+      ? `${taskName(view, task)} has not become healthy${endBefore(task)}`
+      : waiting.text;
   return {
     code: waiting.code,
     text: `no progress for ${Math.round(ms / 1000)} s: ${what}`,

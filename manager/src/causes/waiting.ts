@@ -36,12 +36,14 @@ export function waitingCause(view: StoreView, service: Service, progress: Progre
 
 function taskWaits(view: StoreView, task: TaskRecord): VerdictCause {
   const [code, text] = waitOf(view, task);
-  const { madeBy } = task;
-  const before =
-    task.err === "" && madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail !== ""
-      ? `; the one before ended: ${failureText(madeBy.detail)}`
-      : "";
-  return { code, text: `${taskName(view, task)} ${text}${before}`, task };
+  return { code, text: `${taskName(view, task)} ${text}${endBefore(task)}`, task };
+}
+
+/** The failure of the task that this one replaces, to follow a text about it; empty if there is none, or it has its own. */
+export function endBefore({ err, madeBy }: TaskRecord): string {
+  return err === "" && madeBy?.kind === CauseKind.CAUSE_RESTART && madeBy.detail !== ""
+    ? `; the one before ended: ${failureText(madeBy.detail)}`
+    : "";
 }
 
 function waitOf(view: StoreView, task: TaskRecord): [VerdictCode, string] {

@@ -78,7 +78,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
       ? request.commit
       : history.find((each) => each.number === scope.rollbackTo)?.commit,
     ...scope,
-    recreate: request.recreate,
+    recreate: [...new Set(request.recreate).intersection(new Set(content.services.map(nameOf)))],
     content: stored.id,
     state: "queued",
   });

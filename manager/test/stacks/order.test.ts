@@ -73,6 +73,15 @@ describe("a service without a restart policy", function () {
     assert.deepEqual(ids(), before);
   });
 
+  it("may end well in each version, but not in place of one that was running", () => {
+    const sim = new Cluster();
+    for (const image of ["migrate:1", "migrate:2"])
+      assert.equal(sim.up([service("init", image, { mayEnd: true })]).state, "completed");
+    sim.up([service("worker", "worker:1", { mayEnd: true })]);
+    assert.equal(sim.up([service("worker", "migrate:1", { mayEnd: true })]).state, "failed");
+    assert.equal(sim.images("worker"), "worker:1");
+  });
+
   it("is restarted after a failure, and is not updated for what it was deployed without", () => {
     const sim = new Cluster();
     sim.up([service("web", "web:1")]);
