@@ -78,7 +78,10 @@ export async function tryPaths(
 }
 
 function pathTo(node: Node, { overlay, unreachable, proxyBlocked }: TryPathsReply): PathCheck {
-  const path = overlay.find(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr);
+  // a former node at the same address does not answer
+  const [path] = overlay
+    .filter(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr)
+    .sort((a, b) => b.passed - a.passed);
   return {
     To: node.id,
     Connects: !unreachable.includes(nodeAddress(node)),

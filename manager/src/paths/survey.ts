@@ -92,7 +92,10 @@ export class Surveyor {
 }
 
 function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
-  const overlay = new Map(reply.overlay.map((path) => [path.dataPathAddr, path]));
+  // the best one counts, since a former node at the same address does not answer
+  const overlay = new Map(
+    reply.overlay.toSorted((a, b) => a.passed - b.passed).map((path) => [path.dataPathAddr, path]),
+  );
   const those = (test: (target: Node) => boolean) => targets.filter(test).map((target) => target.id);
   const isUnconnected = (target: Node) => reply.unreachable.includes(nodeAddress(target));
   return {

@@ -24,6 +24,8 @@ const SHORT_PASS_MS = 1_500;
 const MAX_PASSES = 5;
 /** Shares of the disk that have to be free to make a mirror, and to keep it for the next backup. */
 const FREE = { toMake: 0.12, toKeep: 0.2 };
+/** A mirror that takes no more than this share of the free room is made on a fuller disk too. */
+const SMALL_SHARE = 0.25;
 const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
 
 type Context = Pick<StepContext, "dir" | "tempDir" | "clock" | "signal">;
@@ -126,7 +128,10 @@ export class Mirror {
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
     // du fails if a file vanishes, and still has the sum
     const { output } = await runProgram(context, ["du", "-sB1", this.#source], { lowPriority: true });
-    if (freeShare(this.#dir, Number.parseInt(String(output), 10) || 0) < FREE.toMake)
+    const [before, after] = [0, Number.parseInt(String(output), 10) || 0].map((bytes) =>
+      freeShare(this.#dir, bytes),
+    );
+    if (after! < Math.min(FREE.toMake, (1 - SMALL_SHARE) * before!))
       throw failure(`${hostname()} has no room for a copy`);
   }
 
@@ -227,8 +232,9 @@ async function find(context: Context, root: string, expression: string[]): Promi
 
 /** The share of the disk that is free once so many more bytes are on it. */
 function freeShare(path: string, bytes: number): number {
-  const { bavail, blocks, bsize } = statfsSync(path);
-  return (bavail - bytes / bsize) / blocks;
+  const { bavail, bfree, blocks, bsize } = statfsSync(path);
+  // as df counts: without the blocks that are reserved
+  return (bavail - bytes / bsize) / (blocks - bfree + bavail);
 }
 
 function mirrorsIn(dir: string): string {
