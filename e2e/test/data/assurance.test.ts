@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -176,6 +177,29 @@ describe("backups that succeed can be relied on", function () {
     const rejected = (tags as string[]).join().replace(/moment=\w+/, "moment=rejected");
     repository.restic("backup", "--host", "unsure", "--tag", rejected, repository.passwordFile);
     assert.equal(await ok("backup", "ls", "-q", "unsure"), good);
+  });
+
+  long("files and a dump that are stored as release 0.3.0 did restore", async () => {
+    await service("elder", [
+      "--label",
+      "creel.backup.dump=true",
+      "--label",
+      "creel.backup.restore=cat > /data/file",
+    ]);
+    for (const [method, name] of [
+      ["pause", "_data/file"],
+      ["dump", "dump"],
+    ] as const) {
+      mkdirSync(path(method, "_data"), { recursive: true });
+      writeFileSync(path(method, name), method);
+      const tags = `creel,volume=elder,node=node1,method=${method},attempt=0,cluster=earlier`;
+      const options = ["--repo", repository.path, "--password-file", repository.passwordFile, "--no-cache"];
+      execFileSync("restic", [...options, "backup", "--host", "elder", "--tag", tags, name.split("/")[0]!], {
+        cwd: path(method),
+      });
+      await ok("backup", "restore", "elder");
+      assert.equal(readFileSync(fileOf("elder"), "utf8"), method);
+    }
   });
 
   long("after a damaged pack, the next backup restores", async () => {

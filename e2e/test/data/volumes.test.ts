@@ -109,6 +109,13 @@ describe("jobs by schedule, and moves and backups of volumes", function () {
     assert.deepEqual([code, stdout], [1, "out\n"]);
     assert.match(stderr, /^err\njob leap failed: its task failed on node\d: exit 3\n$/);
     assert.match(await ok("why", "service", "leap"), /its last run failed: .*exit 3/);
+
+    await ok("job", "pause", "leap");
+    assert.match(await ok("job", "ls"), /leap .* paused/);
+    assert.match(await ok("job", "resume", "leap"), /runs next at \d{4}-02-29/);
+    await ok(...job("unscheduled", "0 0 29 2 *"), "true");
+    await ok("service", "update", "--label-rm", "creel.schedule", "unscheduled");
+    assert.equal(await ok("service", "ps", "-q", "unscheduled"), "");
   });
 
   it("a move keeps files of all kinds, takes the service's other volume along, and misses no late change", async () => {
