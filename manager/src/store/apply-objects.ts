@@ -149,7 +149,8 @@ const portsOf = (spec: ServiceSpec | undefined) => taskPorts(spec?.endpoint?.por
 function nextIteration(tx: Transaction, service: Service): JobStatus | undefined {
   const mode = service.spec?.mode?.$case;
   if (mode !== "replicatedJob" && mode !== "globalJob") return undefined;
-  return { iteration: (service.jobStatus?.iteration ?? 0) + 1, lastExecution: tx.time, schedule: undefined };
+  const iteration = (service.jobStatus?.iteration ?? 0) + 1;
+  return { iteration, lastExecution: tx.time, schedule: undefined, restingIteration: undefined };
 }
 
 export function setJobStatus(tx: Transaction, { serviceId, ifVersion, status }: SetJobStatus): Outcome {

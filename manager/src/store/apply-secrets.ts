@@ -97,6 +97,7 @@ function rollbackStatus(tx: Transaction, what: string, { message }: Rotation): U
     completedAt: 0,
     message: `rotation of ${what} undone: ${message}`,
     failure: undefined,
+    restart: undefined,
     taskId: undefined,
   };
 }
