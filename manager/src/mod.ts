@@ -1,3 +1,4 @@
+export { announce, serveAnnouncements } from "./announcements.ts";
 export type { VolumeAdmin } from "./backups/admin.ts";
 export { backupStatus, describeVolumes } from "./backups/describe.ts";
 export { isValidAt } from "./ca/expired.ts";

@@ -1,4 +1,4 @@
-import { type Manager, type NewCluster, startManager } from "@creel/manager";
+import { announce, type Manager, type NewCluster, serveAnnouncements, startManager } from "@creel/manager";
 import { CreelError, type Logger, messageOf, type Random, seededRandom } from "@creel/shared";
 import { type CaServer, CaService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -177,6 +177,10 @@ export class Machine {
     });
     this.#worker = worker;
     servePaths(server, this.#env);
+    serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
+    const peers = this.#env.rpc.peers(process, () => identity.current());
+    // it ends with the process, whose clock stops
+    void announce(() => this.#manager, peers, process.clock, new AbortController().signal);
     if (identity.current().role !== NodeRole.NODE_ROLE_MANAGER) return;
     if (create) await this.#startManager(process, server, create);
     else requestRole(NodeRole.NODE_ROLE_MANAGER);

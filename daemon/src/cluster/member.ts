@@ -1,10 +1,12 @@
 import { ClusterPluginSync } from "@creel/api";
 import {
+  announce,
   type Manager,
   type NewCluster,
   type RestoredCluster,
   recertify,
   renewIdentity,
+  serveAnnouncements,
   startManager,
 } from "@creel/manager";
 import { CreelError, loopFailureText, messageOf, messageWithHint, sleep, type Timer } from "@creel/shared";
@@ -27,7 +29,6 @@ import { serveProxy } from "../proxy/service.ts";
 import { UsageMeter } from "../usage/meter.ts";
 import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./address-changes.ts";
 import { hostOf, uplinkAddress } from "./addresses.ts";
-import { announce, serveAnnouncements } from "./announcements.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
 import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
@@ -169,10 +170,8 @@ export class Member {
     // a manager without a log needs a valid certificate to start
     if (this.#renewal.expired) void this.#renewal.check();
     if (this.#isManager() && !this.isHeldBack) await this.#startAsManager(mode);
-    if (addresses.hasMoved) {
-      const { clock } = this.#dependencies;
-      void announce(() => this.#manager, tlsNodeConnector(this.identity), clock, this.#stopping.signal);
-    }
+    const { clock } = this.#dependencies;
+    void announce(() => this.#manager, tlsNodeConnector(this.identity), clock, this.#stopping.signal);
     const checked = this.#renewal.check();
     if (this.#manager && this.#renewal.expired) await checked;
   }

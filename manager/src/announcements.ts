@@ -1,5 +1,4 @@
-// A worker knows only the addresses that the managers had. So a leader that has moved calls the workers that it misses.
-import { isReady, type Manager, nodeAddress } from "@creel/manager";
+// A worker knows only the addresses that the managers had. They may have moved or been replaced, so the leader calls the workers that it misses.
 import { type Clock, sleep } from "@creel/shared";
 import {
   type AnnouncementsServer,
@@ -7,6 +6,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/announcements.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector, NodeServer } from "@creel/shared/tls";
+import { nodeAddress } from "./grpc/addresses.ts";
+import type { Manager } from "./manager.ts";
+import { isReady } from "./store/mod.ts";
 
 const INTERVAL_MS = 3_000;
 const CALL_TIMEOUT_MS = 2_000;
