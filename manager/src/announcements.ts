@@ -1,4 +1,5 @@
-// A worker knows only the addresses that the managers had. They may have moved or been replaced, so the leader calls the workers that it misses.
+// A worker knows only the addresses that the managers had. They may have moved or been replaced, so the leader
+// calls the workers that it misses.
 import { type Clock, sleep } from "@creel/shared";
 import {
   type AnnouncementsServer,

@@ -336,6 +336,7 @@ export class Manager {
     if (this.#replica.leading) {
       // Saves the others an election. If it fails, they hold one.
       const transfer = transferLeadership(this.#raft);
+      // if it fails, the others hold an election
       await withTimeout(this.#options.clock, TRANSFER_TIMEOUT_MS, "another manager", transfer).catch(
         () => {},
       );

@@ -124,6 +124,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
         { error: this.#error },
         "could not start this node's cluster membership; retrying",
       );
+      // it may have failed or stopped by itself, and is not used again
       await this.#member?.stop().catch(() => {});
       this.#retry = this.#dependencies.clock.after(RESTART_MS, () => {
         if (this.#state !== "error") return;
@@ -429,6 +430,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     const state = { ...stored.state, addresses, managers: [addresses.advertise] };
     this.#retry?.cancel();
     this.#state = "pending";
+    // it may have failed or stopped by itself, and is not used again
     await member.stop().catch(() => {});
     this.#files.writeState(state);
     await this.#restart({ ...stored, state }, { forceNewCluster: true });
@@ -487,6 +489,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
       this.#files.writeState(state);
       this.#state = "active";
     } catch (error) {
+      // it may have failed or stopped by itself, and is not used again
       await this.#member?.stop().catch(() => {});
       this.#reset();
       this.#files.clear();

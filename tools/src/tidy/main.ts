@@ -1,5 +1,6 @@
 // tools/tidy: checks the conventions of this repository.
 import { checkCycles } from "./cycles.ts";
+import { checkPathsInDocs } from "./doc-paths.ts";
 import { checkDocs } from "./docs.ts";
 import { sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
@@ -7,6 +8,7 @@ import { checkPurity } from "./purity.ts";
 import { checkRemovals } from "./removals.ts";
 import { checkSizes } from "./sizes.ts";
 import { checkSpreads } from "./spreads.ts";
+import { checkSwallowedErrors } from "./swallowed.ts";
 
 const files = sources();
 const complaints = [
@@ -16,7 +18,9 @@ const complaints = [
   checkPurity,
   checkRemovals,
   checkSpreads,
+  checkSwallowedErrors,
   checkDocs,
+  checkPathsInDocs,
 ].flatMap((check) => check(files));
 for (const complaint of complaints) console.error(complaint);
 console.log(`tidy: ${files.length} files, ${complaints.length} complaints`);

@@ -80,6 +80,7 @@ export function sentFileWriter(client: EngineClient, dir: string): FileWriter {
       }
     },
     remove: (taskId) => removeTree(join(dir, taskId)),
+    // there is no folder before the first task with files
     tasks: () => readdir(dir).catch(() => []),
   };
 }
@@ -95,6 +96,7 @@ async function mountsBelow(
 ): Promise<{ target: string; isFile: boolean }[]> {
   const isBelow = ({ target }: { target: string }) =>
     posix.resolve(target).startsWith(`${posix.resolve(parent)}/`);
+  // the engine reports a source that is missing
   const isFile = async ({ type, source }: Mount) =>
     type === "bind" && (await stat(source).catch(() => {}))?.isDirectory() === false;
   return [

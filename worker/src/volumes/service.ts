@@ -124,6 +124,7 @@ class Steps {
     if (previous && previous.version > version) return Promise.reject(new CreelError("out_of_sequence"));
     previous?.abort.abort(new CreelError("stopped", { what: "the step" }));
     const result = (previous?.ended ?? this.#recovered).then(() => this.#run(step, abort.signal, progress));
+    // the caller gets the error; the next step runs anyway
     const ended = result.catch(() => {}).finally(() => this.#running.delete(abort));
     this.#running.set(abort, ended);
     if (operationId !== "") this.#latest.set(operationId, { version, abort, ended });

@@ -161,6 +161,7 @@ export class Work {
     const now = this.context.clock.now();
     if (now - this.#reportedAt < PROGRESS_MS) return;
     this.#reportedAt = now;
+    // only a message of progress, which the next one replaces
     this.update((operation) => ({ ...operation, message })).catch(() => {});
   }
 }
