@@ -7,8 +7,12 @@ import { managerAddress, resolveAddresses } from "../src/cluster/addresses.ts";
 import { MembershipFiles } from "../src/cluster/membership-files.ts";
 
 describe("a node's addresses in a cluster", () => {
-  const resolve = (listenAddr: string, advertiseAddr = "", dataPathAddr = "") =>
-    resolveAddresses({ listenAddr, advertiseAddr, dataPathAddr }, new Set());
+  /** Without what is recorded of the machine, for following its addresses. */
+  const resolve = (listenAddr: string, advertiseAddr = "", dataPathAddr = "") => {
+    const all = resolveAddresses({ listenAddr, advertiseAddr, dataPathAddr }, new Set());
+    const { held: _, machine: __, ...addresses } = all;
+    return addresses;
+  };
 
   it("are completed", () => {
     assert.deepEqual(resolve("0.0.0.0:7000", "127.0.0.1"), {

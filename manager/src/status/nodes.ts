@@ -52,11 +52,14 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         Summary: `${Subject.Name} ${isDown(node) ? "is down" : "has not connected yet"}`,
         since: node.status?.since || (node.meta?.createdAt ?? now),
         patience: PATIENCE_MS,
-        causes: () =>
-          causeLines(
-            whyNode(view, node, now),
-            ({ code }) => code === "node-state" || code === "half-there" || code === "moved",
-          ).reverse(),
+        causes() {
+          const why = whyNode(view, node, now);
+          // apart, so that many tasks do not push out the cause
+          return [
+            ...causeLines(why, ({ code }) => code === "node-state" || code === "half-there").reverse(),
+            ...causeLines(why, ({ code }) => code === "moved").reverse(),
+          ];
+        },
       });
     }
     const disk = node.description?.fullDisk;
