@@ -113,7 +113,9 @@ export class Control {
 
   #carryOut(request: ControlRequest): Promise<ControlReply> {
     const propose = () =>
-      ["updateNode", "updateService", "deploy"].includes(request.kind?.$case ?? "")
+      ["updateNode", "updateService", "restartService", "runJob", "deploy"].includes(
+        request.kind?.$case ?? "",
+      )
         ? this.#proposeUpdate(request)
         : this.#propose(request);
     return publishesPorts(request) ? this.#publishing.run(propose) : propose();
