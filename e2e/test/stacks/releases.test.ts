@@ -311,7 +311,8 @@ describe("a release", function () {
     const database = new Project(fixture.lab, "database").write({
       "compose.yaml": JSON.stringify({ services }),
     });
-    const [project] = await Promise.all([deployFirst(release), database.ok("up", "-q")]);
+    await database.ok("up", "-q");
+    const project = await deployFirst(release);
     await until("the site has its database", () => visit(release, 0, "/"));
     await database.ok("down");
     await deploySecond(release, project);
