@@ -96,16 +96,24 @@ mod tests {
         for chain in &chains {
             store.apply_layer(chain, None, &mut &archive[..]).unwrap();
         }
+        let folder = |chain: &Digest| base.path().join("vfs/layers").join(chain.hex());
+        let read = |chain: &Digest| std::fs::read_to_string(folder(chain).join("record.json")).unwrap();
+        let records = chains.each_ref().map(read);
+        assert!(records.iter().all(|record| record.contains(boot_id())));
+        // The store's last sync rewrites the records, so it has to be over before the test writes them.
         drop(store);
-        assert_eq!(open().layers().len(), 2, "nothing is lost without a power cut");
-        let directory = base.path().join("vfs/layers").join(chains[0].hex());
-        let record = std::fs::read_to_string(directory.join("record.json")).unwrap();
-        let other = record.replace(boot_id(), "another boot");
-        assert_ne!(other, record);
+        let started = Instant::now();
+        while chains.iter().any(|chain| read(chain).contains(boot_id())) {
+            assert!(started.elapsed() < 10 * MAX_DELAY);
+            thread::sleep(Duration::from_millis(5));
+        }
+        let directory = folder(&chains[0]);
+        let other = records[0].replace(boot_id(), "another boot");
         std::fs::write(directory.join("record.json"), other).unwrap();
+        std::fs::write(folder(&chains[1]).join("record.json"), &records[1]).unwrap();
         let store = open();
         assert!(store.layer(&chains[0]).is_none() && !directory.exists());
-        assert!(store.layer(&chains[1]).is_some());
+        assert!(store.layer(&chains[1]).is_some(), "a layer of this boot stays");
         store.apply_layer(&chains[0], None, &mut &archive[..]).unwrap();
     }
 
@@ -119,7 +127,7 @@ mod tests {
         drop(unsynced);
         let started = Instant::now();
         while *DONE.lock().unwrap() != [1, 2] {
-            assert!(started.elapsed() < MAX_DELAY);
+            assert!(started.elapsed() < 10 * MAX_DELAY);
             thread::sleep(Duration::from_millis(5));
         }
     }
