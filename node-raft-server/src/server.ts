@@ -41,6 +41,7 @@ class Server implements RaftServer {
   #close: (error?: CreelError) => void = () => {};
   #error: CreelError | undefined;
   #ticker: Timer | undefined;
+  #ticks = 0;
   #idleTicks = 0;
   #isQuiesced = false;
   #stopping = false;
@@ -257,8 +258,20 @@ class Server implements RaftServer {
     this.#ticker = this.#clock.after(this.#isQuiesced ? this.#electionMs : this.#tickMs, () => {
       if (this.#stopping || this.#error) return;
       this.#native!.tick();
+      if (++this.#ticks % this.#electionTicks === 0) this.#announce();
       this.#tick();
     });
+  }
+
+  /**
+   * A learner only answers, so nobody would find it at a new address. If it has missed its promotion, the group may have no
+   * majority without it.
+   */
+  #announce(): void {
+    const { id, role, leader, peers, removed } = this.status();
+    if (role !== "learner" || leader !== 0 || removed) return;
+    const known = new Map([...(this.#options.join ?? []), ...peers].map((peer) => [peer.id, peer]));
+    for (const peer of known.values()) if (peer.id !== id) this.#transport.announce?.(peer);
   }
 
   #handleEvent(event: NativeEvent): void {

@@ -108,5 +108,7 @@ export interface Inbound {
 export interface Transport {
   /** Never blocks and may drop messages. Calls `Inbound.snapshotSent` for each snapshot. `to.address` may be empty. */
   send(to: Peer, message: Uint8Array, snapshot: boolean): void;
+  /** Tells a node where this one is, without a message. For transports whose addresses can change. */
+  announce?(to: Peer): void;
   close(): void;
 }

@@ -112,6 +112,21 @@ describe("a group of nodes over gRPC", function () {
     assert.deepEqual(first!.raft.status().peers, [first!.peer]);
   });
 
+  it("finds a learner at a new address, although it calls no election", async () => {
+    const [first] = await cluster.bootstrap(1);
+    await cluster.leader();
+    const joiner = cluster.node(2);
+    await joiner.start({ join: [first!.peer] });
+    await first!.raft.addLearner(joiner.peer);
+    await first!.raft.propose(Buffer.from("before"));
+    await same(cluster.nodes, 1);
+    await joiner.stop();
+    joiner.peer = { id: 2, address: "" };
+    await joiner.start({ join: [first!.peer] });
+    await first!.raft.propose(Buffer.from("after"));
+    await same(cluster.nodes, 2);
+  });
+
   it("does not promote a learner that is unreachable", async () => {
     const [first] = await cluster.bootstrap(1, { promoteTimeoutMs: 300 });
     await cluster.leader();

@@ -2,7 +2,7 @@ import { type Clock, CreelError, type Random, systemRandom, toGrpc } from "@cree
 import {
   type RaftAck,
   type RaftClient,
-  type RaftFrame,
+  RaftFrame,
   RaftService,
   type RaftServer as RaftServiceImplementation,
 } from "@creel/shared/gen/cluster/v1/raft.ts";
@@ -14,6 +14,7 @@ import { OutgoingStream } from "./outgoing-stream.ts";
 const MAX_MESSAGES = 4096;
 const MAX_BYTES = 64 << 20;
 const MAX_MESSAGE_BYTES = 1 << 30;
+const ANNOUNCE_TIMEOUT_MS = 6_000;
 
 /** A call of the Raft service, as the server sees it. */
 export type RaftCall = ServerDuplexStream<RaftFrame, RaftAck>;
@@ -87,6 +88,19 @@ class Grpc implements Transport {
     link ??= this.#link({ id: to.id, address });
     if (snapshot) link.snapshots.send(message);
     else link.messages.send(message);
+  }
+
+  /** A stream of its own, with the first and empty part of a message that never ends. */
+  announce(to: Peer): void {
+    const { id, address, open } = this.#options;
+    if (this.#closed || !to.address) return;
+    const client = open({ id: to.id, address: this.#addresses.get(to.id) || to.address });
+    const stream = client.exchange(new Metadata(), { deadline: Date.now() + ANNOUNCE_TIMEOUT_MS });
+    // the caller repeats it until it hears of a leader
+    stream.on("error", () => {});
+    stream.on("status", () => client.close());
+    stream.resume();
+    stream.end(RaftFrame.fromPartial({ from: id, to: to.id, address, more: true }));
   }
 
   /** Receives a stream of messages from another node. */
