@@ -1,6 +1,6 @@
 // A node creates a volume when a task first mounts it, and never changes it. So a deployment has to look before it begins.
 import { isDeepStrictEqual } from "node:util";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
@@ -40,9 +40,9 @@ export async function checkStackVolumes(
         !answers.has(node.id) && reported(node).length >= MAX_REPORTED_VOLUMES;
       if (copies.length > 0 || wanted.driver !== "" || view.nodes().some(mayBeHidden)) return [];
       const similar = nearest(name, view.nodes().flatMap(reported));
-      throw new CreelError("invalid_parameter", {
-        message: `volume "${name}" is declared as external, but no node has it: ${similar ? `did you mean ${similar}? Otherwise ` : ""}create it with creel volume create ${name}`,
-      });
+      throw invalid(
+        `volume "${name}" is declared as external, but no node has it: ${similar ? `did you mean ${similar}? Otherwise ` : ""}create it with creel volume create ${name}`,
+      );
     }
     const others = copies.filter(({ otherDriver, otherOptions }) => otherDriver || otherOptions.length > 0);
     if (others.length === 0 || !(isDefined(wanted) || (before && isDefined(before))))
@@ -61,7 +61,7 @@ export async function checkStackVolumes(
     const message = `volume ${name} exists with another ${[...new Set(keys)].join(", ")}, which cannot be changed: give it another name in the file (name: ${name}-2), or remove it, with any data that the node keeps in it:\n  ${commands.join("\n  ")}`;
     // the services run like that already
     if (before && haveSameDefinition(before, wanted)) return message;
-    throw new CreelError("invalid_parameter", { message });
+    throw invalid(message);
   });
 }
 

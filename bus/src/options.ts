@@ -1,5 +1,5 @@
 import querystring from "node:querystring";
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import { durationInMillis } from "@creel/shared/duration";
 import { sizeInBytes } from "@creel/shared/text";
 
@@ -41,7 +41,7 @@ export function busOptions(urls: string, entries: string[]): BusOptions {
     const at = entry.indexOf("=");
     const name = entry.slice(0, at < 0 ? undefined : at);
     if (at < 0 || !NAMES.includes(name))
-      throw invalid(`unknown option ${name}: use NAME=VALUE with one of ${NAMES.join(", ")}`);
+      throw invalidSetting(`unknown option ${name}: use NAME=VALUE with one of ${NAMES.join(", ")}`);
     given.set(name, entry.slice(at + 1));
   }
   const file = (name: (typeof FILES)[number]) => given.get(name) ?? "";
@@ -59,7 +59,7 @@ export function busOptions(urls: string, entries: string[]): BusOptions {
     maxBytes: size(given.get("max-size") ?? "1g"),
   };
   if ((options.tlscert === "") !== (options.tlskey === ""))
-    throw invalid("tlscert and tlskey belong together: set both or neither");
+    throw invalidSetting("tlscert and tlskey belong together: set both or neither");
   if (options.tlscacert !== "" || options.tlscert !== "") options.tls = true;
   return options;
 }
@@ -70,17 +70,20 @@ function serversOf(urls: string) {
     const url = URL.parse(trimmed.includes("://") ? trimmed : `nats://${trimmed}`);
     const problem = `${withoutUser(trimmed)} is not the URL of a NATS server: use nats://HOST:PORT or tls://HOST:PORT`;
     if (url === null || !["nats:", "tls:"].includes(url.protocol) || url.hostname === "")
-      throw invalid(problem);
-    if (!["", "/"].includes(url.pathname) || url.search !== "" || url.hash !== "") throw invalid(problem);
+      throw invalidSetting(problem);
+    if (!["", "/"].includes(url.pathname) || url.search !== "" || url.hash !== "")
+      throw invalidSetting(problem);
     return url;
   });
   const [first] = parsed as [URL];
   const login = (url: URL) => `${url.username}:${url.password}`;
   const named = parsed.filter((url) => login(url) !== ":");
   if (new Set(named.map(login)).size > 1)
-    throw invalid("the servers have different users: they belong to one NATS cluster, so use the same");
+    throw invalidSetting(
+      "the servers have different users: they belong to one NATS cluster, so use the same",
+    );
   if (new Set(parsed.map(({ protocol }) => protocol)).size > 1)
-    throw invalid("use tls:// for all servers or for none");
+    throw invalidSetting("use tls:// for all servers or for none");
   const { username = "", password = "" } = named[0] ?? {};
   return {
     servers: parsed.map(({ hostname, port }) => `${hostname}:${port || 4222}`),
@@ -100,15 +103,17 @@ function withoutUser(url: string): string {
   return url.replace(/^([^/]*:\/\/)?.*@/, "$1");
 }
 
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message: `invalid bus setting: ${message}` });
+function invalidSetting(message: string): CreelError {
+  return invalid(`invalid bus setting: ${message}`);
 }
 
 function sourcesOf(text: string): Source[] {
   const names = text.split(",").map((name) => name.trim());
   const unknown = names.find((name) => !(SOURCES as readonly string[]).includes(name));
   if (unknown !== undefined)
-    throw invalid(`publish=${text}: use ${SOURCES.join(", ")}, or several of them with commas between`);
+    throw invalidSetting(
+      `publish=${text}: use ${SOURCES.join(", ")}, or several of them with commas between`,
+    );
   return names as Source[];
 }
 
@@ -116,13 +121,13 @@ function duration(name: string, text: string): number {
   if (text === "0") return 0;
   const total = durationInMillis(text);
   if (!total || total > 1e12)
-    throw invalid(`${name}=${text}: use a duration, such as 10s, 24h or 7d, or 0 for none`);
+    throw invalidSetting(`${name}=${text}: use a duration, such as 10s, 24h or 7d, or 0 for none`);
   return total;
 }
 
 function size(text: string): number {
   const bytes = sizeInBytes(text);
   if (!bytes || bytes > Number.MAX_SAFE_INTEGER)
-    throw invalid(`max-size=${text}: use a size, such as 500m or 10g`);
+    throw invalidSetting(`max-size=${text}: use a size, such as 500m or 10g`);
   return bytes;
 }

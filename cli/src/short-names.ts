@@ -1,9 +1,10 @@
 // In a project's folder, commands take the names of the compose file: `web` for `shop_web`.
+
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { clusterName } from "./compose/convert/names.ts";
 import type { Context } from "./context.ts";
 import { debug } from "./debug.ts";
-import { invalid } from "./invalid.ts";
 import type { Client } from "./rest/client.ts";
 
 type Kind = "service" | "volume" | "network" | "secret" | "config";

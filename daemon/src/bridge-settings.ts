@@ -1,5 +1,5 @@
 import { isIP, isIPv4 } from "node:net";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 /** `bip`, `default-address-pools` and `mtu`. */
 export interface BridgeSettings {
@@ -8,8 +8,6 @@ export interface BridgeSettings {
   /** What has no effect. */
   notices: string[];
 }
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** An address pool of the configuration file, as the flag has it. dockerd reads the keys in any case. */
 export function poolFlag(pool: unknown): string {

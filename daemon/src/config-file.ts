@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
-import { CreelError, messageOf } from "@creel/shared";
+import { invalid, messageOf } from "@creel/shared";
 import { jsonOf, nearest } from "@creel/shared/text";
 import { poolFlag } from "./bridge-settings.ts";
 import { dockerdKey } from "./dockerd-keys.ts";
@@ -83,20 +83,16 @@ export interface ConfigFile {
 /** Reads a configuration file, creeld's or dockerd's. Throws for keys that are unknown, refused or also given as flags. */
 export function readConfigFile(path: string, required: boolean, flags: Record<string, unknown>): ConfigFile {
   if (!required && !existsSync(path)) return { settings: {}, notices: [] };
-  const invalid = (message: string, cause?: unknown) =>
-    new CreelError(
-      "invalid_parameter",
-      { message: `unable to configure the daemon with file ${path}: ${message}` },
-      { cause },
-    );
+  const invalidFile = (message: string, cause?: unknown) =>
+    invalid(`unable to configure the daemon with file ${path}: ${message}`, cause);
   let parsed: unknown;
   try {
     parsed = jsonOf(readFileSync(path), basename(path));
   } catch (error) {
-    throw invalid(messageOf(error), error);
+    throw invalidFile(messageOf(error), error);
   }
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed))
-    throw invalid("it does not contain a JSON object");
+    throw invalidFile("it does not contain a JSON object");
   const settings: Record<string, unknown> = {};
   const notices: string[] = [];
   for (const [name, value] of Object.entries(parsed).flatMap(expandProxies)) {
@@ -106,16 +102,16 @@ export function readConfigFile(path: string, required: boolean, flags: Record<st
       if (foreign === undefined) {
         const similar = nearest(name, Object.keys(KEYS));
         const hint = similar === undefined ? "" : ` (did you mean ${similar}?)`;
-        throw invalid(`the following directives don't match any configuration option: ${name}${hint}`);
+        throw invalidFile(`the following directives don't match any configuration option: ${name}${hint}`);
       }
-      if (foreign.refused) throw invalid(foreign.text);
+      if (foreign.refused) throw invalidFile(foreign.text);
       if (foreign.text !== "") notices.push(foreign.text);
       continue;
     }
     const setting = settingOf(key.kind, value);
-    if (setting === undefined) throw invalid(`${name} must be ${KINDS[key.kind]}`);
+    if (setting === undefined) throw invalidFile(`${name} must be ${KINDS[key.kind]}`);
     if (flags[key.option] !== undefined) {
-      throw invalid(
+      throw invalidFile(
         `the following directives are specified both as a flag and in the configuration file: ${name}`,
       );
     }

@@ -1,6 +1,6 @@
 import { join, resolve } from "node:path";
 import { type BusOptions, busOptions } from "@creel/bus/options";
-import { append, CreelError, LOG_LEVELS } from "@creel/shared";
+import { append, invalid, LOG_LEVELS } from "@creel/shared";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import { sizeInBytes } from "@creel/shared/text";
 import { Command, CommanderError, InvalidArgumentError, Option } from "commander";
@@ -252,9 +252,7 @@ function levelOf(level: string | undefined): string | undefined {
 
 function metricsAddress(address: string): string {
   if (address !== "" && !/^[^:]*:\d{1,5}$/.test(address)) {
-    throw new CreelError("invalid_parameter", {
-      message: `invalid --metrics-addr ${address}: use HOST:PORT, such as 127.0.0.1:9323`,
-    });
+    throw invalid(`invalid --metrics-addr ${address}: use HOST:PORT, such as 127.0.0.1:9323`);
   }
   return address;
 }
@@ -263,17 +261,13 @@ function cacheSize(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const bytes = sizeInBytes(text);
   if (bytes !== undefined && Number.isSafeInteger(bytes) && bytes >= 0) return bytes;
-  throw new CreelError("invalid_parameter", {
-    message: `invalid build-cache-size ${text}: use a number and a unit, such as 20g, or 0 for no limit`,
-  });
+  throw invalid(`invalid build-cache-size ${text}: use a number and a unit, such as 20g, or 0 for no limit`);
 }
 
 function busOf(urls: string, options: string[]): BusOptions | undefined {
   if (urls !== "") return busOptions(urls, options);
   if (options.length === 0) return undefined;
-  throw new CreelError("invalid_parameter", {
-    message: "bus-opts has no effect without bus: set bus to the URL of a NATS server",
-  });
+  throw invalid("bus-opts has no effect without bus: set bus to the URL of a NATS server");
 }
 
 function toConfig(given: Record<string, unknown>, configFile: string): Omit<DaemonConfig, "notices"> {
@@ -281,15 +275,10 @@ function toConfig(given: Record<string, unknown>, configFile: string): Omit<Daem
   const execRoot = text("execRoot", "/run/creel");
   const level = levelOf(given.logLevel as string | undefined) ?? "info";
   if (!(LOG_LEVELS as readonly string[]).includes(level)) {
-    throw new CreelError("invalid_parameter", {
-      message: `invalid logging level: ${level}; use one of ${LOG_LEVELS.join(", ")}`,
-    });
+    throw invalid(`invalid logging level: ${level}; use one of ${LOG_LEVELS.join(", ")}`);
   }
   for (const label of (given.label as string[] | undefined) ?? []) {
-    if (!/^[^=]+=/.test(label))
-      throw new CreelError("invalid_parameter", {
-        message: `bad attribute format: ${label}: a label is NAME=VALUE`,
-      });
+    if (!/^[^=]+=/.test(label)) throw invalid(`bad attribute format: ${label}: a label is NAME=VALUE`);
   }
   return {
     dataRoot: text("dataRoot", "/var/lib/creel"),

@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { ContainerSpec, Dns, Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
 import { sizeInBytes } from "@creel/shared/text";
 import type { EngineClient } from "@creel/worker";
@@ -22,10 +22,6 @@ export interface ContainerSettings {
   dnsOpt?: string[];
   dnsSearch?: string[];
   noNewPrivileges?: boolean;
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }
 
 function ulimit(text: string): Ulimit {

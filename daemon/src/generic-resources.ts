@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 /** A node's generic resources: named (`gpu=uuid1`, `gpu=uuid2`) or counted (`ssd=3`). */
@@ -6,8 +6,7 @@ export type GenericResources = Pick<NodeResources, "generic" | "named">;
 
 /** Parses `KIND=VALUE` entries like dockerd: a number is a count, any other value the name of one resource. */
 export function parseGenericResources(entries: string[]): GenericResources {
-  const bad = (entry: string, reason: string) =>
-    new CreelError("invalid_parameter", { message: `bad generic resource ${entry}: ${reason}` });
+  const bad = (entry: string, reason: string) => invalid(`bad generic resource ${entry}: ${reason}`);
   const { generic, named } = NodeResources.fromPartial({});
   for (const entry of entries) {
     const [, kind, value] = /^([^=,\s]+)=([^=,\s]+)$/.exec(entry) ?? [];

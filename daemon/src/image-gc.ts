@@ -1,4 +1,4 @@
-import { type Clock, CreelError, type Logger, messageOf, type Timer } from "@creel/shared";
+import { type Clock, type CreelError, invalid, type Logger, messageOf, type Timer } from "@creel/shared";
 import { durationInMillis } from "@creel/shared/duration";
 import type { EngineClient } from "@creel/worker";
 
@@ -20,12 +20,12 @@ export function imageGcPolicy(entries: string[]): ImageGcPolicy | undefined {
   for (const entry of entries) {
     const [name = "", ...value] = entry.split("=");
     if (!["max-age", "max-disk", "interval"].includes(name))
-      throw invalid(`${entry}: use max-age, max-disk or interval`);
+      throw invalidSetting(`${entry}: use max-age, max-disk or interval`);
     given.set(name, value.join("="));
   }
   const age = given.get("max-age");
   const disk = given.get("max-disk");
-  if (age === undefined && disk === undefined) throw invalid("set max-age, max-disk or both");
+  if (age === undefined && disk === undefined) throw invalidSetting("set max-age, max-disk or both");
   return {
     maxAgeSeconds: age === undefined ? 0 : seconds("max-age", age),
     maxDiskPercent: disk === undefined ? 0 : percent(disk),
@@ -33,20 +33,21 @@ export function imageGcPolicy(entries: string[]): ImageGcPolicy | undefined {
   };
 }
 
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message: `invalid image-gc ${message}` });
+function invalidSetting(message: string): CreelError {
+  return invalid(`invalid image-gc ${message}`);
 }
 
 function seconds(name: string, text: string): number {
   const total = Math.ceil((durationInMillis(text) ?? 0) / 1000);
-  if (total <= 0 || total > 1e9) throw invalid(`${name}=${text}: use a duration, such as 30d or 1h30m`);
+  if (total <= 0 || total > 1e9)
+    throw invalidSetting(`${name}=${text}: use a duration, such as 30d or 1h30m`);
   return total;
 }
 
 function percent(text: string): number {
   const number = /^(\d{1,2})%$/.exec(text)?.[1];
   if (number === undefined || Number(number) === 0)
-    throw invalid(`max-disk=${text}: use a percentage from 1% to 99%`);
+    throw invalidSetting(`max-disk=${text}: use a percentage from 1% to 99%`);
   return Number(number);
 }
 

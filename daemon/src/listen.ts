@@ -4,7 +4,7 @@ import type { ServerOptions as TlsOptions } from "node:https";
 import { connect } from "node:net";
 import { dirname } from "node:path";
 import type { Api, Identify } from "@creel/api";
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, messageOf } from "@creel/shared";
 import { pemOf } from "@creel/shared/text";
 import type { DaemonConfig } from "./config.ts";
 
@@ -31,9 +31,7 @@ export function parseHosts(config: DaemonConfig): Host[] {
     if (scheme === "unix") return { scheme, path: rest || `${config.execRoot}/creel.sock` };
     if (scheme === "tcp") return parseTcp(rest, config);
     if (scheme === "fd") return { scheme };
-    throw new CreelError("invalid_parameter", {
-      message: `invalid bind address (${host}): use unix://PATH, tcp://HOST:PORT or fd://`,
-    });
+    throw invalid(`invalid bind address (${host}): use unix://PATH, tcp://HOST:PORT or fd://`);
   });
 }
 
@@ -110,22 +108,20 @@ function groupId(wanted: string): number | undefined {
   if (/^\d+$/.test(wanted)) return Number(wanted);
   const gid = groups.get(wanted);
   if (gid === undefined)
-    throw new CreelError("invalid_parameter", {
-      message: `group ${wanted} not found: create it, or choose another with --group`,
-    });
+    throw invalid(`group ${wanted} not found: create it, or choose another with --group`);
   return gid;
 }
 
 function parseTcp(address: string, config: DaemonConfig): Host {
   if (!config.tlsverify && !config.insecureTcp) {
-    throw new CreelError("invalid_parameter", {
-      message: `tcp://${address} would give root access to everybody who can connect: require client certificates with --tlsverify, or allow it with --insecure-tcp`,
-    });
+    throw invalid(
+      `tcp://${address} would give root access to everybody who can connect: require client certificates with --tlsverify, or allow it with --insecure-tcp`,
+    );
   }
   const [, v6, v4, digits] = /^(?:\[([^\]]+)\]|([^:]*))(?::(\d+))?\/?$/.exec(address) ?? [];
   const port = Number(digits ?? (config.tls ? 2376 : 2375));
   if ((v6 ?? v4) === undefined || port > 65535) {
-    throw new CreelError("invalid_parameter", { message: `invalid bind address (tcp://${address})` });
+    throw invalid(`invalid bind address (tcp://${address})`);
   }
   return { scheme: "tcp", host: v6 ?? (v4 || "127.0.0.1"), port, name: `tcp://${address}` };
 }
@@ -135,11 +131,7 @@ function readTls(config: DaemonConfig): TlsOptions {
     try {
       return pemOf(readFileSync(path));
     } catch (error) {
-      throw new CreelError(
-        "invalid_parameter",
-        { message: `cannot read --${flag}: ${messageOf(error)}` },
-        { cause: error },
-      );
+      throw invalid(`cannot read --${flag}: ${messageOf(error)}`, error);
     }
   };
   return {

@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 
 /** The settings for registries from flags and configuration file, before validation. */
@@ -33,10 +33,6 @@ export function registryOptions(
     maxConcurrentUploads: checkCount("max-concurrent-uploads", settings.maxConcurrentUploads) || 5,
     maxDownloadAttempts: checkCount("max-download-attempts", settings.maxDownloadAttempts) || 5,
   });
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }
 
 /** Returns the mirror's URL with a slash at the end. */

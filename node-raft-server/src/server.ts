@@ -1,4 +1,4 @@
-import { type Clock, CreelError, sleep, type Timer } from "@creel/shared";
+import { type Clock, CreelError, invalid, sleep, type Timer } from "@creel/shared";
 import { CommittedStream } from "./committed-stream.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import { errorOf, type NativeEvent, type NativeRaft, type NativeStatus, openNode } from "./native.ts";
@@ -135,8 +135,7 @@ class Server implements RaftServer {
   async promote(id: number): Promise<void> {
     this.#requireLeader();
     const peer = this.status().peers.find((p) => p.id === id);
-    if (!peer)
-      throw new CreelError("invalid_parameter", { message: `raft node ${id} is not a member of the group` });
+    if (!peer) throw invalid(`raft node ${id} is not a member of the group`);
     if (this.status().voters.includes(id)) return;
     await this.#waitForLearner(id);
     await this.#request((native, request) => native.change(request, "voter", peer));
@@ -157,10 +156,7 @@ class Server implements RaftServer {
   async updatePeer(peer: Peer): Promise<void> {
     const { voters, learners } = this.status();
     const kind = voters.includes(peer.id) ? "voter" : learners.includes(peer.id) ? "learner" : undefined;
-    if (!kind)
-      throw new CreelError("invalid_parameter", {
-        message: `raft node ${peer.id} is not a member of the group`,
-      });
+    if (!kind) throw invalid(`raft node ${peer.id} is not a member of the group`);
     await this.#request((native, id) => native.change(id, kind, peer));
   }
 

@@ -1,9 +1,9 @@
 import type { Millis } from "./clock.ts";
 import type { Random } from "./random.ts";
 
-/** The wait after so many failures in a row: `first`, and twice as long after each further one, up to `longest`. */
-export function backoff(first: Millis, longest: Millis, failures: number): Millis {
-  return Math.min(first * 2 ** (failures - 1), longest);
+/** The wait after so many failures in a row: `first`, and `factor` times as long after each further one, up to `longest`. */
+export function backoff(first: Millis, longest: Millis, failures: number, factor = 2): Millis {
+  return Math.min(first * factor ** (failures - 1), longest);
 }
 
 /** Counts the failures for {@link backoff}. With `random`, half of each wait is random. */

@@ -1,6 +1,6 @@
 import { Cron } from "croner";
 import type { Millis } from "./clock.ts";
-import { CreelError, messageOf } from "./errors/mod.ts";
+import { invalid, messageOf } from "./errors/mod.ts";
 
 const MAX_LENGTH = 200;
 
@@ -22,8 +22,7 @@ export function nextTime({ pattern, timeZone }: Times, after: Millis): Millis | 
 
 /** Throws unless the times are valid and one of them comes. `what` names the setting. */
 export function checkTimes(what: string, times: Times, now: Millis): void {
-  const refuse = (cause: string) =>
-    new CreelError("invalid_parameter", { message: `${what}="${times.pattern.slice(0, 60)}": ${cause}` });
+  const refuse = (cause: string) => invalid(`${what}="${times.pattern.slice(0, 60)}": ${cause}`);
   const form = 'write minute, hour, day, month and weekday, such as "0 3 * * *"';
   if (times.pattern.length > MAX_LENGTH || /:|^\s*$/.test(times.pattern)) throw refuse(form);
   try {

@@ -1,4 +1,4 @@
-import { CreelError } from "./errors/error.ts";
+import { CreelError, invalid } from "./errors/error.ts";
 
 const PATH = /^[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*$/;
 const HOST = /^(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::\d+)?$/;
@@ -81,15 +81,12 @@ export function repositoryOf(ref: string): string {
 
 /** Checks a name for a new image, and returns it in its familiar form with a tag: `app` becomes `app:latest`. */
 export function newImageName(ref: string): string {
-  if (ref.includes("@"))
-    throw new CreelError("invalid_parameter", { message: `build tag ${ref} cannot contain a digest` });
+  if (ref.includes("@")) throw invalid(`build tag ${ref} cannot contain a digest`);
   const reference = parseReference(ref);
   if (reference) return `${repositoryOf(ref)}:${reference.tag}`;
   const path = withoutTag(ref).slice((registryHostOf(ref)?.length ?? -1) + 1);
   if (PATH.test(path.toLowerCase()) && path !== path.toLowerCase())
-    throw new CreelError("invalid_parameter", {
-      message: `invalid reference format: repository name (${path}) must be lowercase`,
-    });
+    throw invalid(`invalid reference format: repository name (${path}) must be lowercase`);
   throw new CreelError("invalid_reference", { ref });
 }
 

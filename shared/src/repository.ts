@@ -1,4 +1,4 @@
-import { CreelError } from "./errors/error.ts";
+import { invalid } from "./errors/error.ts";
 import type { Repository } from "./gen/creel/cluster/v1/volumes.ts";
 
 /** The variables by which restic gets credentials and its way to the storage. Others could have it run any program. */
@@ -16,7 +16,7 @@ export function shownRepository(location: string): string {
 /** Throws unless restic can be given this repository. */
 export function checkRepository(repository: Repository): void {
   const { location, password, env, sshKey, sshKnownHosts } = repository;
-  const refuse = (message: string) => new CreelError("invalid_parameter", { message });
+  const refuse = (message: string) => invalid(message);
   const texts = [location, password, sshKey, sshKnownHosts, ...Object.entries(env).flat()].join("");
   if (texts.length > MAX_BYTES || texts.includes("\0"))
     throw refuse("the repository's location and credentials must be text of at most 64 KiB");

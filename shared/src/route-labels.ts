@@ -1,5 +1,5 @@
 import ipaddr from "ipaddr.js";
-import { CreelError } from "./errors/error.ts";
+import { type CreelError, invalid } from "./errors/error.ts";
 import { nearest } from "./text/nearest.ts";
 import { sizeInBytes } from "./text/size.ts";
 
@@ -160,7 +160,7 @@ function readGroup(
 }
 
 function wrong(label: string, why: string): CreelError {
-  return new CreelError("invalid_parameter", { message: `label ${label.slice(0, 100)}: ${why}` });
+  return invalid(`label ${label.slice(0, 100)}: ${why}`);
 }
 
 /** The name as clients send it: in lower case, international names in Punycode. Undefined if it is no host name. */

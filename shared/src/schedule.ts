@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { durationInMillis } from "./duration.ts";
-import { CreelError } from "./errors/error.ts";
+import { invalid } from "./errors/error.ts";
 import type { Service, ServiceSpec } from "./gen/creel/cluster/v1/objects.ts";
 
 type Labels = Record<string, string> | null | undefined;
@@ -68,8 +68,4 @@ function duration(labels: Record<string, string>, key: string): number | undefin
   const ms = durationInMillis(text);
   if (ms === undefined) throw invalid(`${key} must be a duration, such as 30m`);
   return ms;
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }

@@ -1,4 +1,4 @@
-import { CreelError } from "./errors/mod.ts";
+import { invalid } from "./errors/mod.ts";
 import type { NodeDescription, Task } from "./gen/creel/cluster/v1/objects.ts";
 import { TemplateError, type TemplateOptions, template } from "./template/mod.ts";
 
@@ -36,7 +36,7 @@ export function expandTemplate(
     return template(text, { maxSteps: MAX_STEPS, ...options })(templateData(context));
   } catch (error) {
     const reason = !hidden && error instanceof TemplateError ? error.message : "the template is invalid";
-    throw new CreelError("invalid_parameter", { message: `expanding ${field} failed: ${reason}` });
+    throw invalid(`expanding ${field} failed: ${reason}`);
   }
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, CreelError } from "@creel/shared";
+import { type Clock, invalid } from "@creel/shared";
 
 /** How long readers wait for an entry. */
 const WAIT_MS = 10_000;
@@ -45,7 +45,7 @@ export class AwaitableMap<T> {
       };
       const fail = () => {
         stop();
-        reject(new CreelError("invalid_parameter", { message }));
+        reject(invalid(message));
       };
       const timer = this.#clock.after(WAIT_MS, fail);
       waiting.add(wake);

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { FileStat, ListFilesReply } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
   LLBBridgeServer,
@@ -27,7 +27,7 @@ export function bridgeService({ context, handlers, jobs, solver }: Shared): LLBB
     const id = buildIdOf(metadata);
     const job = await jobs.get(id, `no such build: ${id}`, signal);
     if (!job.signal.aborted) return job;
-    throw new CreelError("invalid_parameter", { message: `the build ${id} has ended` });
+    throw invalid(`the build ${id} has ended`);
   };
   const notFound = (path: string) =>
     new StatusError(status.NOT_FOUND, `open ${path}: no such file or directory`);
@@ -84,8 +84,7 @@ function toStat({ name, mode, uid, gid, size, modifiedNanos, link }: FileStat): 
 
 function buildIdOf(metadata: Metadata): string {
   const id = metadata.get(BUILD_ID)[0]?.toString() ?? "";
-  if (id === "")
-    throw new CreelError("invalid_parameter", { message: `the metadata ${BUILD_ID} is missing` });
+  if (id === "") throw invalid(`the metadata ${BUILD_ID} is missing`);
   return id;
 }
 

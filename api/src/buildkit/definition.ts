@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import {
   type Definition,
   Operation,
@@ -111,11 +111,7 @@ function decode(bytes: Uint8Array): Operation {
   try {
     return Operation.decode(bytes);
   } catch (error) {
-    throw new CreelError(
-      "invalid_parameter",
-      { message: "the definition is not valid LLB" },
-      { cause: error },
-    );
+    throw invalid("the definition is not valid LLB", error);
   }
 }
 

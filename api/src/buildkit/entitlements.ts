@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 
 /** The entitlement for `RUN --security=insecure`. */
@@ -9,7 +9,7 @@ export function checkEntitlements({ allowInsecureBuilds }: ApiContext, entitleme
   const granted = ["network.host", ...(allowInsecureBuilds ? [INSECURE] : [])];
   const refused = entitlements.find((name) => !granted.includes(name));
   if (refused === undefined) return;
-  throw new CreelError("invalid_parameter", {
-    message: `granting entitlement ${refused} is not allowed: builds can get network.host, and ${INSECURE} if creeld has --allow-insecure-builds`,
-  });
+  throw invalid(
+    `granting entitlement ${refused} is not allowed: builds can get network.host, and ${INSECURE} if creeld has --allow-insecure-builds`,
+  );
 }

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
-import { type Clock, CreelError, type PromiseClient } from "@creel/shared";
+import { type Clock, invalid, type PromiseClient } from "@creel/shared";
 import type { BuildsServer, OpenSessionRequest } from "@creel/shared/gen/engine/v1/build.ts";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import { connectStreamSocket } from "../http/proxy.ts";
@@ -54,7 +54,7 @@ export function readSessionHeaders(headers: IncomingHttpHeaders): OpenSessionReq
   };
   const id = value("uuid");
   if (id === "") {
-    throw new CreelError("invalid_parameter", { message: `the header ${PREFIX}uuid is missing` });
+    throw invalid(`the header ${PREFIX}uuid is missing`);
   }
   const sharedKey = value("sharedkey");
   const methods = value("grpc-method").split(",");

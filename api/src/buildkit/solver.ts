@@ -1,5 +1,5 @@
 import { type ContextSource, gitSource } from "@creel/builder";
-import { CreelError, newId, systemRandom } from "@creel/shared";
+import { CreelError, invalid, newId, systemRandom } from "@creel/shared";
 import type { Definition } from "@creel/shared/gen/moby/buildkit/v1/definition.ts";
 import { repositoryOf } from "@creel/shared/image-reference";
 import { type DefinitionTarget, readDefinition } from "./definition.ts";
@@ -48,7 +48,7 @@ export class Solver {
   reference(id: string): Reference {
     const found = this.#references.get(id);
     if (found) return found;
-    throw new CreelError("invalid_parameter", { message: `no such reference: ${id}. Its build has ended` });
+    throw invalid(`no such reference: ${id}. Its build has ended`);
   }
 
   async #solveDockerfile(job: Job, options: Options, inputs: Inputs): Promise<Solved> {

@@ -1,6 +1,6 @@
 import { STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 
 /** How long the rest of the request is read and discarded, so that the client sees the response. */
 const LINGER_MS = 1_000;
@@ -34,5 +34,5 @@ export function answerClientError(error: NodeJS.ErrnoException, socket: Duplex):
 function toCreelError({ code, message }: NodeJS.ErrnoException): CreelError {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") return new CreelError("request_too_slow");
   if (code === "HPE_HEADER_OVERFLOW") return new CreelError("headers_too_large");
-  return new CreelError("invalid_parameter", { message: `not a valid HTTP request: ${message}` });
+  return invalid(`not a valid HTTP request: ${message}`);
 }

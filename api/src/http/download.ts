@@ -1,5 +1,5 @@
 import { Readable } from "node:stream";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { Progress } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApiContext } from "../context.ts";
 import { connectStreamSocket } from "./proxy.ts";
@@ -17,9 +17,7 @@ async function* bytesOf(progress: AsyncIterable<Progress>): AsyncGenerator<Buffe
 export async function download(context: ApiContext, address: string, signal: AbortSignal): Promise<Readable> {
   const url = URL.parse(/^[a-z]+:\/\//i.test(address) ? address : `http://${address}`);
   if (url === null || !["http:", "https:"].includes(url.protocol))
-    throw new CreelError("invalid_parameter", {
-      message: `cannot download ${address}: it is not an http or https URL`,
-    });
+    throw invalid(`cannot download ${address}: it is not an http or https URL`);
   const bytes = bytesOf(
     context.engine.images.download({ url: url.href, registry: context.registry() }, { signal }),
   );

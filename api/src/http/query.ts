@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 const MAX_FILE_NAME = 255;
 
@@ -25,9 +25,7 @@ export function texts<Name extends string>(query: Query<Name>, name: NoInfer<Nam
 /** A path; one that no file can have is refused. */
 export function checkPath(name: string, path: string): string {
   if (path.split("/").every((part) => Buffer.byteLength(part) <= MAX_FILE_NAME)) return path;
-  throw new CreelError("invalid_parameter", {
-    message: `invalid value for ${name}: file name too long: the limit is ${MAX_FILE_NAME} bytes`,
-  });
+  throw invalid(`invalid value for ${name}: file name too long: the limit is ${MAX_FILE_NAME} bytes`);
 }
 
 /** A boolean as Docker parses it: everything except `""`, 0, no, false and none is true. */
@@ -45,9 +43,7 @@ export function integer<Name extends string>(
   const value = text(query, name);
   if (value === "") return absent;
   if (!/^[+-]?\d{1,15}$/.test(value)) {
-    throw new CreelError("invalid_parameter", {
-      message: `invalid value for ${name}: "${value}" is not a whole number`,
-    });
+    throw invalid(`invalid value for ${name}: "${value}" is not a whole number`);
   }
   return Number(value);
 }

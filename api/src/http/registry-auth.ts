@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import { maybe, Type, Wrong } from "@creel/shared/api/schema";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 
@@ -93,7 +93,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
 function invalidAuth(reason: string, header: string): CreelError {
   const content =
     header === "X-Registry-Config" ? "such an object for each registry" : "username and password";
-  return new CreelError("invalid_parameter", {
-    message: `invalid ${header} header: ${reason}; it must be a JSON object with ${content}, in base64url`,
-  });
+  return invalid(
+    `invalid ${header} header: ${reason}; it must be a JSON object with ${content}, in base64url`,
+  );
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { ServerResponse } from "node:http";
-import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, isCreelError, messageOf } from "@creel/shared";
 import { API_VERSION } from "@creel/shared/api/system";
 import type { FastifyError } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -60,7 +60,7 @@ export function toCreelError(error: unknown): CreelError {
   if (isCreelError(error)) return error;
   const { statusCode, message } = error as FastifyError;
   if (statusCode !== undefined && statusCode < 500) {
-    return new CreelError("invalid_parameter", { message }, { cause: error });
+    return invalid(message, error);
   }
   return new CreelError("internal", { message: messageOf(error) }, { cause: error });
 }

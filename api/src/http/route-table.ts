@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { ParamsOf, QueryOf, RouteKey, Routes } from "@creel/shared/api/routes";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Need, ObjectKind, Route } from "../access.ts";
@@ -54,9 +54,9 @@ export class RouteTable {
     plain?: Handler<K>,
   ): void {
     const refuse = () => {
-      throw new CreelError("invalid_parameter", {
-        message: `${key} takes over the connection: the request needs the headers Connection: Upgrade and Upgrade: ${upgrade.protocol}`,
-      });
+      throw invalid(
+        `${key} takes over the connection: the request needs the headers Connection: Upgrade and Upgrade: ${upgrade.protocol}`,
+      );
     };
     this.#put(key, declaration, plain ?? refuse, upgrade as Upgrade);
   }

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 /** Go's zero time, which Docker returns for "never". */
 export const ZERO_TIME = "0001-01-01T00:00:00Z";
@@ -41,9 +41,9 @@ export function parseTimestamp(name: string, value: string): string {
     return (BigInt(seconds[1]!) * 1_000_000_000n + BigInt((seconds[2] ?? "").padEnd(9, "0"))).toString();
   const millis = Date.parse(value);
   if (Number.isNaN(millis)) {
-    throw new CreelError("invalid_parameter", {
-      message: `invalid value for "${name}": "${value}" is not a time: use seconds since the epoch, or RFC 3339`,
-    });
+    throw invalid(
+      `invalid value for "${name}": "${value}" is not a time: use seconds since the epoch, or RFC 3339`,
+    );
   }
   const fraction = /\.(\d{1,9})/.exec(value)?.[1] ?? "";
   return (BigInt(Math.floor(millis / 1000)) * 1_000_000_000n + BigInt(fraction.padEnd(9, "0"))).toString();

@@ -1,7 +1,7 @@
 import { type IncomingMessage, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import { createWebSocketStream, WebSocketServer } from "ws";
 import { type Call, checkCall, type Identify, type Route } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -175,6 +175,6 @@ function decode(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch (error) {
-    throw new CreelError("invalid_parameter", { message: `invalid URL escape in ${part}` }, { cause: error });
+    throw invalid(`invalid URL escape in ${part}`, error);
   }
 }

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { BuildCacheEntry } from "@creel/shared/api/images";
 import type { BuildCacheRecord, PruneBuildsRequest } from "@creel/shared/gen/engine/v1/build.ts";
 import type { CacheLimits } from "../build-cache-limit.ts";
@@ -31,11 +31,10 @@ export function toPruneRequest(query: Query, now: number): Omit<PruneBuildsReque
   const parsed = parseFilters(firstText(query, "filters"), [...CACHE_FILTERS, "label", "label!"]);
   if (parsed.has("label")) return undefined;
   if (parsed.has("until") && parsed.has("unused-for"))
-    throw new CreelError("invalid_parameter", { message: 'conflicting filters: "until" and "unused-for"' });
+    throw invalid('conflicting filters: "until" and "unused-for"');
   parsed.delete("label!");
   for (const [key, values] of parsed)
-    if (values.length > 1)
-      throw new CreelError("invalid_parameter", { message: `the filter "${key}" expects only one value` });
+    if (values.length > 1) throw invalid(`the filter "${key}" expects only one value`);
   return {
     filter: toCacheFilter(parsed, now),
     outdatedFilters: [],

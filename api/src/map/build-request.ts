@@ -1,5 +1,5 @@
 import type { BuildRequest } from "@creel/builder";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { type Static, Wrong } from "@creel/shared/api/schema";
 import { newImageName } from "@creel/shared/image-reference";
 import { checkPath, firstText, flag, integer, type Query, texts } from "../http/query.ts";
@@ -27,8 +27,6 @@ export interface BuildOptions {
   entitlements: string[];
   request: Omit<BuildRequest, "context" | "dockerfile" | "namedContexts" | "credentials">;
 }
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** Parses the query of `POST /build`. */
 export function toBuildOptions(query: Query): BuildOptions {

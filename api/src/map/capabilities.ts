@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 /** The kernel's capabilities, without the prefix CAP_. */
 const CAPABILITIES = new Set(
@@ -13,5 +13,5 @@ export function checkCapabilities(names: string[]): string[] {
   const plain = names.map((name) => name.trim().toUpperCase().replace(/^CAP_/, ""));
   const unknown = plain.find((name) => !CAPABILITIES.has(name));
   if (unknown === undefined) return names;
-  throw new CreelError("invalid_parameter", { message: `invalid capability: "CAP_${unknown}"` });
+  throw invalid(`invalid capability: "CAP_${unknown}"`);
 }

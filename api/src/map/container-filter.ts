@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { anyOf, type Filters, labelsMatch } from "@creel/shared/filters";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
@@ -32,9 +32,7 @@ const HEALTHS = ["starting", "healthy", "unhealthy", "none"];
 export function wantsAll(filters: Filters): boolean {
   for (const state of filters.get("status") ?? []) {
     if (!STATES.includes(state)) {
-      throw new CreelError("invalid_parameter", {
-        message: `invalid filter 'status=${state}': use one of ${STATES.join(", ")}`,
-      });
+      throw invalid(`invalid filter 'status=${state}': use one of ${STATES.join(", ")}`);
     }
   }
   for (const code of filters.get("exited") ?? []) {

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
 import type {
   ConsoleSize,
@@ -153,8 +153,7 @@ function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): 
   ];
   const targets = new Set<string>();
   for (const { target } of mounts) {
-    if (targets.has(target))
-      throw new CreelError("invalid_parameter", { message: `Duplicate mount point: ${target}` });
+    if (targets.has(target)) throw invalid(`Duplicate mount point: ${target}`);
     targets.add(target);
   }
   const overridable = [
@@ -177,7 +176,7 @@ function securityOptions(options: string[]) {
     else if (name === "apparmor" && value !== undefined) parsed.apparmor = value;
     else if (name === "label") continue;
     else {
-      throw new CreelError("invalid_parameter", { message: `invalid --security-opt: "${option}"` });
+      throw invalid(`invalid --security-opt: "${option}"`);
     }
   }
   return parsed;

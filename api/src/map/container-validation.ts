@@ -1,10 +1,8 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
 
 const DEVICE_RULE = /^[abc] (\d+|\*):(\d+|\*) [rwm]{1,3}$/;
 const MAX_OOM_SCORE = 1000;
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** Rejects invalid or unsupported options of POST /containers/create. The engine validates the rest. */
 export function validateCreate(body: CreateContainer, host: HostConfig): void {

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { DeviceRequestSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
 import {
@@ -12,8 +12,6 @@ import {
 } from "@creel/shared/devices";
 
 type DeviceRequest = Static<typeof DeviceRequestSchema>;
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** The full names of the devices that `--device vendor/class=name` and `--gpus` mean among those of the node. */
 export function requestedDevices(requests: DeviceRequest[], devices: NamedDevice[]): string[] {

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { ReservedResource } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
 import type { GenericResource, NodeResources, Reservations } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -41,9 +41,9 @@ export function fromReservedGeneric(resources: ReservedResource[]): Pick<Reserva
   for (const { DiscreteResourceSpec: any, NamedResourceSpec: one } of resources) {
     const kind = (any ?? one)?.Kind;
     if (kind === undefined || (any && any.Value < 1)) {
-      throw new CreelError("invalid_parameter", {
-        message: `invalid generic-resource ${kind ?? ""}=${any?.Value ?? ""}: the number must be at least 1`,
-      });
+      throw invalid(
+        `invalid generic-resource ${kind ?? ""}=${any?.Value ?? ""}: the number must be at least 1`,
+      );
     }
     const reserved = kinds.get(kind) ?? { kind, count: 0, names: [] };
     kinds.set(kind, reserved);

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
 import { flag, type Query, text } from "../http/query.ts";
 import { parseTimestamp } from "../http/time.ts";
@@ -8,9 +8,7 @@ export function logsRequest(id: string, query: Query): LogsRequest {
   const stdout = flag(query, "stdout");
   const stderr = flag(query, "stderr");
   if (!stdout && !stderr) {
-    throw new CreelError("invalid_parameter", {
-      message: "Bad parameters: you must choose at least one stream",
-    });
+    throw invalid("Bad parameters: you must choose at least one stream");
   }
   const tail = text(query, "tail");
   return {

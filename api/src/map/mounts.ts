@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import type { ItemOf } from "@creel/shared/api/common";
 import type { MountSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
@@ -33,8 +33,7 @@ const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rsla
 
 /** Parses an entry of `Binds`: `source:target[:options]`, or only a target. */
 export function fromBind(bind: string): Mount {
-  const bad = (why: string) =>
-    new CreelError("invalid_parameter", { message: `invalid volume specification: '${bind}': ${why}` });
+  const bad = (why: string) => invalid(`invalid volume specification: '${bind}': ${why}`);
   const parts = bind.split(":");
   if (parts.length > 3) throw bad("too many colons");
   const [first = "", second, options = ""] = parts;
@@ -75,8 +74,7 @@ export function fromBind(bind: string): Mount {
 /** Converts an entry of `Mounts`. */
 export function fromMount(mount: DockerMount): Mount {
   const type = mount.Type || "bind";
-  const bad = (why: string) =>
-    new CreelError("invalid_parameter", { message: `invalid mount config for type "${type}": ${why}` });
+  const bad = (why: string) => invalid(`invalid mount config for type "${type}": ${why}`);
   if (!["bind", "volume", "tmpfs", "image"].includes(type)) throw bad("mount type unknown");
   rejectOptionsOfOtherTypes(mount, type);
   const source = mount.Source ?? "";
@@ -137,17 +135,13 @@ function rejectOptionsOfOtherTypes(mount: DockerMount, type: string): void {
     ["TmpfsOptions", "tmpfs"],
     ["ImageOptions", "image"],
   ] as const) {
-    if (mount[name] && type !== owner)
-      throw new CreelError("invalid_parameter", {
-        message: `${name} must not be specified on mount type "${type}"`,
-      });
+    if (mount[name] && type !== owner) throw invalid(`${name} must not be specified on mount type "${type}"`);
   }
 }
 
 /** Parses an entry of `Tmpfs`: the target, and options such as `size=64m,mode=1777,ro`. */
 export function fromTmpfs(target: string, options: string): Mount {
-  const bad = (why: string) =>
-    new CreelError("invalid_parameter", { message: `invalid tmpfs option for ${target}: ${why}` });
+  const bad = (why: string) => invalid(`invalid tmpfs option for ${target}: ${why}`);
   const mount: Mount = { ...EMPTY, type: "tmpfs", target: absolute(target, bad), tmpfsOptions: [] };
   for (const option of options.split(",")) {
     const [name = "", value = ""] = option.split("=", 2);

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { Network as DockerNetwork, NetworkCreate, Subnet } from "@creel/shared/api/networks";
 import { type Network, NetworkSpec, type Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
@@ -118,9 +118,7 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
     throw unsupported("a network can have only one subnet of each version of IP, but several were given");
   const { Subnet, Gateway, IPRange, AuxiliaryAddresses } = ipv4 ?? {};
   if (Gateway && !Subnet)
-    throw new CreelError("invalid_parameter", {
-      message: `the gateway ${Gateway} was given without a subnet: add the subnet that contains it`,
-    });
+    throw invalid(`the gateway ${Gateway} was given without a subnet: add the subnet that contains it`);
   return {
     subnet: Subnet ?? "",
     gateway: Gateway ?? "",

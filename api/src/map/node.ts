@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type * as Api from "@creel/shared/api/nodes";
 import type { Static } from "@creel/shared/api/schema";
 import {
@@ -73,13 +73,11 @@ export function toNode(node: Node, manager: ManagerStatus | undefined): Api.Node
 export function fromNodeSpec(body: Static<typeof Api.NodeSpecSchema>): NodeSpec {
   const role = body.Role ?? "";
   if (role !== "worker" && role !== "manager") {
-    throw new CreelError("invalid_parameter", { message: `invalid Role: "${role}"` });
+    throw invalid(`invalid Role: "${role}"`);
   }
   const availability = AVAILABILITY.indexOf((body.Availability ?? "").toLowerCase());
   if (availability < 0) {
-    throw new CreelError("invalid_parameter", {
-      message: `invalid Availability: "${body.Availability ?? ""}"`,
-    });
+    throw invalid(`invalid Availability: "${body.Availability ?? ""}"`);
   }
   return {
     name: body.Name ?? "",

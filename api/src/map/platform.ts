@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { maybe, Type } from "@creel/shared/api/schema";
 import { parseJson } from "../http/json-body.ts";
 import { bodyOf } from "../schema/body.ts";
@@ -14,10 +14,6 @@ export function parsePlatform(value: string): string {
     const { os, architecture, variant } = readPlatform(parseJson(value));
     return [os, architecture, variant].filter(Boolean).join("/");
   } catch (error) {
-    throw new CreelError(
-      "invalid_parameter",
-      { message: `invalid platform ${value}: use {"os": "linux", "architecture": "amd64"}` },
-      { cause: error },
-    );
+    throw invalid(`invalid platform ${value}: use {"os": "linux", "architecture": "amd64"}`, error);
   }
 }

@@ -1,10 +1,10 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { Container, Port } from "@creel/shared/api/containers";
 import type { BoundPort, PortBinding } from "@creel/shared/gen/engine/v1/container.ts";
 
 type Bindings = Record<string, { HostIp?: string | null; HostPort?: string | null }[] | null | undefined>;
 
-const bad = (message: string) => new CreelError("invalid_parameter", { message });
+const bad = (message: string) => invalid(message);
 
 /** Whether the text is one port, as `80/tcp` or `80`. */
 export function isPort(text: string): boolean {

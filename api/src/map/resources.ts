@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { Shown } from "@creel/shared/api/common";
 import type {
   DeviceSchema,
@@ -30,9 +30,7 @@ export function toResources(from: Static<typeof ResourcesSchema>): Resources {
     [from.IOMaximumIOps, "IOPs"],
   ]) {
     if (!limit) continue;
-    throw new CreelError("invalid_parameter", {
-      message: `invalid option: QoS maximum ${name} configuration is not supported on linux`,
-    });
+    throw invalid(`invalid option: QoS maximum ${name} configuration is not supported on linux`);
   }
   if (from.CpuRealtimePeriod || from.CpuRealtimeRuntime) {
     throw new CreelError("unsupported", {

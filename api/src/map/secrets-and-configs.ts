@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { DataBody, SecretOrConfig } from "@creel/shared/api/secrets";
 import type { ServiceContainer } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
@@ -35,7 +35,7 @@ export function fromSecretOrConfigBody(body: DataBody): { spec: SecretSpec; data
 /** Decodes base64. The error does not repeat the text, which may be a secret. */
 export function fromBase64(text: string): Buffer {
   if (text.length % 4 !== 0 || !BASE64.test(text)) {
-    throw new CreelError("invalid_parameter", { message: "invalid request: Data is not base64" });
+    throw invalid("invalid request: Data is not base64");
   }
   return Buffer.from(text, "base64");
 }
@@ -68,9 +68,7 @@ export function fromSecretReference({ SecretID, SecretName, File }: SecretBody):
 
 export function fromConfigReference({ ConfigID, ConfigName, File, Runtime }: ConfigBody): ConfigReference {
   if (File && Runtime) {
-    throw new CreelError("invalid_parameter", {
-      message: `config ${ConfigName ?? ""} has both a file and a runtime target: set only one of them`,
-    });
+    throw invalid(`config ${ConfigName ?? ""} has both a file and a runtime target: set only one of them`);
   }
   return { id: ConfigID ?? "", name: ConfigName ?? "", revision: 0, file: fromFile(File) };
 }

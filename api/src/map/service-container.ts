@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { ItemOf } from "@creel/shared/api/common";
 import { OWN_CONTAINER_FIELDS, type ServiceContainer } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
@@ -172,7 +172,7 @@ function readSeccomp(privileges: ServiceContainer["Privileges"]): string {
   if (!Mode || Mode === "default") return "";
   if (Mode === "unconfined") return Mode;
   if (Mode === "custom") return Buffer.from(Profile ?? "", "base64").toString();
-  throw new CreelError("invalid_parameter", { message: `unknown seccomp mode: ${Mode}` });
+  throw invalid(`unknown seccomp mode: ${Mode}`);
 }
 
 function readSelinuxLabel(privileges: ServiceContainer["Privileges"]): ContainerSpec["selinuxLabel"] {

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { ServiceBody, TaskTemplate, UpdateBody } from "@creel/shared/api/service-spec";
 import type {
   EndpointSpec,
@@ -16,7 +16,6 @@ type Port = NonNullable<NonNullable<ServiceBody["EndpointSpec"]>["Ports"]>[numbe
 /** The name of each node's own network. */
 const HOST = "host";
 const unsupported = (message: string) => new CreelError("unsupported", { message });
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /**
  * Converts Docker's service spec. Checks only its form; the managers validate its values. `hostNetwork` is the id of this

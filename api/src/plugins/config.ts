@@ -1,14 +1,14 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { type PluginConfig, PluginConfigSchema, type Privilege } from "@creel/shared/api/plugins";
 import { Wrong } from "@creel/shared/api/schema";
 import { PLUGIN_KINDS } from "@creel/shared/plugins";
 
 /** Reads a plugin's config.json, and rejects a plugin that cannot run here. */
 export function readConfig(name: string, json: string): PluginConfig {
-  const invalid = (why: string) => new CreelError("invalid_parameter", { message: `plugin ${name}: ${why}` });
+  const invalidPlugin = (why: string) => invalid(`plugin ${name}: ${why}`);
   const config = PluginConfigSchema.read(parse(json));
   if (config instanceof Wrong)
-    throw invalid(`in its config.json, ${config.place || "the content"} ${config.text}`);
+    throw invalidPlugin(`in its config.json, ${config.place || "the content"} ${config.text}`);
   const { Socket, Types, ProtocolScheme } = config.Interface ?? {};
   const kinds = kindsOf(config);
   if (kinds.some((kind) => kind.startsWith("csi")))
@@ -16,15 +16,15 @@ export function readConfig(name: string, json: string): PluginConfig {
       message: `plugin ${name} is for CSI's cluster volumes, which are not supported: use a volume plugin`,
     });
   if (!kinds.some((kind) => Object.hasOwn(PLUGIN_KINDS, kind)))
-    throw invalid(
+    throw invalidPlugin(
       `its interface.types (${Types?.join(", ") ?? ""}) have none of the supported kinds: ${Object.keys(PLUGIN_KINDS).join(", ")}`,
     );
   if (ProtocolScheme && ProtocolScheme !== "moby.plugins.http/v1")
-    throw invalid(`its protocol ${ProtocolScheme} is not supported`);
+    throw invalidPlugin(`its protocol ${ProtocolScheme} is not supported`);
   if (!/^\w[\w.-]{0,63}$/.test(Socket ?? ""))
-    throw invalid("its interface.socket must be a file name, such as plugin.sock");
+    throw invalidPlugin("its interface.socket must be a file name, such as plugin.sock");
   if (config.PropagatedMount && !config.PropagatedMount.startsWith("/"))
-    throw invalid("its propagatedMount must be an absolute path");
+    throw invalidPlugin("its propagatedMount must be an absolute path");
   return config;
 }
 
@@ -87,7 +87,5 @@ export function checkGranted(
       .join(", ");
   const needed = describe(privilegesOf(config));
   if (describe(granted) !== needed)
-    throw new CreelError("invalid_parameter", {
-      message: `incorrect privileges: plugin ${name} asks for ${needed || "none"}`,
-    });
+    throw invalid(`incorrect privileges: plugin ${name} asks for ${needed || "none"}`);
 }

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { PluginConfig, PluginSettings } from "@creel/shared/api/plugins";
 import { ContainerSpec, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { PluginProcess } from "@creel/shared/gen/engine/v1/plugin.ts";
@@ -11,10 +11,9 @@ export function processOf(
   settings: PluginSettings,
   timeoutSeconds: number,
 ): PluginProcess {
-  const invalid = (why: string) =>
-    new CreelError("invalid_parameter", { message: `cannot enable plugin ${name}: ${why}` });
+  const cannotEnable = (why: string) => invalid(`cannot enable plugin ${name}: ${why}`);
   const needed = (value: string | null | undefined, setting: string) => {
-    if (!value) throw invalid(`${setting} is not set: use docker plugin set ${name} ${setting}=PATH`);
+    if (!value) throw cannotEnable(`${setting} is not set: use docker plugin set ${name} ${setting}=PATH`);
     return value;
   };
   const toMount = ({ Name, Source, Destination, Type, Options }: PluginSettings["Mounts"][number]) => {
@@ -22,7 +21,7 @@ export function processOf(
     const common = { target: Destination ?? "", readOnly: options.includes("ro") };
     if (Type === "tmpfs") return Mount.fromPartial({ ...common, type: "tmpfs", tmpfsOptions: options });
     if (Type !== "bind" && !options.some((option) => /^r?bind$/.test(option)))
-      throw invalid(`its mount of the type "${Type ?? ""}" is not supported, only bind and tmpfs`);
+      throw cannotEnable(`its mount of the type "${Type ?? ""}" is not supported, only bind and tmpfs`);
     return Mount.fromPartial({
       ...common,
       type: "bind",

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { PluginConfig, PluginSettings } from "@creel/shared/api/plugins";
 
 /** What creeld has the engine keep with a plugin. */
@@ -20,7 +20,6 @@ export function withAssignments(
   values: StoredSettings["values"],
   assignments: string[],
 ): StoredSettings["values"] {
-  const invalid = (message: string) => new CreelError("invalid_parameter", { message });
   const settable = [
     ...(config.Env ?? []).map((each) => ({ ...each, field: "value" })),
     ...(config.Mounts ?? []).map((each) => ({ ...each, field: "source" })),

@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, invalid, isCreelError } from "@creel/shared";
 import {
   type AlertFormat,
   type AlertReceiver,
@@ -33,7 +33,6 @@ const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 const readReceiver = bodyOf(NewReceiverSchema);
 const readSilence = bodyOf(NewSilenceSchema);
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** The receivers of alerts, and silences. The leader's controller does the rest. */
 export function alertRoutes(routes: RouteTable, { cluster, clock }: ApiContext): void {

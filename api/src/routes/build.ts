@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import type { Build, BuildRequest } from "@creel/builder";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { bytesToKeep } from "../build-cache-limit.ts";
@@ -54,7 +54,7 @@ export function buildRoutes(routes: RouteTable, context: ApiContext, sessions: S
 
   routes.add("POST /build/cancel", "deploy:build", ({ query }, reply) => {
     const id = firstText(query, "id");
-    if (id === "") throw new CreelError("invalid_parameter", { message: "build ID not provided" });
+    if (id === "") throw invalid("build ID not provided");
     ids.cancel(id);
     reply.code(200).send();
   });
@@ -127,13 +127,12 @@ async function contextOf(
 ): Promise<Pick<BuildRequest, "context" | "dockerfile">> {
   if (remote === "") return { context: { kind: "archive", body: closableBody(body) }, dockerfile: undefined };
   if (remote === "upload-request") {
-    if (id === "") throw new CreelError("invalid_parameter", { message: "build ID not provided" });
+    if (id === "") throw invalid("build ID not provided");
     const upload = closableBody(await ids.takeUpload(id));
     return { context: { kind: "archive", body: upload }, dockerfile: undefined };
   }
   if (isUrl(remote)) return { context: { kind: "url", url: remote }, dockerfile: undefined };
-  if (session === "")
-    throw new CreelError("invalid_parameter", { message: "remote=client-session needs a session" });
+  if (session === "") throw invalid("remote=client-session needs a session");
   return {
     context: { kind: "session", name: "context" },
     dockerfile: { kind: "session", name: "dockerfile" },

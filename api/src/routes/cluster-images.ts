@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
 import { withoutTag } from "@creel/shared/image-reference";
 import type { ImageDistributionProgress } from "../backend.ts";
@@ -14,9 +14,9 @@ export function clusterImageRoutes(routes: RouteTable, { cluster, engine }: ApiC
   routes.add("POST /creel/images/push", "deploy:image", async (request, reply) => {
     const { Name, NodeLabels } = readPush(request.body);
     if (Name.includes("@")) {
-      throw new CreelError("invalid_parameter", {
-        message: `${Name} has a digest: name the image by its tag, for example ${withoutTag(Name)}:latest`,
-      });
+      throw invalid(
+        `${Name} has a digest: name the image by its tag, for example ${withoutTag(Name)}:latest`,
+      );
     }
     await cluster.view();
     const image = withoutTag(Name) === Name ? `${Name}:latest` : Name;

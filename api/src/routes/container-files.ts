@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 
 import type { FastifyReply } from "fastify";
@@ -32,8 +32,7 @@ export function containerFileRoutes(routes: RouteTable, context: ApiContext): vo
   );
 
   const stat = async (path: { id: string; path: string }, reply: FastifyReply) => {
-    if (path.path === "")
-      throw new CreelError("invalid_parameter", { message: "missing required parameter: path" });
+    if (path.path === "") throw invalid("missing required parameter: path");
     reply.header("X-Docker-Container-Path-Stat", toPathStat(await containers.statPath(path)));
   };
 

@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, invalid, isCreelError } from "@creel/shared";
 import { UpdateContainerSchema } from "@creel/shared/api/container-config";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -74,8 +74,7 @@ export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext
 
   routes.add("POST /containers/:id/rename", "admin:container", async (request, reply) => {
     const name = text(request.query, "name").replace(/^\//, "");
-    if (name === "")
-      throw new CreelError("invalid_parameter", { message: "Neither old nor new names may be empty" });
+    if (name === "") throw invalid("Neither old nor new names may be empty");
     await containers.rename({ id: request.params.id, name });
     return done(reply);
   });
@@ -92,9 +91,7 @@ export function containerLifecycleRoutes(routes: RouteTable, context: ApiContext
     async (request, reply) => {
       const condition = text(request.query, "condition") || "not-running";
       if (!CONDITIONS.includes(condition)) {
-        throw new CreelError("invalid_parameter", {
-          message: `invalid condition: "${condition}"; use one of ${CONDITIONS.join(", ")}`,
-        });
+        throw invalid(`invalid condition: "${condition}"; use one of ${CONDITIONS.join(", ")}`);
       }
       const signal = disconnectSignal(reply.raw);
       // the client takes the headers as a sign that no exit from now on is missed

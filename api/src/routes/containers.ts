@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, invalid, isCreelError } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { FastifyReply } from "fastify";
@@ -91,7 +91,7 @@ export function containerRoutes(routes: RouteTable, context: ApiContext): void {
     const psArgs = text(request.query, "ps_args");
     // rows are chosen by the column PID, so another column of that name would show the node's processes
     if (callerOf(request).via === "task" && /=.*PID/s.test(psArgs))
-      throw new CreelError("invalid_parameter", { message: "no other column of ps can be named PID" });
+      throw invalid("no other column of ps can be named PID");
     const { titles, processes } = await containers.top({ id: request.params.id, psArgs });
     return { Titles: titles, Processes: processes.map(({ fields }) => fields) };
   });
@@ -150,9 +150,7 @@ async function inheritedMounts(context: ApiContext, from: string[]): Promise<Mou
   for (const entry of from) {
     const [id = "", mode = ""] = entry.split(":");
     if (!["", "ro", "rw", "z", "Z"].includes(mode))
-      throw new CreelError("invalid_parameter", {
-        message: `invalid mode: ${mode} in volumes-from ${entry}`,
-      });
+      throw invalid(`invalid mode: ${mode} in volumes-from ${entry}`);
     const other = await context.engine.containers.inspect({ id }).catch((error: unknown) => {
       // Docker's client takes any 404 for a missing image, which it would pull
       if (!isCreelError(error, "no_such_container")) throw error;

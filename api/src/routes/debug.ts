@@ -1,6 +1,6 @@
 import { Session } from "node:inspector/promises";
 import { getHeapSnapshot } from "node:v8";
-import { CreelError, sleep } from "@creel/shared";
+import { CreelError, invalid, sleep } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { integer } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
@@ -37,7 +37,7 @@ export function debugRoutes(routes: RouteTable, { clock, metrics, examineMachine
   routes.add("GET /debug/profile", "admin:system", (request, reply) => {
     const seconds = integer(request.query, "seconds", DEFAULT_SECONDS);
     if (!(seconds >= 1 && seconds <= MAX_SECONDS)) {
-      throw new CreelError("invalid_parameter", { message: `seconds must be 1 to ${MAX_SECONDS}` });
+      throw invalid(`seconds must be 1 to ${MAX_SECONDS}`);
     }
     return exclusive(async () => {
       const signal = disconnectSignal(reply.raw);

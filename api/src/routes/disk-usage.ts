@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { invalid, isCreelError } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { texts } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
@@ -17,9 +17,7 @@ export function diskUsageRoutes(routes: RouteTable, context: ApiContext): void {
     const types = texts(request.query, "type");
     const unknown = types.find((type) => !TYPES.includes(type));
     if (unknown !== undefined) {
-      throw new CreelError("invalid_parameter", {
-        message: `unknown object type: ${unknown}: use ${TYPES.join(", ")}`,
-      });
+      throw invalid(`unknown object type: ${unknown}: use ${TYPES.join(", ")}`);
     }
     const wants = (type: string) => types.length === 0 || types.includes(type);
     const needsContainers = wants("container") || wants("volume");

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { ExecCreateSchema, ExecStartSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
 import type { Exec } from "@creel/shared/gen/engine/v1/container.ts";
@@ -53,8 +53,7 @@ export function execRoutes(routes: RouteTable, context: ApiContext): void {
     async (request, reply) => {
       const body = readCreate(request.body);
       const cmd = toCommand(body.Cmd) ?? [];
-      if (cmd.length === 0)
-        throw new CreelError("invalid_parameter", { message: "No exec command specified" });
+      if (cmd.length === 0) throw invalid("No exec command specified");
       if (body.Privileged && callerOf(request).via === "task") {
         throw new CreelError("unsupported", {
           message: "privileged commands are only possible on the node of the container",

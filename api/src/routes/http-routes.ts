@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { type HttpSettings, HttpSettingsSchema, RenewalSchema } from "@creel/shared/api/http-routes";
 import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -59,9 +59,7 @@ export function httpRouteRoutes(routes: RouteTable, { cluster }: ApiContext): vo
     if (TrustedProxies && TrustedProxies.length > MAX_TRUSTED_PROXIES)
       refuse("…", `a list of at most ${MAX_TRUSTED_PROXIES} subnets`);
     if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
-      throw new CreelError("invalid_parameter", {
-        message: "an external account needs both its id and its key",
-      });
+      throw invalid("an external account needs both its id and its key");
     if (AcmeEabKey && !/^[\w+/-]{16,}={0,2}$/.test(AcmeEabKey))
       refuse("…", "the key of an external account, in base 64");
     const current = await view();
@@ -85,9 +83,7 @@ export function httpRouteRoutes(routes: RouteTable, { cluster }: ApiContext): vo
 }
 
 function refuse(value: string, expected: string): never {
-  throw new CreelError("invalid_parameter", {
-    message: `${JSON.stringify(value.slice(0, 100))} is not ${expected}`,
-  });
+  throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
 }
 
 /** Only the certificates: a key in the same file is not stored. */
@@ -96,9 +92,7 @@ function certificatesIn(pem: string): string {
   try {
     return blocks.map((block) => new X509Certificate(block)).join("");
   } catch {
-    throw new CreelError("invalid_parameter", {
-      message: "the ACME authority's CA is not a certificate in PEM",
-    });
+    throw invalid("the ACME authority's CA is not a certificate in PEM");
   }
 }
 

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { splitReference } from "@creel/shared/image-reference";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
@@ -31,8 +31,7 @@ export function imageArchiveRoutes(routes: RouteTable, context: ApiContext): voi
     const { query } = request;
     const source = text(query, "fromSrc");
     if (text(query, "fromImage") !== "") return pullImage(context, request, reply);
-    if (source === "")
-      throw new CreelError("invalid_parameter", { message: "either fromImage or fromSrc must be given" });
+    if (source === "") throw invalid("either fromImage or fromSrc must be given");
     const signal = disconnectSignal(reply.raw);
     const config = importedConfig(texts(query, "changes"));
     const body = source === "-" ? request.raw : await download(context, source, signal);

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import type { RouteTable } from "../http/route-table.ts";
 import { findService } from "../map/find.ts";
@@ -12,7 +12,7 @@ export function jobRoutes(routes: RouteTable, { cluster }: ApiContext): void {
   routes.add("GET /creel/jobs/:id", "read:job", async ({ params }) => {
     const { id, spec } = await serviceNamed(params.id);
     const job = (await cluster.jobs()).find(({ ID }) => ID === id);
-    if (!job) throw new CreelError("invalid_parameter", { message: `service ${spec?.name} is not a job` });
+    if (!job) throw invalid(`service ${spec?.name} is not a job`);
     return job;
   });
 

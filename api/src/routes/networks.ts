@@ -1,4 +1,4 @@
-import { CreelError, isCreelError } from "@creel/shared";
+import { CreelError, invalid, isCreelError } from "@creel/shared";
 import {
   type Network as DockerNetwork,
   NetworkConnectSchema,
@@ -132,8 +132,7 @@ export function networkRoutes(routes: RouteTable, context: ApiContext): void {
         message: `a ${body.Driver} network cannot span the cluster; use --driver overlay`,
       });
     }
-    if (!isOverlay && body.Ingress)
-      throw new CreelError("invalid_parameter", { message: "an ingress network must be an overlay network" });
+    if (!isOverlay && body.Ingress) throw invalid("an ingress network must be an overlay network");
     if ((await allNetworks(context, body.Name ?? "")).some(({ Name }) => Name === body.Name)) {
       throw new CreelError("network_name_taken", { name: body.Name ?? "" });
     }

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { PlanSchema } from "@creel/shared/api/plan";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -20,9 +20,7 @@ export function planRoutes(routes: RouteTable, context: ApiContext, lookups: Rec
   routes.add("POST /creel/plan", { access: "deploy:cluster", changes: false }, async (request) => {
     const { Requests } = readPlan(request.body);
     if (Requests.length > MAX_REQUESTS) {
-      throw new CreelError("invalid_parameter", {
-        message: `a plan can have at most ${MAX_REQUESTS} requests, but this one has ${Requests.length}`,
-      });
+      throw invalid(`a plan can have at most ${MAX_REQUESTS} requests, but this one has ${Requests.length}`);
     }
     const plan = await context.cluster.plan(async (cluster) => {
       const api = new PlanningApi(context, callerOf(request), cluster, [

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { PluginSettingsSchema, PrivilegesSchema } from "@creel/shared/api/plugins";
 import { anyOf } from "@creel/shared/filters";
 import { newImageName, withoutDigest } from "@creel/shared/image-reference";
@@ -130,7 +130,7 @@ export function pluginRoutes(routes: RouteTable, context: ApiContext): void {
 
   routes.add("POST /plugins/*name/enable", "admin:plugin", async ({ params, query }, reply) => {
     const timeout = integer(query, "timeout", 0);
-    if (timeout < 0) throw new CreelError("invalid_parameter", { message: "the timeout cannot be negative" });
+    if (timeout < 0) throw invalid("the timeout cannot be negative");
     await plugins.enable(await plugins.find(params.name), timeout);
     return reply.code(200).send();
   });

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import type { Socket } from "node:net";
-import { CreelError, Semaphore } from "@creel/shared";
+import { CreelError, invalid, Semaphore } from "@creel/shared";
 import type { ApiContext } from "../context.ts";
 import { integer } from "../http/query.ts";
 import type { RouteTable } from "../http/route-table.ts";
@@ -31,8 +31,7 @@ export function portForwardRoutes(routes: RouteTable, { engine }: ApiContext): v
     { access: "admin:container", forwarded: true },
     toStream(async ({ params: { id }, query }) => {
       const port = integer(query, "port", 0);
-      if (port < 1 || port > 65_535)
-        throw new CreelError("invalid_parameter", { message: "port must be between 1 and 65535" });
+      if (port < 1 || port > 65_535) throw invalid("port must be between 1 and 65535");
       const { name, state, endpoints } = await engine.containers.inspect({ id });
       if (!state?.pid) throw new CreelError("conflict", { message: `container ${name} is not running` });
       const hosts = [

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { Filters } from "@creel/shared/filters";
 import type { SearchResult } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ApiContext } from "../context.ts";
@@ -86,8 +86,4 @@ function searchTest(filters: Filters): (result: SearchResult) => boolean {
     (official === undefined || result.official === official) &&
     (automated === undefined || result.automated === automated) &&
     stars.every((minimum) => result.stars >= minimum);
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }

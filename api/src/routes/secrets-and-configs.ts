@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { DataSpecSchema, RotateSchema } from "@creel/shared/api/secrets";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
@@ -87,9 +87,7 @@ function registerResource(resource: Resource, routes: RouteTable, { cluster }: A
 
   routes.add(`POST /${kind}s/:id/update`, `deploy:${kind}`, async (request, reply) => {
     if (text(request.query, "version") === "") {
-      throw new CreelError("invalid_parameter", {
-        message: `invalid ${kind} version '': the version of the ${kind} must be given`,
-      });
+      throw invalid(`invalid ${kind} version '': the version of the ${kind} must be given`);
     }
     const version = integer(request.query, "version", 0);
     const body = fromSecretOrConfigBody(readSpec(request.body));

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import type { ServiceNotes } from "@creel/shared/api/services";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
@@ -99,12 +99,10 @@ export function serviceRoutes(routes: RouteTable, context: ApiContext, lookups: 
     const { query } = request;
     const rollbackTo = text(query, "rollback");
     if (!["", "none", "previous"].includes(rollbackTo)) {
-      throw new CreelError("invalid_parameter", { message: `unrecognized rollback option ${rollbackTo}` });
+      throw invalid(`unrecognized rollback option ${rollbackTo}`);
     }
     if (text(query, "version") === "") {
-      throw new CreelError("invalid_parameter", {
-        message: "invalid service version '': the version of the service must be given",
-      });
+      throw invalid("invalid service version '': the version of the service must be given");
     }
     const rollback = rollbackTo === "previous";
     const body = rollback ? undefined : readSpec(request.body);
@@ -173,10 +171,10 @@ function setAuth({ task }: ServiceSpec, auth: RegistryAuth | undefined): void {
 function existingAuth({ spec, previousSpec }: Service, from: string): RegistryAuth | undefined {
   if (from === "" || from === "spec") return spec?.task?.container?.registryAuth;
   if (from !== "previous-spec") {
-    throw new CreelError("invalid_parameter", { message: `unsupported registryAuthFrom value: ${from}` });
+    throw invalid(`unsupported registryAuthFrom value: ${from}`);
   }
   if (!previousSpec) {
-    throw new CreelError("invalid_parameter", { message: "service does not have a previous spec" });
+    throw invalid("service does not have a previous spec");
   }
   return previousSpec.task?.container?.registryAuth;
 }

@@ -1,4 +1,4 @@
-import { CreelError, type Plan } from "@creel/shared";
+import { CreelError, invalid, type Plan } from "@creel/shared";
 import {
   type DeployBody,
   type DeployResponse,
@@ -78,7 +78,7 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
     });
     const { id, before, view } = result!;
     const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
-    if (deployment.refused) throw new CreelError("invalid_parameter", { message: deployment.error });
+    if (deployment.refused) throw invalid(deployment.error);
     const isNew = before.of(DEPLOYMENTS).get(id) === undefined;
     return {
       plan,
@@ -143,10 +143,7 @@ export function stackRoutes(routes: RouteTable, context: ApiContext, lookups: Re
     async (request) => {
       const prefix = `${stackOf(request)}_`;
       const { Paths } = readPaths(request.body);
-      if (Paths.length > MAX_PATHS)
-        throw new CreelError("invalid_parameter", {
-          message: `a stack can mount at most ${MAX_PATHS} paths`,
-        });
+      if (Paths.length > MAX_PATHS) throw invalid(`a stack can mount at most ${MAX_PATHS} paths`);
       const [view, caller] = [await currentView(), callerOf(request)];
       const isLimited = caller.role !== "admin";
       if (isLimited) checkStack(new Scope(caller, view), stackOf(request));
@@ -194,9 +191,9 @@ const requestOf = (value: Deploy): ControlRequest => ({ kind: { $case: "deploy",
 
 function stackOf({ params: { name } }: Pick<StackRequest, "params">): string {
   if (STACK_NAME.test(name)) return name;
-  throw new CreelError("invalid_parameter", {
-    message: `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
-  });
+  throw invalid(
+    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
+  );
 }
 
 function baseOf(

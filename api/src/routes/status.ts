@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { ALL_TASKS, MACHINE } from "@creel/shared/usage-series";
 import { callerOf } from "../access.ts";
 import type { ClusterView } from "../backend.ts";
@@ -38,8 +38,7 @@ export function statusRoutes(routes: RouteTable, { cluster }: ApiContext): void 
 
   routes.add("GET /creel/stats/history", "read:cluster", async ({ query }) => {
     const minutes = integer(query, "minutes", 15);
-    if (minutes < 1 || minutes > MAX_MINUTES)
-      throw new CreelError("invalid_parameter", { message: `minutes must be from 1 to ${MAX_MINUTES}` });
+    if (minutes < 1 || minutes > MAX_MINUTES) throw invalid(`minutes must be from 1 to ${MAX_MINUTES}`);
     const view = await cluster.view();
     const node = text(query, "node");
     const nodeId = node === "" ? "" : findNode(view, node, cluster.nodeId()).id;

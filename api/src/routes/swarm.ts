@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import {
   NodeAddressSchema,
   SwarmInitSchema,
@@ -58,7 +58,7 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
   routes.add("POST /swarm/join", "admin:cluster", async (request, reply) => {
     const body = readJoin(request.body);
     if (!body.RemoteAddrs?.length) {
-      throw new CreelError("invalid_parameter", { message: "at least one RemoteAddr is required to join" });
+      throw invalid("at least one RemoteAddr is required to join");
     }
     await cluster.join({
       remoteAddrs: body.RemoteAddrs,
@@ -80,7 +80,7 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
       remoteAddrs: body.RemoteAddrs ?? [],
     };
     if (Object.values(wanted).every(({ length }) => length === 0))
-      throw new CreelError("invalid_parameter", { message: "give an address, an interface or a manager" });
+      throw invalid("give an address, an interface or a manager");
     return { Addr: await cluster.setAddress(wanted) };
   });
 
@@ -126,7 +126,5 @@ export function swarmRoutes(routes: RouteTable, context: ApiContext): void {
 function parseAvailability(value: string | null | undefined): "active" | "pause" | "drain" {
   const availability = value || "active";
   if (availability === "active" || availability === "pause" || availability === "drain") return availability;
-  throw new CreelError("invalid_parameter", {
-    message: `invalid Availability: "${availability}": use active, pause or drain`,
-  });
+  throw invalid(`invalid Availability: "${availability}": use active, pause or drain`);
 }

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { API_VERSION } from "@creel/shared/api/system";
 import { EVENT_FILTERS, eventMatches } from "@creel/shared/filters";
 import type { FastifyReply } from "fastify";
@@ -74,7 +74,7 @@ export function systemRoutes(routes: RouteTable, context: ApiContext): void {
     const since = parseTimestamp("since", text(query, "since"));
     const until = parseTimestamp("until", text(query, "until"));
     if (until !== "0" && since !== "0" && BigInt(until) < BigInt(since)) {
-      throw new CreelError("invalid_parameter", { message: "`since` time cannot be after `until` time" });
+      throw invalid("`since` time cannot be after `until` time");
     }
     const signal = disconnectSignal(reply.raw);
     const response = openStream(reply, "application/json");

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../backend.ts";
@@ -24,9 +24,7 @@ export function taskRoutes(routes: RouteTable, context: ApiContext): void {
     const upToDate = booleanFilter(filters, "_up-to-date");
     for (const state of filters.get("desired-state") ?? []) {
       if (!DESIRED[state]) {
-        throw new CreelError("invalid_parameter", {
-          message: `invalid filter 'desired-state=${state}': use running, shutdown or accepted`,
-        });
+        throw invalid(`invalid filter 'desired-state=${state}': use running, shutdown or accepted`);
       }
     }
     const view = await cluster.view({ linearizable: true });

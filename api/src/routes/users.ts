@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import {
   type Grants,
   GrantsChangeSchema,
@@ -74,8 +74,7 @@ export function userRoutes(routes: RouteTable, context: ApiContext): void {
 
   routes.add("GET /creel/audit", "admin:user", ({ query }) => {
     const limit = integer(query, "limit", DEFAULT_ENTRIES);
-    if (!(limit >= 1 && limit <= MAX_ENTRIES))
-      throw new CreelError("invalid_parameter", { message: `the limit must be 1 to ${MAX_ENTRIES} entries` });
+    if (!(limit >= 1 && limit <= MAX_ENTRIES)) throw invalid(`the limit must be 1 to ${MAX_ENTRIES} entries`);
     const since = Math.max(0, Number(BigInt(parseTimestamp("since", text(query, "since"))) / 1_000_000n));
     return audit.read({ since, user: text(query, "user"), limit });
   });

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { Verdicts } from "@creel/shared/api/verdicts";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ApiContext } from "../context.ts";
@@ -15,7 +15,7 @@ export function verdictRoutes(routes: RouteTable, { cluster, clock }: ApiContext
   routes.add("GET /creel/verdicts", "read:service", async ({ query }, reply) => {
     const [stack, number] = [text(query, "stack"), integer(query, "deployment", 0)];
     const [since, timeoutMs] = [integer(query, "since", clock.now()), integer(query, "timeout", 0)];
-    if (timeoutMs < 0) throw new CreelError("invalid_parameter", { message: "timeout must not be negative" });
+    if (timeoutMs < 0) throw invalid("timeout must not be negative");
     const change = flag(query, "follow")
       ? { since, timeoutMs, isRollback: flag(query, "rollback") }
       : undefined;

@@ -1,4 +1,4 @@
-import { CreelError, type Why } from "@creel/shared";
+import { invalid, type Why } from "@creel/shared";
 import type { Explanation } from "@creel/shared/api/why";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterView } from "../backend.ts";
@@ -31,10 +31,9 @@ export function whyRoutes(routes: RouteTable, { cluster, clock }: ApiContext): v
     const kinds = (Object.keys(finders) as Why["kind"][]).filter((kind) => text(query, kind) !== "");
     const [kind] = kinds;
     if (kind === undefined || kinds.length > 1) {
-      throw new CreelError("invalid_parameter", {
-        message:
-          "exactly one service, task, node, route or endpoint must be given, as in GET /creel/why?service=NAME",
-      });
+      throw invalid(
+        "exactly one service, task, node, route or endpoint must be given, as in GET /creel/why?service=NAME",
+      );
     }
     const view = await cluster.view({ linearizable: true });
     return toWhy(await cluster.why(kind, finders[kind](view, text(query, kind))));

@@ -4,7 +4,7 @@ import { Checker } from "./checks/checker.ts";
 import { checkInstruction } from "./checks/instructions.ts";
 import { checkDockerfile } from "./checks/mod.ts";
 import { checkOptionsOf, parseCheckOptions } from "./checks/options.ts";
-import { DockerfileError, invalid } from "./error.ts";
+import { DockerfileError, syntaxError } from "./error.ts";
 import { parseFrom } from "./instructions/from.ts";
 import { parseInstruction } from "./instructions/mod.ts";
 import { describe } from "./instructions/pairs.ts";
@@ -78,7 +78,7 @@ export function* parseDockerfile(
   const read = () => {
     const statement = reader.next();
     if (statement === undefined) return false;
-    if (++count > MAX_INSTRUCTIONS) throw invalid(`more than ${MAX_INSTRUCTIONS} instructions`);
+    if (++count > MAX_INSTRUCTIONS) throw syntaxError(`more than ${MAX_INSTRUCTIONS} instructions`);
     checkCharacters(statement, valid);
     addInstruction(statement, escapeToken, globalArgs, stages, checker);
     return true;
@@ -117,5 +117,5 @@ function addInstruction(
     });
   } else if (stage !== undefined) stage.instructions.push(instruction);
   else if (instruction.name === "ARG") globalArgs.push(instruction);
-  else throw invalid(`no build stage in current context: ${instruction.name} must come after FROM`);
+  else throw syntaxError(`no build stage in current context: ${instruction.name} must come after FROM`);
 }

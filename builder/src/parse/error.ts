@@ -22,7 +22,7 @@ export class DockerfileError extends CreelError {
 }
 
 /** An error in a part of a Dockerfile. {@link locate} adds where it is. */
-export function invalid(message: string): CreelError {
+export function syntaxError(message: string): CreelError {
   return new CreelError("dockerfile_invalid", { message });
 }
 

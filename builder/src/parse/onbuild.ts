@@ -1,4 +1,4 @@
-import { invalid } from "./error.ts";
+import { syntaxError } from "./error.ts";
 import { parseInstruction } from "./instructions/mod.ts";
 import { Lines } from "./text/lines.ts";
 import { StatementReader } from "./text/statements.ts";
@@ -14,9 +14,9 @@ export function parseOnbuild(expression: string, lines: LineRange): Instruction 
   const reader = new StatementReader(new Lines(expression), ESCAPE);
   const statement = reader.next();
   if (statement === undefined || reader.next() !== undefined) {
-    throw invalid("onbuild trigger should be a single expression");
+    throw syntaxError("onbuild trigger should be a single expression");
   }
   const instruction = parseInstruction({ ...statement, lines }, ESCAPE);
-  if (instruction.name === "FROM") throw invalid("FROM isn't allowed as an ONBUILD trigger");
+  if (instruction.name === "FROM") throw syntaxError("FROM isn't allowed as an ONBUILD trigger");
   return instruction;
 }

@@ -1,6 +1,6 @@
 import { isCreelError } from "@creel/shared";
 import { quote } from "../values/go-format.ts";
-import { invalid } from "./error.ts";
+import { syntaxError } from "./error.ts";
 import { processWord, processWords, type Variables, type WordOptions } from "./variables/lexer.ts";
 
 export type { Variables } from "./variables/lexer.ts";
@@ -63,6 +63,6 @@ function explained<Result>(text: string, process: () => Result): Result {
   } catch (error) {
     if (!isCreelError(error, "dockerfile_invalid")) throw error;
     const shown = text.length > MAX_QUOTED ? `${text.slice(0, MAX_QUOTED)}…` : text;
-    throw invalid(`failed to process ${quote(shown)}: ${error.message}`);
+    throw syntaxError(`failed to process ${quote(shown)}: ${error.message}`);
   }
 }

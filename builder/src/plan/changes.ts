@@ -1,4 +1,4 @@
-import { CreelError, messageOf } from "@creel/shared";
+import { invalid, messageOf } from "@creel/shared";
 import { parseInstruction } from "../parse/instructions/mod.ts";
 import { Lines } from "../parse/text/lines.ts";
 import { StatementReader } from "../parse/text/statements.ts";
@@ -38,7 +38,7 @@ function asParameter<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw new CreelError("invalid_parameter", { message: messageOf(error) }, { cause: error });
+    throw invalid(messageOf(error), error);
   }
 }
 

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { invalid } from "../parse/error.ts";
+import { syntaxError } from "../parse/error.ts";
 import { type MountOptions, resolveMount } from "../parse/instructions/mount.ts";
 import type { LineRange, RunInstruction } from "../parse/types.ts";
 import { absolute, withinSource } from "./paths.ts";
@@ -43,12 +43,12 @@ function planMount(state: StageState, options: MountOptions, lines: LineRange, a
   };
   if (type === "secret") return secretMount(mount, options);
   if (type === "ssh") {
-    if (options.source !== "") throw invalid("ssh does not support source");
+    if (options.source !== "") throw syntaxError("ssh does not support source");
     const target = options.target || `/run/buildkit/ssh_agent.${agent}`;
     return { ...mount, id: options.id || "default", target };
   }
   const target = absolute(state.image.config.WorkingDir || "/", options.target);
-  if (target === "/") throw invalid(`invalid mount target "${options.target}"`);
+  if (target === "/") throw syntaxError(`invalid mount target "${options.target}"`);
   if (type !== "cache") return { ...mount, target, id: "" };
   const namespace = state.scope.options.buildArgs.BUILDKIT_CACHE_MOUNT_NS ?? "";
   const name = options.id || posix.normalize(options.target).replace(/(?<=.)\/$/, "");

@@ -1,4 +1,4 @@
-import { invalid } from "../parse/error.ts";
+import { syntaxError } from "../parse/error.ts";
 import type { Instruction } from "../parse/types.ts";
 import { recordUse } from "../parse/variables.ts";
 import type { Image, ImageConfig } from "./image.ts";
@@ -108,7 +108,7 @@ export class StageState {
   record(createdBy: string, step?: Step): void {
     this.#recorded += createdBy.length;
     if (this.#recorded > MAX_HISTORY)
-      throw invalid(
+      throw syntaxError(
         `with their variables replaced, the instructions of a stage have more than ${MAX_HISTORY} characters`,
       );
     this.image.history.push({

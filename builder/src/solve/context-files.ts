@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { parseGitSource } from "../plan/git-source.ts";
 import { absolute } from "../plan/paths.ts";
 import type { ContextSource } from "../types.ts";
@@ -51,9 +51,7 @@ export class ContextFiles {
   ): Promise<EngineFiles> {
     const { build, engine, signal } = this.#context;
     if (session === "") {
-      throw new CreelError("invalid_parameter", {
-        message: `the build needs the directory "${name}" of the client, which has opened no session`,
-      });
+      throw invalid(`the build needs the directory "${name}" of the client, which has opened no session`);
     }
     await this.#context.request.checkSource?.({ identifier: `local://${name}` });
     const replies = engine.builds.receiveFiles({ build, session, name, include: [], ...filter }, { signal });

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import type { StepMount } from "@creel/shared/gen/engine/v1/build.ts";
 import { ContainerSpec, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { proxyEnvironment } from "../plan/arguments.ts";
@@ -15,10 +15,9 @@ const HOSTNAME = "buildkitsandbox";
 export function runSpec({ request }: SolveContext, step: RunStep): ContainerSpec {
   const { run, buildArgs } = request;
   if (step.insecure && !run.allowInsecure)
-    throw new CreelError("invalid_parameter", {
-      message:
-        "security.insecure is not allowed: build with --allow security.insecure, on a node with --allow-insecure-builds",
-    });
+    throw invalid(
+      "security.insecure is not allowed: build with --allow security.insecure, on a node with --allow-insecure-builds",
+    );
   const mode = networkOf(run, step);
   const isMode = ["", "none", "host"].includes(mode) || mode.startsWith("container:");
   return ContainerSpec.fromPartial({

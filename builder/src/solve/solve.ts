@@ -1,5 +1,5 @@
 import type { Semaphore } from "@creel/shared";
-import { CreelError, inSlices, messageOf } from "@creel/shared";
+import { inSlices, invalid, messageOf } from "@creel/shared";
 import { warningsError } from "../parse/checks/warning.ts";
 import { parseDockerfile } from "../parse/dockerfile.ts";
 import { DockerfileError } from "../parse/error.ts";
@@ -124,7 +124,7 @@ function epochOf({ globals, options }: Scope): number {
   try {
     return sourceDateEpoch((name) => options.buildArgs[name] ?? globals.get(name)) ?? 0;
   } catch (cause) {
-    throw new CreelError("invalid_parameter", { message: messageOf(cause) }, { cause });
+    throw invalid(messageOf(cause), cause);
   }
 }
 

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 /** What a build runs on or makes an image for. */
 export interface Platform {
@@ -23,22 +23,20 @@ const KNOWN_SYSTEMS = new Set("darwin freebsd linux wasip1 windows".split(" "));
 
 /** Parses `os/arch[/variant]`, or one of the first two alone; the other one is then the node's. */
 export function parsePlatform(text: string, node: Platform): Platform {
-  const invalid = (reason: string) =>
-    new CreelError("invalid_parameter", {
-      message: `invalid platform "${text}": ${reason}; use os/architecture, such as linux/arm64`,
-    });
+  const invalidPlatform = (reason: string) =>
+    invalid(`invalid platform "${text}": ${reason}; use os/architecture, such as linux/arm64`);
   // the version of the operating system, which only Windows has
   const parts = text
     .toLowerCase()
     .replace(/^([^/(]+)\([^)]*\)/, "$1")
     .split("/");
   if (parts.length > 3 || !parts.every((part) => /^[a-z0-9_.-]+$/.test(part)))
-    throw invalid("it is not of this form");
+    throw invalidPlatform("it is not of this form");
   if (parts.length > 1) return normalize(parts[0]!, parts[1]!, parts[2] ?? "");
   const [only = ""] = parts;
   if (KNOWN_SYSTEMS.has(only)) return { ...node, os: only };
   if (KNOWN_ARCHITECTURES.has(only) || ARCHITECTURES[only]) return normalize(node.os, only, "");
-  throw invalid("unknown operating system or architecture");
+  throw invalidPlatform("unknown operating system or architecture");
 }
 
 /** Replaces other names of an architecture by Go's, and omits its usual variant. */

@@ -1,5 +1,5 @@
 import { deepEqual, equal, throws } from "node:assert/strict";
-import { invalid } from "../../src/parse/error.ts";
+import { syntaxError } from "../../src/parse/error.ts";
 import { resolveMount } from "../../src/parse/instructions/mount.ts";
 import { parseOnbuild } from "../../src/parse/onbuild.ts";
 import type { RunMount } from "../../src/parse/types.ts";
@@ -134,7 +134,7 @@ describe("mounts of RUN", () => {
     } catch (error) {
       message = (error as Error).message;
     }
-    equal(message, invalid("invalid value x7 for uid").message);
+    equal(message, syntaxError("invalid value x7 for uid").message);
     throws(() => resolve("type=$TYPE,size=1,target=/a"), /unexpected key 'size' for mount type 'cache'/);
   });
 });

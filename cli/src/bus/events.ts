@@ -1,7 +1,7 @@
 import { subjects } from "@creel/bus";
 import type { Event } from "@creel/shared/api/system";
+import { invalid } from "@creel/shared/errors";
 import { EVENT_FILTERS, eventMatches, type Filters } from "@creel/shared/filters";
-import { invalid } from "../invalid.ts";
 import type { BusFlags } from "../options/bus.ts";
 import { filterValues } from "../options/filters.ts";
 import { dateOf, readMessages } from "./read.ts";

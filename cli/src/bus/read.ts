@@ -1,6 +1,6 @@
 import { connectBus, describeError, type Received, readBus, shownServers } from "@creel/bus";
 import { busOptions } from "@creel/bus/options";
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { BusFlags } from "../options/bus.ts";
 import { absoluteTime } from "../options/logs.ts";
 

@@ -1,7 +1,7 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
-import { invalid } from "../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../output/inspect.ts";
 
 const ROUTES = {

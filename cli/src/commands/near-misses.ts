@@ -1,7 +1,8 @@
 // Commands that people type who know other tools, and that do not exist.
+
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, type DefineCommand, examples } from "../command.ts";
-import { invalid } from "../invalid.ts";
 
 /** A command that only names the right one. */
 export function instead(example: string, advice: string): DefineCommand {

@@ -1,9 +1,9 @@
 import { createInterface } from "node:readline/promises";
 import type { ResponseOf } from "@creel/shared/api/routes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
 import type { Context } from "../context.ts";
-import { invalid } from "../invalid.ts";
 import { filterOption, filterQuery } from "../options/filters.ts";
 import { humanSize } from "../output/format.ts";
 

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared/errors";
+import { invalid } from "@creel/shared/errors";
 import { withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { differences } from "./canonical.ts";
 import type { FileReference, FileSpec, NetworkSpec, StackServiceSpec, StackSpecs } from "./convert/specs.ts";
@@ -85,17 +85,15 @@ export function stackChanges(
 /** Throws if an external object is missing. */
 export function checkExternal({ external }: StackSpecs, current: StackObjects): void {
   const missing = (kind: string, name: string) =>
-    new CreelError("invalid_parameter", {
-      message: `${kind} "${name}" is declared as external, but could not be found: create it before the stack`,
-    });
+    invalid(`${kind} "${name}" is declared as external, but could not be found: create it before the stack`);
   for (const name of external.networks) {
     if (["host", "bridge", "none"].includes(name)) continue;
     const found = current.networks.filter((network) => network.Name === name);
     if (found.length === 0) throw missing("network", name);
     if (!found.some(({ Scope }) => Scope === "swarm"))
-      throw new CreelError("invalid_parameter", {
-        message: `network "${name}" is declared as external, but it exists on this node only: create it with --driver overlay`,
-      });
+      throw invalid(
+        `network "${name}" is declared as external, but it exists on this node only: create it with --driver overlay`,
+      );
   }
   for (const [kind, plural] of [
     ["secret", "secrets"],

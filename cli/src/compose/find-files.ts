@@ -1,8 +1,8 @@
 // Which compose files and files with variables a command means, by the rules of docker compose.
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, dirname, join, relative, resolve } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import { readText } from "@creel/shared/text";
-import { invalid } from "../invalid.ts";
 import { parseEnvFile } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { Problems } from "./problems.ts";

@@ -1,4 +1,4 @@
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { Model } from "./model.ts";
 import { didYouMean } from "./problems.ts";
 

@@ -1,9 +1,9 @@
 // A context as a file, in the format of `docker context export`: meta.json and tls/docker/*.pem, in a tar or zip archive.
 import { buffer } from "node:stream/consumers";
 import { inflateRawSync } from "node:zlib";
+import { invalid } from "@creel/shared/errors";
 import { jsonOf, pemOf } from "@creel/shared/text";
 import { extract, pack } from "tar-stream";
-import { invalid } from "../invalid.ts";
 import { type Certificates, type StoredContext, TLS_FILES } from "./contexts.ts";
 
 /** Docker's limit for a context's file. */

@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { pemOf } from "@creel/shared/text";
-import { invalid } from "../invalid.ts";
 import { configDir, readConfig, readJson, writeAtomically, writeConfig } from "./files.ts";
 
 /** The name of the context that stands for DOCKER_HOST or this machine's daemon. */

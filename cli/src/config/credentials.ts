@@ -1,8 +1,8 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import { registryHostOf } from "@creel/shared/image-reference";
-import { invalid } from "../invalid.ts";
 import { type ConfigFile, configDir, readConfig, writeConfig } from "./files.ts";
 
 /** The key of Docker Hub's credentials. */

@@ -4,7 +4,7 @@ import type { BlockList } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Node, NodeCheck } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { Client } from "../rest/client.ts";
 import { SshError } from "../ssh/process.ts";
 import { targetUrl } from "../ssh/target.ts";

@@ -2,8 +2,8 @@ import { execFile } from "node:child_process";
 import { createReadStream, existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
-import { invalid } from "../invalid.ts";
 import { collect } from "../options/values.ts";
 import { type Package, readPackage } from "./package.ts";
 

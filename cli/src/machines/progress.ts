@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import { truncate } from "../output/text-width.ts";
 import { SshError } from "../ssh/process.ts";
 

@@ -1,7 +1,7 @@
 import type { DeviceRequestSchema } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
 import { isDeviceName } from "@creel/shared/devices";
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 
 type DeviceRequest = Static<typeof DeviceRequestSchema>;
 

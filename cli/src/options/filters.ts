@@ -1,6 +1,6 @@
 import type { FilterQuery } from "@creel/shared/api/common";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
-import { invalid } from "../invalid.ts";
 import { collect } from "./values.ts";
 
 /** Adds `--filter` to a command; `keys` lists the supported filters. */

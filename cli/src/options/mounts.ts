@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
 import type { ItemOf, With } from "@creel/shared/api/common";
 import type { ContainerSpec } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import { sizeInBytes } from "@creel/shared/text";
-import { invalid } from "../invalid.ts";
 
 /** A mount in the API's format. */
 export type Mount = With<ItemOf<ContainerSpec["Mounts"]>, "Type">;

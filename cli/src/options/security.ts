@@ -1,8 +1,8 @@
 import type { ItemOf } from "@creel/shared/api/common";
 import type { ContainerSpec } from "@creel/shared/api/services";
 import { isDeviceName } from "@creel/shared/devices";
+import { invalid } from "@creel/shared/errors";
 import { jsonOf } from "@creel/shared/text";
-import { invalid } from "../invalid.ts";
 import { readTextFile } from "./text-files.ts";
 
 /** The fields of a service's container spec that stand for docker's `--security-opt`. */

@@ -1,4 +1,4 @@
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 
 /** Splits a command line as a shell does, with quotes and backslashes but without expansion. */
 export function shellWords(text: string): string[] {

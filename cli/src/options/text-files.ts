@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import { textOf } from "@creel/shared/text";
-import { invalid } from "../invalid.ts";
 
 /** Reads a text file that an option names. */
 export function readTextFile(path: string): string {

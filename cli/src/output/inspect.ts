@@ -1,7 +1,7 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import type { Context } from "../context.ts";
 import { Exit } from "../error.ts";
-import { invalid } from "../invalid.ts";
 import { pretty } from "./pretty.ts";
 
 export interface InspectOptions {

@@ -1,6 +1,6 @@
+import { invalid } from "@creel/shared/errors";
 import type { Certificates } from "../config/contexts.ts";
 import { DaemonError } from "../error.ts";
-import { invalid } from "../invalid.ts";
 import { parseTarget, type SshTarget, targetUrl } from "../ssh/target.ts";
 
 /** The daemon's address. The first three fields are options of `node:http`. */

@@ -1,9 +1,9 @@
 import { existsSync, readFileSync } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import { pemOf } from "@creel/shared/text";
 import { type Certificates, ContextStore, DEFAULT, hostsOf, readCertificates } from "../config/contexts.ts";
 import { configDir } from "../config/files.ts";
 import type { GlobalOptions } from "../global-options.ts";
-import { invalid } from "../invalid.ts";
 import { type Host, parseAddress } from "./address.ts";
 
 const DEFAULT_SOCKETS = ["/run/creel/creel.sock", "/var/run/docker.sock"];

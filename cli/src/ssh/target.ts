@@ -1,4 +1,4 @@
-import { invalid } from "../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 
 /** A machine as `ssh` takes it. What is left out comes from the user's configuration of ssh. */
 export interface SshTarget {

@@ -1,6 +1,6 @@
 import { isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
 import {
   type InterfaceAddress,
@@ -47,8 +47,6 @@ export const hostOf = (addr: string): string => addr.replace(/:\d+$/, "");
 
 /** host:port with another host. */
 export const withHost = (addr: string, host: string): string => addr.replace(/^[^:]*/, host);
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /**
  * Completes the addresses that a user requested: each may be an address or the name of an interface, with or without a port,

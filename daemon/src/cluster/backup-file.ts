@@ -1,7 +1,7 @@
 import { createHash, randomBytes, scryptSync } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parseUnlockKey } from "@creel/manager";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { seal, unseal } from "./sealing.ts";
 
 /** 2 only for a file with a password, which earlier releases cannot read. */
@@ -114,8 +114,4 @@ function readHead(file: Buffer): Head {
 
 function digest(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("hex");
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }

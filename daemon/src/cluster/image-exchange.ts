@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { DistributeImageRequest, NodeImage, NodeImages } from "@creel/api";
 import { type Manager, nodeAddress } from "@creel/manager";
-import { append, CreelError, isCreelError } from "@creel/shared";
+import { append, CreelError, invalid, isCreelError } from "@creel/shared";
 import { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import { type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { StackResourcesService } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
@@ -148,7 +148,7 @@ export function startImageExchange(
         }));
       if (selected.length === 0) {
         const list = labels.map(([key, value]) => `${key}=${value}`).join(", ");
-        throw new CreelError("invalid_parameter", { message: `no node has the labels ${list}` });
+        throw invalid(`no node has the labels ${list}`);
       }
       return distributeImageTo(selected, image, signal);
     },

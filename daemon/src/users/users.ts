@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
 import type { ClusterBackend, NewUserRequest, UsersBackend } from "@creel/api";
 import { withGrants, withoutUser, withUser } from "@creel/manager";
-import { type Clock, CreelError, isCreelError, type Random } from "@creel/shared";
+import { type Clock, invalid, isCreelError, type Random } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
@@ -71,7 +71,5 @@ function parseAddress(address: string, defaultPort: number): { host: string; por
     /^(?:tcp:\/\/)?(?:\[([^\]]+)\]|([^:]+))(?::(\d{1,5}))?$/.exec(address) ?? [];
   const [host, port] = [bracketed ?? plain, Number(digits ?? defaultPort)];
   if (host !== undefined && port >= 1 && port <= 65_535) return { host, port };
-  throw new CreelError("invalid_parameter", {
-    message: `invalid address "${address}": use HOST or HOST:PORT`,
-  });
+  throw invalid(`invalid address "${address}": use HOST or HOST:PORT`);
 }

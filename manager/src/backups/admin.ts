@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { type Clock, CreelError, isCreelError, messageOf } from "@creel/shared";
+import { type Clock, CreelError, invalid, isCreelError, messageOf } from "@creel/shared";
 import type {
   BackupSnapshot,
   BackupStatus,
@@ -201,8 +201,7 @@ export class VolumeAdmin {
     return this.#start((view) => {
       requireConfig(view);
       if (kind !== "verify") requireWriting(view);
-      if (accept && names.length === 0)
-        throw new CreelError("invalid_parameter", { message: "name the volumes or folders to accept" });
+      if (accept && names.length === 0) throw invalid("name the volumes or folders to accept");
       if (kind === "prune") return [draft("prune")];
       const drafts = kind === "backup" ? backupsOf(view, names, accept) : verificationsOf(view, names);
       if (drafts.length === 0)

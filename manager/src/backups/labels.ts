@@ -1,6 +1,6 @@
 // What the labels of services say about the backups of their volumes and folders.
 import { posix } from "node:path";
-import { CreelError, type Millis, messageOf } from "@creel/shared";
+import { invalid, type Millis, messageOf } from "@creel/shared";
 import { checkTimes } from "@creel/shared/cron";
 import { isWithin } from "@creel/shared/data-files";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -102,8 +102,7 @@ export function isWholeDump(
 /** Refuses wrong labels, unless the service has had the same ones. */
 export function checkBackupLabels(spec: ServiceSpec, existing: ServiceSpec | undefined): void {
   const message = problemOf(spec);
-  if (message && message !== (existing && problemOf(existing)))
-    throw new CreelError("invalid_parameter", { message });
+  if (message && message !== (existing && problemOf(existing))) throw invalid(message);
 }
 
 function problemOf(spec: ServiceSpec): string | undefined {

@@ -1,5 +1,5 @@
 // When backups are due: by the cluster's schedule, by a label, or because the last attempt has failed.
-import { type Millis, minOf } from "@creel/shared";
+import { backoff, type Millis, minOf } from "@creel/shared";
 import { nextTime } from "@creel/shared/cron";
 import type { BackupConfig } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
@@ -35,8 +35,7 @@ export function extraTime(
   );
   const triedAt = Math.max(last?.phaseSince ?? 0, failure?.at ?? 0);
   const times: Millis[] = [];
-  if (isRetried)
-    times.push(triedAt + Math.min(RETRY_MS.first * 2 ** Math.max(0, failure.count - 1), RETRY_MS.longest));
+  if (isRetried) times.push(triedAt + backoff(RETRY_MS.first, RETRY_MS.longest, Math.max(1, failure.count)));
   const after = Math.max(triedAt, coveredUntil(view, config, holding));
   const next = own && nextTime({ pattern: own, timeZone: config.timeZone }, after);
   if (next) times.push(next);

@@ -1,5 +1,5 @@
 import { webcrypto } from "node:crypto";
-import { CreelError, type Millis, messageOf, type Random } from "@creel/shared";
+import { invalid, type Millis, messageOf, type Random } from "@creel/shared";
 import type { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { organizationalUnitOf } from "@creel/shared/tls";
 import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "./signing-keys.ts";
@@ -139,13 +139,7 @@ async function verifiedKey(csr: Uint8Array): Promise<CryptoKey> {
     verified = await request.verify();
     if (verified) return await request.publicKey.export(webcrypto as Crypto);
   } catch (error) {
-    throw new CreelError(
-      "invalid_parameter",
-      { message: `cannot parse the certificate request: ${messageOf(error)}` },
-      { cause: error },
-    );
+    throw invalid(`cannot parse the certificate request: ${messageOf(error)}`, error);
   }
-  throw new CreelError("invalid_parameter", {
-    message: "the certificate request is not signed with its own key",
-  });
+  throw invalid("the certificate request is not signed with its own key");
 }

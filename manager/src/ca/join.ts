@@ -3,6 +3,7 @@ import {
   type Clock,
   CreelError,
   createPromiseClient,
+  invalid,
   type Millis,
   type PromiseClient,
   type Random,
@@ -51,7 +52,7 @@ export async function joinCluster(options: JoinOptions, clock: Clock = systemClo
   const { remoteAddrs: managers } = options;
   const digest = pinnedDigest(options.token);
   if (managers.length === 0) {
-    throw new CreelError("invalid_parameter", { message: "the address of at least one manager is needed" });
+    throw invalid("the address of at least one manager is needed");
   }
   let root: string | undefined;
   return await callLeader({ managers, clock, retryForMs: ELECTION_TIMEOUT_MS }, async (addr) => {

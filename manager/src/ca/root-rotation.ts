@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { CreelError, type Millis, messageOf, type Random } from "@creel/shared";
+import { invalid, type Millis, messageOf, type Random } from "@creel/shared";
 import type { RootCa, RootRotation } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { publicKeyOf } from "@creel/shared/tls";
 import { crossSign, newRoot, type RootKeys } from "./certificates.ts";
@@ -47,8 +47,6 @@ export async function newRotation(
 
 /** Checks that a certificate and key given by the user can serve as the cluster's root. */
 function checkRoot({ certificate, key }: RootKeys, now: Millis): void {
-  const invalid = (message: string, cause?: unknown) =>
-    new CreelError("invalid_parameter", { message }, cause === undefined ? {} : { cause });
   if (certificate.split("-----BEGIN CERTIFICATE-----").length !== 2)
     throw invalid("exactly one CA certificate in PEM format is needed");
   let root: X509Certificate;

@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { type Clock, CreelError, type Logger, type Millis, newId, type Random } from "@creel/shared";
+import { type Clock, CreelError, invalid, type Logger, type Millis, newId, type Random } from "@creel/shared";
 import type {
   CaServer,
   IssueReply,
@@ -85,9 +85,9 @@ export class CertificateAuthority {
     const role = effectiveRole(node);
     if (request.token === "") checkLatest(certificate, node, clock.now());
     else if (roleForToken(request.token, this.#root(), clock.now()) !== role)
-      throw new CreelError("invalid_parameter", {
-        message: `node ${nodeId} is a ${roleName(role)}: use the token of docker swarm join-token ${roleName(role)}`,
-      });
+      throw invalid(
+        `node ${nodeId} is a ${roleName(role)}: use the token of docker swarm join-token ${roleName(role)}`,
+      );
     logger.info(
       { node: nodeId, expired: certificate.validTo },
       "replacing the expired certificate of a node",

@@ -1,4 +1,4 @@
-import { CreelError, type Random } from "@creel/shared";
+import { invalid, type Random } from "@creel/shared";
 
 const PREFIX = "SWMKEY-1-";
 const BYTES = 32;
@@ -17,8 +17,6 @@ export function newUnlockKey(random: Random): string {
 export function parseUnlockKey(text: string): Uint8Array {
   const [, digits] = /^SWMKEY-1-([A-Za-z0-9+/]{43})$/.exec(text.trim()) ?? [];
   if (digits === undefined)
-    throw new CreelError("invalid_parameter", {
-      message: "invalid unlock key: an unlock key is SWMKEY-1- followed by 43 characters",
-    });
+    throw invalid("invalid unlock key: an unlock key is SWMKEY-1- followed by 43 characters");
   return Buffer.from(digits, "base64");
 }

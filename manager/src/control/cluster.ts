@@ -1,4 +1,4 @@
-import { CreelError, type Millis } from "@creel/shared";
+import { CreelError, invalid, type Millis } from "@creel/shared";
 import type { UpdateCluster } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Cluster, ClusterSpec, RootCa } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MIN_CERT_LIFE_MS, type RootKeys } from "../ca/certificates.ts";
@@ -6,7 +6,6 @@ import { newRotation } from "../ca/root-rotation.ts";
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { invalid } from "./validation.ts";
 
 const MIN_TOKEN_TTL_MS = 1_000;
 const MAX_TOKEN_TTL_MS = 87_600 * 3_600_000;

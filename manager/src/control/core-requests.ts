@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { CONFIGS, SECRETS } from "../secrets-and-configs.ts";
 import { renewCertificate } from "./certificates.ts";
@@ -14,7 +14,6 @@ import {
   updateSecretOrConfig,
 } from "./secrets.ts";
 import { createService, removeService, updateService } from "./services.ts";
-import { invalid } from "./validation.ts";
 import { adoptVolume } from "./volumes.ts";
 
 /** Checks a request about services, nodes, networks, secrets, configs, volumes or certificates, and returns the actions that carry it out. */

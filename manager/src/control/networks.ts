@@ -1,4 +1,4 @@
-import { CreelError, newId } from "@creel/shared";
+import { CreelError, invalid, newId } from "@creel/shared";
 import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import {
@@ -15,7 +15,7 @@ import {
 } from "../store/mod.ts";
 import { ipv6Subnet } from "./network-ipv6.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { checkName, invalid } from "./validation.ts";
+import { checkName } from "./validation.ts";
 
 /** A network object before the allocator has set its VNI and subnet. */
 export function newNetwork(id: string, spec: NetworkSpec): Network {

@@ -1,8 +1,7 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { StartRebalance } from "@creel/shared/gen/cluster/v1/control.ts";
 import { planMoves } from "../scheduler/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { invalid } from "./validation.ts";
 
 const MAX_MOVES = 10_000;
 

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type {
   ConfigReference,
   FileTarget,
@@ -14,7 +14,6 @@ import {
   type SecretOrConfigKind,
 } from "../secrets-and-configs.ts";
 import type { StoreView } from "../store/mod.ts";
-import { invalid } from "./validation.ts";
 
 const MAX_MODE = 0o7777;
 /** Limit for the values of one service: nodes keep a task's values in memory, temporarily up to three copies. */

@@ -1,9 +1,8 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { currentDeployment } from "@creel/shared/kinds/deployment";
 import { isJob, isUpdating, stackOf } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { invalid } from "./validation.ts";
 
 /** Replaces a service's tasks with tasks of the same spec. The previous spec stays the one that a rollback restores. */
 export function restartService(id: string, { view, clock }: RequestContext): Proposal {

@@ -1,7 +1,7 @@
 // What is checked of routes before a service or a secret is changed.
 
 import { isDeepStrictEqual } from "node:util";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import {
@@ -24,7 +24,6 @@ import {
 } from "../sites/claims.ts";
 import { currentValue, readSecrets, secretNamed } from "../sites/secrets.ts";
 import { listenersOn, type StoreView } from "../store/mod.ts";
-import { invalid } from "./validation.ts";
 
 const MAX_ROUTES = 5_000;
 const PROGRAM = "creel-proxy";

@@ -1,8 +1,7 @@
-import type { Millis } from "@creel/shared";
+import { invalid, type Millis } from "@creel/shared";
 import { checkTimes } from "@creel/shared/cron";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule, isScheduled, scheduleOf } from "@creel/shared/schedule";
-import { invalid } from "./validation.ts";
 
 /** Refuses wrong labels of a schedule. A service that is no job keeps one that an earlier release has accepted. */
 export function checkSchedule(spec: ServiceSpec, existing: ServiceSpec | undefined, now: Millis): void {

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError, maxOf, newId } from "@creel/shared";
+import { CreelError, invalid, maxOf, newId } from "@creel/shared";
 import { requireFeatures, SECRET_DRIVERS } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type {
@@ -14,7 +14,6 @@ import { type StoreView, stackOf } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { checkSecretRemoval, checkSecretValue } from "./routes.ts";
 import { checkTemplate } from "./templates.ts";
-import { invalid } from "./validation.ts";
 
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 64;

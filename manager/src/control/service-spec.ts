@@ -1,3 +1,4 @@
+import { invalid } from "@creel/shared";
 import { isDeviceName } from "@creel/shared/devices";
 import type {
   ContainerSpec,
@@ -15,7 +16,7 @@ import { parseIp } from "../store/mod.ts";
 import { checkReferences } from "./references.ts";
 import { checkSpecLimits } from "./spec-limits.ts";
 import { checkTemplate } from "./templates.ts";
-import { checkName, invalid } from "./validation.ts";
+import { checkName } from "./validation.ts";
 
 const MIN_MEMORY = 4 << 20;
 const MIN_NANO_CPUS = 1_000_000;

@@ -1,4 +1,4 @@
-import { CreelError, newId } from "@creel/shared";
+import { CreelError, invalid, newId } from "@creel/shared";
 import type { UpdateService } from "@creel/shared/gen/cluster/v1/control.ts";
 import {
   type NetworkAttachmentConfig,
@@ -27,7 +27,6 @@ import { checkRoutes } from "./routes.ts";
 import { checkSchedule } from "./schedule.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
-import { invalid } from "./validation.ts";
 import { volumeWarnings } from "./volumes.ts";
 
 /** Creates a service. */

@@ -1,6 +1,5 @@
-import { messageOf } from "@creel/shared";
+import { invalid, messageOf } from "@creel/shared";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { invalid } from "./validation.ts";
 
 /** Every manager keeps the spec in its log and in memory. */
 const MAX_BYTES = 1 << 20;

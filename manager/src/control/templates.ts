@@ -1,5 +1,5 @@
+import { invalid } from "@creel/shared";
 import { TemplateError, template } from "@creel/shared/template";
-import { invalid } from "./validation.ts";
 
 /** Refuses a template with a syntax error. The error does not quote a `secret` template. */
 export function checkTemplate(what: string, text: string, secret = false): void {

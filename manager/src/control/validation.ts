@@ -1,13 +1,8 @@
-import { CreelError } from "@creel/shared";
+import { invalid } from "@creel/shared";
 
 /** swarmkit's rule: a DNS label in which underscores are allowed. */
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_]*[a-zA-Z0-9])?$/;
 const MAX_NAME = 63;
-
-/** An error for an invalid request. */
-export function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
-}
 
 /** Refuses a name of a service or network that DNS could not resolve. */
 export function checkName(name: string): void {

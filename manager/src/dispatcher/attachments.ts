@@ -1,4 +1,4 @@
-import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, isCreelError, messageOf } from "@creel/shared";
 import type {
   AttachmentRefusal,
   AttachmentReport,
@@ -64,9 +64,9 @@ function allocatedAddress(network: Network, requested: string): string {
   const address = ipv4Of(network, requested);
   if (address !== "") return address;
   const { name, ipv6, subnet6 } = network.spec!;
-  throw new CreelError("invalid_parameter", {
-    message: ipv6
+  throw invalid(
+    ipv6
       ? `${requested} is not available on the network ${name}: use one of the first ${parseRange(network.subnet)?.count} addresses of ${subnet6}`
       : `the network ${name} has no IPv6 addresses: create it with --ipv6`,
-  });
+  );
 }

@@ -1,4 +1,4 @@
-import { CreelError, type Logger, messageOf } from "@creel/shared";
+import { CreelError, invalid, type Logger, messageOf } from "@creel/shared";
 import type {
   AgentMessage,
   AttachmentRefusal,
@@ -210,8 +210,4 @@ export class Session {
     // afterwards, so that what the acknowledgement changes is stored after the statuses
     if (report.assignmentsAck !== 0) this.#acknowledged(report.assignmentsAck);
   }
-}
-
-function invalid(message: string): CreelError {
-  return new CreelError("invalid_parameter", { message });
 }

@@ -1,8 +1,7 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import { invalid } from "../control/validation.ts";
 import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
 import { JOB_PAUSES, withSchedule } from "./schedules.ts";

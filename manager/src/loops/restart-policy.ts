@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { backoff, type Millis } from "@creel/shared";
 import {
   CauseKind,
   type RestartPolicy,
@@ -68,7 +68,7 @@ export function restartDelay(service: Service, { madeBy }: TaskRecord): Millis {
   if (madeBy?.kind !== CauseKind.CAUSE_RESTART || madeBy.backoff === 0) return 0;
   const delay = policyDelay(service.spec?.task?.restart);
   const failures = madeBy.backoff - 1;
-  return failures < 2 ? delay : backoff(delay, failures);
+  return failures < 2 ? delay : Math.max(delay, backoff(Math.max(delay, MIN_BACKOFF), MAX_BACKOFF, failures));
 }
 
 export function failedAtStartup(task: TaskRecord): boolean {
@@ -89,9 +89,4 @@ export function historyNeeded(service: Service): number {
 
 function policyDelay(policy: RestartPolicy | undefined): Millis {
   return policy && (policy.delaySet || policy.delay > 0) ? policy.delay : DEFAULT_DELAY;
-}
-
-function backoff(delay: Millis, failures: number): Millis {
-  const increased = Math.max(delay, MIN_BACKOFF) * 2 ** Math.min(failures - 1, 16);
-  return Math.max(delay, Math.min(increased, MAX_BACKOFF));
 }

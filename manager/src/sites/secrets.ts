@@ -1,6 +1,6 @@
 // The secrets that routes name: users with their passwords, and certificates. No error repeats anything of their values.
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { CreelError, messageOf } from "@creel/shared";
+import { invalid, messageOf } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyUser, SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type LabelledRoute, secretCandidates } from "@creel/shared/route-labels";
@@ -14,8 +14,6 @@ const MAX_CHAIN = 10;
 /** A certificate with a shorter life is renewed after half of it, others after two thirds. */
 const SHORT_LIFE_MS = 10 * 86_400_000;
 const PEM = /-----BEGIN ([A-Z ]{1,30})-----[^-]*-----END \1-----/g;
-
-const invalid = (message: string) => new CreelError("invalid_parameter", { message });
 
 /** Gives the value of a secret. */
 export type ValueOf = (secret: Secret) => Uint8Array;

@@ -1,9 +1,9 @@
 // What a deployment does about a network that exists with other settings than its file has.
 import { isDeepStrictEqual } from "node:util";
+import { invalid } from "@creel/shared";
 import type { Network, NetworkSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
-import { invalid } from "../control/validation.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 
 /** The stack's network with the one setting that can change in place; undefined if it has that already. */

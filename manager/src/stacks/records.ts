@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import { isWithin } from "@creel/shared/data-files";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { PathKind, type StackPath, StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
@@ -7,7 +7,6 @@ import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { Proposal } from "../control/proposal.ts";
-import { invalid } from "../control/validation.ts";
 import type { Loop } from "../loops/mod.ts";
 import { changesOf, type StoreView } from "../store/mod.ts";
 import { usersOfPath } from "../volumes/mod.ts";

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, invalid, messageOf } from "@creel/shared";
 import { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type Deploy,
@@ -31,7 +31,6 @@ import {
 import { checkObjectOwners } from "../control/owners.ts";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
-import { invalid } from "../control/validation.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { filesOf, workOf } from "./changes.ts";
 import { unchangedLocked } from "./locked.ts";

@@ -1,4 +1,4 @@
-import { type Clock, newId, type Random } from "@creel/shared";
+import { type Clock, invalid, newId, type Random } from "@creel/shared";
 import {
   Availability,
   type Cluster,
@@ -15,7 +15,6 @@ import {
 import { newToken } from "../ca/tokens.ts";
 import { newUnlockKey } from "../ca/unlock-key.ts";
 import { checkClusterSpec } from "../control/cluster.ts";
-import { invalid } from "../control/validation.ts";
 import { parseCidr } from "../store/mod.ts";
 
 const DEFAULT_POOL = ["10.0.0.0/8"];

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, messageOf } from "@creel/shared";
 import { FEATURE_LEVEL } from "@creel/shared/features";
 import { type JoinReply, type MembershipServer, MembershipService } from "@creel/shared/gen/cluster/v1/ca.ts";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -61,9 +61,7 @@ export async function newMember(options: ManagerOptions): Promise<RaftMember> {
     return { ...member, state: stateOfOnlyManager(options.restore, manager) };
   }
   if (options.join?.length) return await joinRaftGroup(options, options.join);
-  throw new CreelError("invalid_parameter", {
-    message: `${options.dataDir} holds no manager, and there is no cluster to create or join`,
-  });
+  throw invalid(`${options.dataDir} holds no manager, and there is no cluster to create or join`);
 }
 
 async function createFirstMember(options: ManagerOptions): Promise<RaftMember> {

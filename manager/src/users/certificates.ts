@@ -1,6 +1,6 @@
 import { createPublicKey, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
-import { CreelError, type Millis, type Random } from "@creel/shared";
+import { invalid, type Millis, type Random } from "@creel/shared";
 import { BACKDATE_MS, type RootKeys, serialNumber } from "../ca/certificates.ts";
 import { exportKey, importKey, newKeys, x509 } from "../ca/signing-keys.ts";
 
@@ -82,6 +82,6 @@ async function readKey(pem: string): Promise<CryptoKey> {
     return (await webcrypto.subtle.importKey("spki", der, algorithm, true, ["verify"])) as CryptoKey;
   } catch (cause) {
     const message = "the user's public key must be one of the curve P-256, in PEM";
-    throw new CreelError("invalid_parameter", { message }, { cause });
+    throw invalid(message, cause);
   }
 }

@@ -1,12 +1,11 @@
 import { createHash, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { type Clock, CreelError, type Random } from "@creel/shared";
+import { type Clock, CreelError, invalid, type Random } from "@creel/shared";
 import { ROLES } from "@creel/shared/api/users";
 import type { Cluster } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { DIRECTORY_ID } from "@creel/shared/kinds/users";
 import { newRoot } from "../ca/certificates.ts";
-import { invalid } from "../control/validation.ts";
 import { userCertificate } from "./certificates.ts";
 import { changedGrants } from "./grants.ts";
 

@@ -1,7 +1,7 @@
 import { posix } from "node:path";
+import { invalid } from "@creel/shared";
 import { Grants } from "@creel/shared/gen/cluster/v1/users.ts";
 import { parseReference, repositoryOf, withoutTag } from "@creel/shared/image-reference";
-import { invalid } from "../control/validation.ts";
 
 const MAX_GRANTS = 100;
 const HOST_NAME = /^(\*\.)?[a-z0-9][a-z0-9.-]{0,252}$/;

@@ -1,4 +1,4 @@
-import { type Clock, CreelError, type Random, systemRandom, toGrpc } from "@creel/shared";
+import { type Clock, CreelError, invalid, type Random, systemRandom, toGrpc } from "@creel/shared";
 import {
   type RaftAck,
   type RaftClient,
@@ -150,9 +150,7 @@ class Grpc implements Transport {
   /** Checks a stream's first frame. Since its sender is running, this node's streams to it stop waiting to reconnect. */
   #checkFirstFrame(call: RaftCall, frame: RaftFrame): number {
     if (frame.to !== this.#options.id) {
-      throw new CreelError("invalid_parameter", {
-        message: `message for raft node ${frame.to} sent to raft node ${this.#options.id}`,
-      });
+      throw invalid(`message for raft node ${frame.to} sent to raft node ${this.#options.id}`);
     }
     this.#options.authorize?.(call, frame.from);
     if (frame.address) this.#addresses.set(frame.from, frame.address);

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { RaftFrame } from "@creel/shared/gen/cluster/v1/raft.ts";
 
 /** Joins the parts of a stream's messages. */
@@ -15,9 +15,7 @@ export class MessageAssembler {
   /** Returns the message after its last part; throws if parts of different messages are mixed. */
   add(frame: RaftFrame): Uint8Array | undefined {
     if (this.#parts.length > 0 && frame.message !== this.#message) {
-      throw new CreelError("invalid_parameter", {
-        message: "received parts of different raft messages mixed",
-      });
+      throw invalid("received parts of different raft messages mixed");
     }
     this.#message = frame.message;
     this.#size += frame.data.length;

@@ -30,6 +30,11 @@ export class CreelError extends Error {
   }
 }
 
+/** The error for input that cannot be used. */
+export function invalid(message: string, cause?: unknown): CreelError {
+  return new CreelError("invalid_parameter", { message }, cause === undefined ? undefined : { cause });
+}
+
 /** Whether `error` is one of Creel's and, if `code` is given, has that code. */
 export function isCreelError(error: unknown, code?: ErrorCode): error is CreelError {
   return error instanceof CreelError && (code === undefined || error.code === code);

@@ -1,5 +1,5 @@
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
-import { CreelError } from "./error.ts";
+import { CreelError, invalid } from "./error.ts";
 import { ERRORS, type ErrorCode } from "./registry.ts";
 
 const CODE = "creel-code";
@@ -28,12 +28,7 @@ export function fromGrpc(error: unknown, target: string): CreelError {
   if (code !== undefined && code in ERRORS) return CreelError.withText(code as ErrorCode, text, error);
   // numbers from clients are checked against the size of their field when they are encoded
   const [, number] = /Request message serialization failure: invalid u?int\d\d: (\S+)/.exec(text) ?? [];
-  if (number !== undefined)
-    return new CreelError(
-      "invalid_parameter",
-      { message: `the number ${number} is out of range` },
-      { cause: error },
-    );
+  if (number !== undefined) return invalid(`the number ${number} is out of range`, error);
   if (grpc.code === status.DEADLINE_EXCEEDED)
     return CreelError.withText("timeout", `${target}: ${text}`, error);
   if (grpc.code === status.UNIMPLEMENTED)

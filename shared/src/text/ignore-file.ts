@@ -14,15 +14,15 @@ export function parseIgnoreFile(data: Uint8Array | string, name = ".dockerignore
     if (line.startsWith("#")) continue;
     const pattern = trim(line);
     if (pattern === "") continue;
-    const invalid = (message: string) =>
+    const unparsable = (message: string) =>
       new CreelError("dockerfile_invalid", { message: `failed to parse ${name}: ${message}` });
     if (!valid && pattern.includes("\uFFFD"))
-      throw invalid(`line ${i + 1} is not valid UTF-8: save the file as UTF-8`);
-    if (pattern === "!") throw invalid(`illegal exclusion pattern: "!"`);
+      throw unparsable(`line ${i + 1} is not valid UTF-8: save the file as UTF-8`);
+    if (pattern === "!") throw unparsable(`illegal exclusion pattern: "!"`);
     const exception = pattern.startsWith("!");
     const clean = cleanPattern(exception ? trim(pattern.slice(1)) : pattern);
     if (toRegExp(clean) === undefined)
-      throw invalid(
+      throw unparsable(
         `syntax error in pattern "${pattern}" on line ${i + 1}: [ must begin a list such as [a-z]; write \\[ for the character`,
       );
     patterns.push(exception ? `!${clean}` : clean);

@@ -1,4 +1,4 @@
-import { CreelError } from "../errors/error.ts";
+import { type CreelError, invalid } from "../errors/error.ts";
 import { decodeText } from "./decode.ts";
 
 /** What makes a file unreadable, and where; lines and columns count from 1. */
@@ -21,7 +21,7 @@ export function readText(data: Uint8Array | string): { text: string } | { proble
 export function textOf(data: Uint8Array | string, name: string): string {
   const found = readText(data);
   if ("text" in found) return found.text;
-  throw invalid(name, found.problem);
+  throw invalidAt(name, found.problem);
 }
 
 /** Certificates or a key in PEM format, as UTF-8. The text around them can have any encoding. */
@@ -38,12 +38,8 @@ export function jsonOf(data: Uint8Array | string, name: string): unknown {
     const outsideOfStrings = /"(?:[^"\\\n]|\\.)*"|([^\0-\x7F])/gu;
     const found = text.matchAll(outsideOfStrings).find(([, character]) => character !== undefined);
     if (found !== undefined)
-      throw invalid(name, { ...positionOf(text, found.index), message: lookalike(found[1]!) });
-    throw new CreelError(
-      "invalid_parameter",
-      { message: `${name} is not JSON: ${(error as Error).message}` },
-      { cause: error },
-    );
+      throw invalidAt(name, { ...positionOf(text, found.index), message: lookalike(found[1]!) });
+    throw invalid(`${name} is not JSON: ${(error as Error).message}`, error);
   }
 }
 
@@ -62,6 +58,6 @@ function positionOf(text: string, at: number): { line: number; column: number } 
   return { line: before.length, column: before.at(-1)!.length + 1 };
 }
 
-function invalid(name: string, { line, column, message }: TextProblem): CreelError {
-  return new CreelError("invalid_parameter", { message: `${name}:${line}:${column}: ${message}` });
+function invalidAt(name: string, { line, column, message }: TextProblem): CreelError {
+  return invalid(`${name}:${line}:${column}: ${message}`);
 }

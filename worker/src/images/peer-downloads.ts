@@ -1,4 +1,4 @@
-import { type Clock, CreelError, type Logger, messageOf, type Random, sleep } from "@creel/shared";
+import { backoff, type Clock, CreelError, type Logger, messageOf, type Random, sleep } from "@creel/shared";
 import type { ImageManifest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { ImagePeer, PeerDirectory } from "./peers.ts";
 import { type SourceCandidate, selectSource } from "./select-source.ts";
@@ -90,16 +90,14 @@ export class PeerDownloads {
   async #source(digest: string, signal: AbortSignal) {
     const { clock, random } = this.#options;
     const since = clock.now();
-    let wait = MIN_WAIT_MS;
-    for (;;) {
+    for (let tries = 1; ; tries++) {
       const waited = clock.now() - since;
       const timedOut = this.#timedOut.size;
       const selected = selectSource(await this.#candidates(digest), waited < FAIR_MS, random);
       // a node that has just timed out may have the blob
       if (selected !== "busy" && !(selected === "absent" && this.#timedOut.size > timedOut)) return selected;
       if (waited >= BUSY_TIMEOUT_MS || signal.aborted) return "busy";
-      await sleep(clock, wait * (0.5 + random.next()), signal);
-      wait = Math.min(wait * 1.5, MAX_WAIT_MS);
+      await sleep(clock, backoff(MIN_WAIT_MS, MAX_WAIT_MS, tries, 1.5) * (0.5 + random.next()), signal);
     }
   }
 

@@ -1,4 +1,4 @@
-import { CreelError, type Logger, messageOf, toGrpc } from "@creel/shared";
+import { CreelError, invalid, type Logger, messageOf, toGrpc } from "@creel/shared";
 import type {
   ContentChunk,
   FetchImageProgress,
@@ -34,9 +34,7 @@ export function nodeImagesService(options: NodeImagesOptions): NodeImagesServer 
   return {
     stat: unary(authorize, async ({ digests }) => {
       if (digests.length > MAX_DIGESTS) {
-        throw new CreelError("invalid_parameter", {
-          message: `too many digests: at most ${MAX_DIGESTS} are allowed in one request`,
-        });
+        throw invalid(`too many digests: at most ${MAX_DIGESTS} are allowed in one request`);
       }
       const { sizes } = await images.statBlobs({ digests });
       return { blobs: digests.map((digest, i) => transfers.stat(digest, sizes[i] ?? -1)) };

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { CreelError, maxOf } from "@creel/shared";
+import { invalid, maxOf } from "@creel/shared";
 import { dataPathsIn, entryDigest, isWithin } from "@creel/shared/data-files";
 import { FileTree, type TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES, SENT_SUBPATH } from "@creel/shared/stack";
@@ -23,9 +23,7 @@ export function decodeTree(data: Buffer): FileTree {
     ["file", "folder", "link"].includes(type) &&
     (i === 0 ? path === "" && type !== "link" : path.split("/").every((name) => !/^\.{0,2}$|\0/.test(name)));
   if (entries.length === 0 || entries.length > MAX_SENT_FILES + 1 || !entries.every(isValid))
-    throw new CreelError("invalid_parameter", {
-      message: "the files that were sent with the stack are damaged",
-    });
+    throw invalid("the files that were sent with the stack are damaged");
   const inVolume = (path: string) => (path ? `${SENT_SUBPATH}/${path}` : SENT_SUBPATH);
   return {
     ...rest,

@@ -1,4 +1,4 @@
-import { type Clock, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
+import { backoff, type Clock, isCreelError, type Logger, messageOf, sleep } from "@creel/shared";
 
 /** Errors of calls while the engine restarts or hangs. */
 const TRANSIENT_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable"] as const;
@@ -43,20 +43,18 @@ export class EngineCalls {
    * Undefined if the container does not exist, or is in the requested state already.
    */
   async insist<T>(what: string, container: string, call: () => Promise<T>): Promise<T | undefined> {
-    for (let pause = RETRY_MS; ; ) {
+    for (let failures = 1; ; ) {
       try {
         return await this.#call(call);
       } catch (error) {
         if (isCreelError(error, "no_such_container") || isCreelError(error, "not_modified")) return undefined;
-        if (isTransient(error) || isCreelError(error, "stopped")) pause = RETRY_MS;
-        else {
-          pause = Math.min(pause * 2, MAX_RETRY_MS);
-          if (pause < MAX_RETRY_MS)
-            this.#logger.warn(
-              { container, error: messageOf(error) },
-              `could not ${what} the container of a task; retrying`,
-            );
-        }
+        failures = isTransient(error) || isCreelError(error, "stopped") ? 1 : failures + 1;
+        const pause = backoff(RETRY_MS, MAX_RETRY_MS, failures);
+        if (failures > 1 && pause < MAX_RETRY_MS)
+          this.#logger.warn(
+            { container, error: messageOf(error) },
+            `could not ${what} the container of a task; retrying`,
+          );
         await sleep(this.#clock, pause);
       }
     }

@@ -1,4 +1,4 @@
-import { CreelError, inOneSlice, isCreelError, sleep } from "@creel/shared";
+import { CreelError, inOneSlice, invalid, isCreelError, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
@@ -44,8 +44,7 @@ export class Preparation {
   async container(): Promise<string | undefined> {
     const { engine, calls } = this.#env;
     const container = this.#run.task().spec?.container;
-    if (container === undefined)
-      throw new CreelError("invalid_parameter", { message: "the task has no container" });
+    if (container === undefined) throw invalid("the task has no container");
     if (!(await this.#fetchImage(container)) || !(await this.#waitForSecrets(container))) return undefined;
     for (const { source } of container.mounts.filter(({ type }) => type === "image")) {
       const registryAuth = credentialsFor(source, { task: { container } });

@@ -1,7 +1,7 @@
 import { maybe, StringMap, Type, Wrong } from "@creel/shared/api/schema";
 import type { Job } from "../job.ts";
 import { OTHER_BUILDER } from "../other-builder.ts";
-import { invalid, listOption, type Options } from "./values.ts";
+import { invalidValue, listOption, type Options } from "./values.ts";
 
 const Imports = maybe(Type.Array(Type.Object({ Type: Type.String(), Attrs: maybe(StringMap) })));
 
@@ -24,5 +24,5 @@ function importsOption(options: Options): Job["cacheImports"] {
   } catch {
     // it is not JSON
   }
-  throw invalid("cache-imports", text, "a list of caches in JSON");
+  throw invalidValue("cache-imports", text, "a list of caches in JSON");
 }

@@ -1,5 +1,5 @@
 import type { ContextSource } from "@creel/builder";
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import { type Options, withPrefix } from "./values.ts";
 
 const CONTEXT = "context:";
@@ -98,5 +98,5 @@ export function sharedSessions(options: Options): string[] {
 }
 
 function invalidContext(name: string, reason: string): CreelError {
-  return new CreelError("invalid_parameter", { message: `invalid build context ${name}: ${reason}` });
+  return invalid(`invalid build context ${name}: ${reason}`);
 }

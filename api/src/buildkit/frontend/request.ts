@@ -6,7 +6,7 @@ import { type Inputs, mainContext, namedContexts } from "./contexts.ts";
 import {
   hostsOption,
   integerOption,
-  invalid,
+  invalidValue,
   listOption,
   type Options,
   ulimitsOption,
@@ -71,7 +71,7 @@ function networkOf(options: Options): string {
   const mode = options.get("force-network-mode") ?? "";
   if (mode === "" || mode === "sandbox" || mode === "default") return "default";
   if (mode === "host" || mode === "none") return mode;
-  throw invalid("force-network-mode", mode, "host, none or sandbox");
+  throw invalidValue("force-network-mode", mode, "host, none or sandbox");
 }
 
 function platformOf(options: Options): string {

@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { type CreelError, invalid } from "@creel/shared";
 import type { Ulimit } from "@creel/shared/gen/engine/v1/container.ts";
 
 /** Options of BuildKit's Dockerfile frontend, by name. */
@@ -19,7 +19,7 @@ export function integerOption(options: Options, name: string): number | undefine
   if (text === "") return undefined;
   const value = Number(text);
   if (/^-?\d+$/.test(text) && Number.isSafeInteger(value)) return value;
-  throw invalid(name, text, "a whole number");
+  throw invalidValue(name, text, "a whole number");
 }
 
 /** A list in the format of CSV, whose fields may be in quotes. */
@@ -33,7 +33,7 @@ export function listOption(options: Options, name: string): string[] {
 export function hostsOption(options: Options): string[] {
   return listOption(options, "add-hosts").map((field) => {
     const at = field.indexOf("=");
-    if (at <= 0) throw invalid("add-hosts", field, "NAME=ADDRESS");
+    if (at <= 0) throw invalidValue("add-hosts", field, "NAME=ADDRESS");
     return `${field.slice(0, at).toLowerCase()}:${field.slice(at + 1)}`;
   });
 }
@@ -42,12 +42,12 @@ export function hostsOption(options: Options): string[] {
 export function ulimitsOption(options: Options): Ulimit[] {
   return listOption(options, "ulimit").map((field) => {
     const [, name = "", soft = "", hard = soft] = /^(\w+)=(-?\d+)(?::(-?\d+))?$/.exec(field) ?? [];
-    if (name === "") throw invalid("ulimit", field, "NAME=SOFT[:HARD]");
+    if (name === "") throw invalidValue("ulimit", field, "NAME=SOFT[:HARD]");
     return { name, soft: Number(soft), hard: Number(hard) };
   });
 }
 
 /** The error for an option whose value has the wrong form. */
-export function invalid(name: string, value: string, expected: string): CreelError {
-  return new CreelError("invalid_parameter", { message: `invalid ${name} ${value}: it must be ${expected}` });
+export function invalidValue(name: string, value: string, expected: string): CreelError {
+  return invalid(`invalid ${name} ${value}: it must be ${expected}`);
 }

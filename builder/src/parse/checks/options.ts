@@ -1,7 +1,7 @@
 import { trim } from "@creel/shared/text";
 import { parseBoolean } from "../../values/boolean.ts";
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { CheckOptions } from "../types.ts";
 
 /** Reads the value of `# check=`: `skip=RuleA,RuleB;error=true`. */
@@ -18,7 +18,7 @@ export function parseCheckOptions(text: string): CheckOptions {
     } else if (name === "error" && flag !== undefined) {
       options.error = flag;
     } else {
-      throw invalid(
+      throw syntaxError(
         `failed to parse check options: invalid check option ${quote(part)}: use skip=RULE,RULE;error=true`,
       );
     }

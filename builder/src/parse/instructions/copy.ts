@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { splitLikeShell } from "../text/heredocs.ts";
 import type { Statement } from "../text/statements.ts";
 import { parseStringArray, splitAtSpaces } from "../text/words.ts";
@@ -14,7 +14,7 @@ export function parseCopy(statement: Statement): Copy {
   const flags = readFlags(statement.flags, { ...FLAGS, from: "text", parents: "boolean" });
   const files = parseFiles(statement, "COPY");
   if (/\$./s.test(flags.from ?? "")) {
-    throw invalid(
+    throw syntaxError(
       "variable expansion is not supported for --from, define a new stage with FROM using ARG from global scope as a workaround",
     );
   }
@@ -62,12 +62,12 @@ function parseFiles(
 ): Pick<Copy, "sources" | "heredocs" | "target"> {
   const words = parseStringArray(rest) ?? (heredocs.length > 0 ? splitLikeShell(rest) : splitAtSpaces(rest));
   if (words.length < 2) {
-    throw invalid(
+    throw syntaxError(
       `${name} requires at least two arguments, but only one was provided. Destination could not be determined`,
     );
   }
   const target = words.pop()!;
-  if (typeof target !== "string") throw invalid(`${name} cannot accept a heredoc as a destination`);
+  if (typeof target !== "string") throw syntaxError(`${name} cannot accept a heredoc as a destination`);
   return {
     sources: words.filter((word) => typeof word === "string"),
     heredocs: heredocs.map(({ name, content, expand }): Heredoc => ({ name, content, expand })),

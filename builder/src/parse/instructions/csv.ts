@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 /** Splits a line of comma-separated values; a value in double quotes may have commas, and `""` for a quote. */
 export function splitCsv(line: string): string[] {
@@ -9,18 +9,18 @@ export function splitCsv(line: string): string[] {
       at++;
       for (; ; at++) {
         const end = line.indexOf('"', at);
-        if (end < 0) throw invalid(`missing " at the end of ${line}`);
+        if (end < 0) throw syntaxError(`missing " at the end of ${line}`);
         value += line.slice(at, end);
         at = end + 1;
         if (line[at] !== '"') break;
         value += '"';
       }
       if (at < line.length && line[at] !== ",")
-        throw invalid(`a comma must follow the value in quotes in ${line}`);
+        throw syntaxError(`a comma must follow the value in quotes in ${line}`);
     } else {
       const end = line.indexOf(",", at);
       value = line.slice(at, end < 0 ? line.length : end);
-      if (value.includes('"')) throw invalid(`a value in quotes must begin with them in ${line}`);
+      if (value.includes('"')) throw syntaxError(`a value in quotes must begin with them in ${line}`);
       at += value.length;
     }
     values.push(value);

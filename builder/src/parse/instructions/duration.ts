@@ -1,6 +1,6 @@
 import { durationParts } from "@creel/shared/duration";
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 /** What Go's type for durations holds: 292 years. */
 const MAX = 2 ** 63;
@@ -10,15 +10,15 @@ export function parseDuration(text: string): number {
   const [, sign, amount] = /^([-+]?)(.*)$/s.exec(text)!;
   if (amount === "0") return 0;
   const parts = durationParts(amount!);
-  if (!parts) throw invalid(`invalid duration ${quote(text)}: write it like 30s or 1m30s`);
+  if (!parts) throw syntaxError(`invalid duration ${quote(text)}: write it like 30s or 1m30s`);
   let total = 0;
   for (const { unit, nanos } of parts) {
-    if (unit === "") throw invalid(`missing unit in duration ${quote(text)}: write it like 30s or 1m30s`);
+    if (unit === "") throw syntaxError(`missing unit in duration ${quote(text)}: write it like 30s or 1m30s`);
     // Docker would not build a file with days
     if (nanos === undefined || unit === "d")
-      throw invalid(`unknown unit ${quote(unit)} in duration ${quote(text)}: use ms, s, m or h`);
+      throw syntaxError(`unknown unit ${quote(unit)} in duration ${quote(text)}: use ms, s, m or h`);
     total += nanos;
   }
-  if (total >= MAX) throw invalid(`the duration ${quote(text)} is too long`);
+  if (total >= MAX) throw syntaxError(`the duration ${quote(text)} is too long`);
   return Math.trunc(sign === "-" ? -total : total);
 }

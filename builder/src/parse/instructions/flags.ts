@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { didYouMean } from "../text/suggest.ts";
 
 /** `boolean`: `--link` or `--link=false`; `text`: `--from=x`; `list`: the same, several times. */
@@ -23,11 +23,11 @@ export function readFlags<const Kinds extends Record<string, Kind>>(
     const name = written.slice(2);
     const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
     if (kind === undefined) {
-      throw invalid(`unknown flag: ${written}${didYouMean(name, Object.keys(kinds))}`);
+      throw syntaxError(`unknown flag: ${written}${didYouMean(name, Object.keys(kinds))}`);
     }
     const before = values.get(name);
     if (Array.isArray(before)) before.push(required(written, value));
-    else if (before !== undefined) throw invalid(`duplicate flag specified: ${written}`);
+    else if (before !== undefined) throw syntaxError(`duplicate flag specified: ${written}`);
     else values.set(name, kind === "text" ? required(written, value) : toBoolean(written, value));
   }
   return Object.fromEntries(Object.keys(kinds).map((name) => [name, values.get(name)])) as {
@@ -36,15 +36,15 @@ export function readFlags<const Kinds extends Record<string, Kind>>(
 }
 
 function required(flag: string, value: string | undefined): string {
-  if (value === undefined) throw invalid(`missing a value on flag: ${flag}`);
+  if (value === undefined) throw syntaxError(`missing a value on flag: ${flag}`);
   return value;
 }
 
 function toBoolean(flag: string, value: string | undefined): boolean {
-  if (value === "") throw invalid(`missing a value on flag: ${flag}`);
+  if (value === "") throw syntaxError(`missing a value on flag: ${flag}`);
   const word = value?.toLowerCase() ?? "true";
   if (word !== "true" && word !== "false") {
-    throw invalid(`expecting boolean value for flag ${flag}, not: ${value}`);
+    throw syntaxError(`expecting boolean value for flag ${flag}, not: ${value}`);
   }
   return word === "true";
 }

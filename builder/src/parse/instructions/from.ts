@@ -1,5 +1,5 @@
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { Statement } from "../text/statements.ts";
 import { splitAtSpaces } from "../text/words.ts";
 import { readFlags } from "./flags.ts";
@@ -17,10 +17,10 @@ export function parseFrom({ rest, flags }: Statement): FromArguments {
   const words = splitAtSpaces(rest);
   const [image, as, stage = ""] = words;
   if (words.length !== 1 && (words.length !== 3 || as!.toLowerCase() !== "as")) {
-    throw invalid("FROM requires either one or three arguments");
+    throw syntaxError("FROM requires either one or three arguments");
   }
   if (stage !== "" && !/^[a-z][a-z0-9-_.]*$/.test(stage.toLowerCase())) {
-    throw invalid(
+    throw syntaxError(
       `invalid name for build stage: ${quote(stage)}, name can't start with a number or contain symbols`,
     );
   }

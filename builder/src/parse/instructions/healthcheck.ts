@@ -1,6 +1,6 @@
 import { trim } from "@creel/shared/text";
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { Healthcheck } from "../healthcheck.ts";
 import type { Statement } from "../text/statements.ts";
 import { splitPair } from "../text/words.ts";
@@ -13,7 +13,7 @@ const MAX_RETRIES = 2 ** 31 - 1;
 
 /** Reads the arguments of HEALTHCHECK. */
 export function parseHealthcheck({ rest, flags }: Statement): Healthcheck {
-  if (rest === "") throw invalid("HEALTHCHECK requires at least one argument");
+  if (rest === "") throw syntaxError("HEALTHCHECK requires at least one argument");
   const [word, command] = splitPair(rest) ?? [rest, ""];
   const type = word.toUpperCase();
   const options = readFlags(flags, {
@@ -24,13 +24,13 @@ export function parseHealthcheck({ rest, flags }: Statement): Healthcheck {
     retries: "text",
   });
   if (type === "NONE") {
-    if (trim(command) !== "") throw invalid("HEALTHCHECK NONE takes no arguments");
+    if (trim(command) !== "") throw syntaxError("HEALTHCHECK NONE takes no arguments");
     return { Test: ["NONE"] };
   }
-  if (type !== "CMD") throw invalid(`Unknown type ${quote(type)} in HEALTHCHECK (try CMD)`);
+  if (type !== "CMD") throw syntaxError(`Unknown type ${quote(type)} in HEALTHCHECK (try CMD)`);
   const { arguments: words, shell } = parseCommand({ rest: command, heredocs: [] });
   if (words.length === 0 || (shell && command === "")) {
-    throw invalid("Missing command after HEALTHCHECK CMD");
+    throw syntaxError("Missing command after HEALTHCHECK CMD");
   }
   const healthcheck: Healthcheck = { Test: [shell ? "CMD-SHELL" : "CMD", ...words] };
   const set = (key: "Interval" | "Timeout" | "StartPeriod" | "StartInterval", name: keyof typeof options) => {
@@ -50,7 +50,7 @@ function parseInterval(name: string, value = ""): number {
   if (value === "") return 0;
   const duration = parseDuration(value);
   if (duration !== 0 && duration < MILLISECOND) {
-    throw invalid(`Interval ${quote(name)} cannot be less than 1ms`);
+    throw syntaxError(`Interval ${quote(name)} cannot be less than 1ms`);
   }
   return duration;
 }
@@ -58,7 +58,7 @@ function parseInterval(name: string, value = ""): number {
 function parseRetries(value = ""): number {
   if (value === "") return 0;
   const retries = /^[-+]?\d+$/.test(value) ? Number(value) : Number.NaN;
-  if (!(retries <= MAX_RETRIES)) throw invalid(`--retries must be a whole number, not ${quote(value)}`);
-  if (retries < 0) throw invalid(`--retries cannot be negative (${retries})`);
+  if (!(retries <= MAX_RETRIES)) throw syntaxError(`--retries must be a whole number, not ${quote(value)}`);
+  if (retries < 0) throw syntaxError(`--retries cannot be negative (${retries})`);
   return retries;
 }

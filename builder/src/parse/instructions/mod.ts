@@ -1,5 +1,5 @@
 import { trim } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { Statement } from "../text/statements.ts";
 import { didYouMean } from "../text/suggest.ts";
 import { parseStringArray, splitAtSpaces, splitInstruction } from "../text/words.ts";
@@ -69,7 +69,7 @@ function unknownInstruction(keyword: string): Error {
   const code = strange?.toString(16).toUpperCase().padStart(4, "0");
   const reason = code === undefined ? "" : `: it contains the character U+${code}`;
   const shown = keyword.length > MAX_SHOWN ? `${keyword.slice(0, MAX_SHOWN)}…` : keyword;
-  return invalid(`unknown instruction: ${shown}${suggestion}${reason}`);
+  return syntaxError(`unknown instruction: ${shown}${suggestion}${reason}`);
 }
 
 function withoutFlags<Result>(parse: (statement: Statement, escapeToken: string) => Result) {
@@ -80,24 +80,24 @@ function withoutFlags<Result>(parse: (statement: Statement, escapeToken: string)
 }
 
 function atLeastOne(name: string, values: string[]): string[] {
-  if (values.length === 0) throw invalid(`${name} requires at least one argument`);
+  if (values.length === 0) throw syntaxError(`${name} requires at least one argument`);
   return values;
 }
 
 function parseText({ keyword, rest }: Statement): { value: string } {
-  if (rest === "") throw invalid(`${keyword.toUpperCase()} requires exactly one argument`);
+  if (rest === "") throw syntaxError(`${keyword.toUpperCase()} requires exactly one argument`);
   return { value: rest };
 }
 
 function parseShell({ rest }: Statement): { shell: string[] } {
   const shell = rest === "" ? [] : parseStringArray(rest);
-  if (shell === undefined) throw invalid("SHELL requires the arguments to be in JSON form");
+  if (shell === undefined) throw syntaxError("SHELL requires the arguments to be in JSON form");
   return { shell: atLeastOne("SHELL", shell) };
 }
 
 function parseVolume({ rest }: Statement): { values: string[] } {
   const values = atLeastOne("VOLUME", parseStringArray(rest) ?? splitAtSpaces(rest)).map(trim);
-  if (values.includes("")) throw invalid("VOLUME specified can not be an empty string");
+  if (values.includes("")) throw syntaxError("VOLUME specified can not be an empty string");
   return { values };
 }
 
@@ -105,10 +105,10 @@ function parseVolume({ rest }: Statement): { values: string[] } {
 function parseTrigger(statement: Statement, escapeToken: string): string {
   const words = splitInstruction(statement.rest, escapeToken);
   const name = words.keyword.toUpperCase();
-  if (name === "") throw invalid("ONBUILD requires at least one argument");
-  if (name === "ONBUILD") throw invalid("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
+  if (name === "") throw syntaxError("ONBUILD requires at least one argument");
+  if (name === "ONBUILD") throw syntaxError("Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
   if (name === "MAINTAINER" || name === "FROM") {
-    throw invalid(`${name} isn't allowed as an ONBUILD trigger`);
+    throw syntaxError(`${name} isn't allowed as an ONBUILD trigger`);
   }
   parseInstruction({ ...statement, ...words, text: statement.rest }, escapeToken);
   const heredocs = statement.heredocs.map((heredoc) => `\n${heredoc.raw}${heredoc.name}`);

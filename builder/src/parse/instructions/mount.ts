@@ -1,7 +1,7 @@
 import { sizeInBytes } from "@creel/shared/text";
 import { parseBoolean } from "../../values/boolean.ts";
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { didYouMean } from "../text/suggest.ts";
 import type { RunMount } from "../types.ts";
 import { splitCsv } from "./csv.ts";
@@ -88,20 +88,21 @@ export function parseMount(text: string): RunMount {
     const key = (equals < 0 ? field : field.slice(0, equals)).toLowerCase();
     const value = equals < 0 ? undefined : field.slice(equals + 1);
     if (!Object.hasOwn(NAMES, key)) {
-      if (value === undefined) throw invalid(`invalid field '${field}' must be a key=value pair`);
-      throw invalid(`unexpected key '${key}' in '${field}'${didYouMean(key, Object.keys(NAMES))}`);
+      if (value === undefined) throw syntaxError(`invalid field '${field}' must be a key=value pair`);
+      throw syntaxError(`unexpected key '${key}' in '${field}'${didYouMean(key, Object.keys(NAMES))}`);
     }
     const option = NAMES[key];
     if (option !== undefined) {
       const flag = option === "readonly" || option === "required";
-      if (value === undefined && !flag) throw invalid(`invalid field '${field}' must be a key=value pair`);
+      if (value === undefined && !flag)
+        throw syntaxError(`invalid field '${field}' must be a key=value pair`);
       mount.options[option] = value ?? "true";
     } else if (key === "type") mount.type = VARIABLE.test(value ?? "") ? value! : parseType(value ?? "");
     else mount.options.readonly = String(!parseFlag(key, value ?? "true"));
   }
   const { from } = mount.options;
   if (from !== undefined && /\$./s.test(from)) {
-    throw invalid("'from' doesn't support variable expansion, define alias stage instead");
+    throw syntaxError("'from' doesn't support variable expansion, define alias stage instead");
   }
   // with variables, the values are only known in the build
   if (VARIABLE.test(mount.type)) return mount;
@@ -113,7 +114,7 @@ export function parseMount(text: string): RunMount {
 
 function checkOptions(type: Type, options: RunMount["options"]): void {
   for (const name of Object.keys(options) as Option[])
-    if (ONLY[name] !== undefined && !ONLY[name].includes(type)) throw invalid(misplaced(name, type));
+    if (ONLY[name] !== undefined && !ONLY[name].includes(type)) throw syntaxError(misplaced(name, type));
 }
 
 /** The values of a mount. `expand` replaces the variables. */
@@ -145,9 +146,9 @@ export function resolveMount(
   };
   if (type === "secret") {
     if (mount.source === "" && mount.target === "" && mount.id === "") {
-      throw invalid("invalid secret mount. one of source, target required");
+      throw syntaxError("invalid secret mount. one of source, target required");
     }
-    if (mount.source !== "" && mount.id !== "") throw invalid("both source and id can't be set");
+    if (mount.source !== "" && mount.id !== "") throw syntaxError("both source and id can't be set");
   }
   return mount;
 }
@@ -155,29 +156,29 @@ export function resolveMount(
 function parseType(value: string): Type {
   const type = value.toLowerCase();
   if (TYPES.includes(type)) return type as Type;
-  throw invalid(`unsupported mount type ${quote(value)}${didYouMean(value, TYPES)}`);
+  throw syntaxError(`unsupported mount type ${quote(value)}${didYouMean(value, TYPES)}`);
 }
 
 function parseSharing(value: string): MountOptions["sharing"] {
   const sharing = value.toLowerCase();
   if (SHARING.includes(sharing)) return sharing as MountOptions["sharing"];
-  throw invalid(`unsupported sharing value ${quote(value)}${didYouMean(value, SHARING)}`);
+  throw syntaxError(`unsupported sharing value ${quote(value)}${didYouMean(value, SHARING)}`);
 }
 
 function parseFlag(name: string, value: string): boolean {
   const flag = parseBoolean(value);
-  if (flag === undefined) throw invalid(`invalid value for ${name}: ${value}`);
+  if (flag === undefined) throw syntaxError(`invalid value for ${name}: ${value}`);
   return flag;
 }
 
 function parseBytes(value: string): number {
   const size = sizeInBytes(value);
-  if (size === undefined) throw invalid(`invalid value for size: ${value}`);
+  if (size === undefined) throw syntaxError(`invalid value for size: ${value}`);
   return size;
 }
 
 function parseInteger(name: string, value: string, format: RegExp, base: number): number {
   const number = format.test(value) ? Number.parseInt(value, base) : Number.NaN;
-  if (!(number < 2 ** 32)) throw invalid(`invalid value ${value} for ${name}`);
+  if (!(number < 2 ** 32)) throw syntaxError(`invalid value ${value} for ${name}`);
   return number;
 }

@@ -1,5 +1,5 @@
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { splitPair, splitWords } from "../text/words.ts";
 import type { ArgInstruction } from "../types.ts";
 
@@ -10,18 +10,18 @@ export function parsePairs(
   escapeToken: string,
 ): { key: string; value: string }[] {
   const words = splitWords(rest, escapeToken);
-  if (words.length === 0) throw invalid(`${name} requires at least one argument`);
+  if (words.length === 0) throw syntaxError(`${name} requires at least one argument`);
   if (isOldForm(rest, escapeToken)) {
     const pair = splitPair(rest);
-    if (pair === undefined) throw invalid(`${name} must have two arguments`);
+    if (pair === undefined) throw syntaxError(`${name} must have two arguments`);
     return [{ key: pair[0], value: pair[1] }];
   }
   return words.map((word) => {
     const equals = word.indexOf("=");
     if (equals < 0) {
-      throw invalid(`Syntax error - can't find = in ${quote(word)}. Must be of the form: name=value`);
+      throw syntaxError(`Syntax error - can't find = in ${quote(word)}. Must be of the form: name=value`);
     }
-    if (equals === 0) throw invalid(`${name} names can not be blank`);
+    if (equals === 0) throw syntaxError(`${name} names can not be blank`);
     return { key: word.slice(0, equals), value: word.slice(equals + 1) };
   });
 }
@@ -34,10 +34,10 @@ export function isOldForm(rest: string, escapeToken: string): boolean {
 /** Reads `name` and `name=value`, the arguments of ARG. */
 export function parseArgs(rest: string, comments: string[], escapeToken: string): ArgInstruction["args"] {
   const words = splitWords(rest, escapeToken);
-  if (words.length === 0) throw invalid("ARG requires at least one argument");
+  if (words.length === 0) throw syntaxError("ARG requires at least one argument");
   return words.map((word) => {
     const equals = word.indexOf("=");
-    if (equals === 0) throw invalid("ARG names can not be blank");
+    if (equals === 0) throw syntaxError("ARG names can not be blank");
     const key = equals < 0 ? word : word.slice(0, equals);
     const value = equals < 0 ? undefined : word.slice(equals + 1);
     const description = describe(comments, key);

@@ -1,5 +1,5 @@
 import { quote } from "../../values/go-format.ts";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { parseHeredocWord } from "../text/heredocs.ts";
 import type { Statement } from "../text/statements.ts";
 import { didYouMean } from "../text/suggest.ts";
@@ -36,10 +36,10 @@ export function parseRun(statement: Statement): Omit<RunInstruction, "name" | "o
   const { network = "default", security = "sandbox" } = flags;
   const command = parseCommand(statement);
   if (!NETWORKS.includes(network)) {
-    throw invalid(`invalid network mode ${quote(network)}${didYouMean(network, NETWORKS)}`);
+    throw syntaxError(`invalid network mode ${quote(network)}${didYouMean(network, NETWORKS)}`);
   }
   if (!SECURITY.includes(security)) {
-    throw invalid(`security ${quote(security)} is not valid${didYouMean(security, SECURITY)}`);
+    throw syntaxError(`security ${quote(security)} is not valid${didYouMean(security, SECURITY)}`);
   }
   for (const device of flags.device) checkDevice(device);
   return { command, mounts: flags.mount.map(parseMount), network, security, devices: flags.device };
@@ -54,13 +54,13 @@ function checkDevice(device: string): void {
     const value = equals < 0 ? "true" : field.slice(equals + 1);
     if (key === "required") {
       if (!/^(?:[01tTfF]|true|TRUE|True|false|FALSE|False)$/.test(value)) {
-        throw invalid(`invalid value for required: ${value}`);
+        throw syntaxError(`invalid value for required: ${value}`);
       }
     } else if (key === "name" && equals >= 0) {
-      if (named !== "") throw invalid(`device name already set to ${named}`);
+      if (named !== "") throw syntaxError(`device name already set to ${named}`);
       named = value;
     } else if (named === "") named = field;
-    else if (equals < 0) throw invalid(`invalid field '${field}' must be a key=value pair`);
-    else throw invalid(`unexpected key '${key}' in '${field}'${didYouMean(key, DEVICE_OPTIONS)}`);
+    else if (equals < 0) throw syntaxError(`invalid field '${field}' must be a key=value pair`);
+    else throw syntaxError(`unexpected key '${key}' in '${field}'${didYouMean(key, DEVICE_OPTIONS)}`);
   }
 }

@@ -1,5 +1,5 @@
 import { trim } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { Dockerfile } from "../types.ts";
 import type { Lines } from "./lines.ts";
 
@@ -18,9 +18,9 @@ export function readDirectives(lines: Lines): Directives {
     const value = trim(match?.[2] ?? "");
     if (!NAMES.includes(name) || value === "") return directives;
     lines.next();
-    if (directives[name] !== undefined) throw invalid(`only one ${name} parser directive can be used`);
+    if (directives[name] !== undefined) throw syntaxError(`only one ${name} parser directive can be used`);
     if (name === "escape" && value !== "\\" && value !== "`") {
-      throw invalid(`invalid escape token '${value}' does not match \` or \\`);
+      throw syntaxError(`invalid escape token '${value}' does not match \` or \\`);
     }
     // what follows is a comment
     directives[name] = { value: value.split(" ", 1)[0]!, line: lines.number };

@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 /** Docker's own frontend images, docker/dockerfile and docker/dockerfile-upstream, of any version, and their mirrors. */
 const KNOWN = /^(?:[^\s@]+\/)?dockerfile(?:-upstream)?(?::[^/@\s]+)?(?:@\S+)?$/;
@@ -6,7 +6,7 @@ const KNOWN = /^(?:[^\s@]+\/)?dockerfile(?:-upstream)?(?::[^/@\s]+)?(?:@\S+)?$/;
 /** Refuses a `# syntax=` that asks for an image with another parser: this one is built in, and runs no others. */
 export function checkFrontend(image: string): void {
   if (KNOWN.test(image)) return;
-  throw invalid(
+  throw syntaxError(
     `syntax ${image} is not supported: Creel reads Dockerfiles itself, as docker/dockerfile does, and runs no other frontends`,
   );
 }

@@ -1,6 +1,6 @@
 import { isCreelError } from "@creel/shared";
 import { trim } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { Heredoc } from "../types.ts";
 import { processWords, type WordOptions } from "../variables/lexer.ts";
 import { type Lines, withoutBreak } from "./lines.ts";
@@ -58,7 +58,7 @@ export function readHeredocs(line: string, lines: Lines, crlf: boolean): Heredoc
       const next = lines.next();
       if (next === undefined) {
         const hint = almost === 0 ? "" : `, but line ${almost} has spaces beside it`;
-        throw invalid(`unterminated heredoc: a line with only ${name} must end it${hint}`);
+        throw syntaxError(`unterminated heredoc: a line with only ${name} must end it${hint}`);
       }
       const end = withoutBreak(next);
       if ((removeTabs ? end.replace(/^\t+/, "") : end) === name) break;

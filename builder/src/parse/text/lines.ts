@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 /** BuildKit's limit. */
 const MAX_LINE_BYTES = 65_535;
@@ -28,7 +28,7 @@ export class Lines {
     this.number++;
     // a character of a JavaScript string has up to 3 bytes in UTF-8
     if (line.length * 3 > MAX_LINE_BYTES && Buffer.byteLength(line.replace(/\n$/, "")) > MAX_LINE_BYTES) {
-      throw invalid(`dockerfile line greater than max allowed size of ${MAX_LINE_BYTES}`);
+      throw syntaxError(`dockerfile line greater than max allowed size of ${MAX_LINE_BYTES}`);
     }
     return line;
   }

@@ -1,5 +1,5 @@
 import { trim, trimStart } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import type { LineRange } from "../types.ts";
 import { type HeredocText, readHeredocs } from "./heredocs.ts";
 import { type Lines, withoutBreak } from "./lines.ts";
@@ -75,7 +75,7 @@ export class StatementReader {
         [part, continued] = splitContinuation(text, this.#escapeToken);
         parts.push(part);
         length += part.length;
-        if (length > MAX_LENGTH) throw invalid(`an instruction with more than ${MAX_LENGTH} characters`);
+        if (length > MAX_LENGTH) throw syntaxError(`an instruction with more than ${MAX_LENGTH} characters`);
       }
     }
     const text = parts.join("");
@@ -106,9 +106,9 @@ function splitContinuation(line: string, escapeToken: string): [string, boolean]
 export function checkCharacters({ text, heredocs }: Statement, valid: boolean): void {
   const all = [text, ...heredocs.map((heredoc) => heredoc.raw)];
   if (all.some((part) => part.includes("\0"))) {
-    throw invalid("the text contains a NUL character: save the file as UTF-8");
+    throw syntaxError("the text contains a NUL character: save the file as UTF-8");
   }
   if (!valid && all.some((part) => part.includes("\uFFFD"))) {
-    throw invalid("the text is not valid UTF-8: save the file as UTF-8");
+    throw syntaxError("the text is not valid UTF-8: save the file as UTF-8");
   }
 }

@@ -1,5 +1,5 @@
 import { isSpace, trim, trimStart } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 const SEPARATOR = /[\t\v\f\r ]+/;
 
@@ -87,7 +87,7 @@ export function parseStringArray(text: string): string[] | undefined {
     return undefined;
   }
   if (!Array.isArray(values) || !values.every((value) => typeof value === "string")) {
-    throw invalid("when using JSON array syntax, arrays must be comprised of strings only");
+    throw syntaxError("when using JSON array syntax, arrays must be comprised of strings only");
   }
   return values;
 }

@@ -1,5 +1,5 @@
 import { isSpace } from "@creel/shared/text";
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 import { removePrefix, removeSuffix, replacePattern } from "./pattern.ts";
 
 /** The value of a variable; undefined if it is not set. */
@@ -50,7 +50,8 @@ class Lexer {
 
   /** Reads up to `stop`, or all. */
   read(stop?: string, keepEscapes = this.#keepEscapes): Piece[] {
-    if (++this.#depth > MAX_DEPTH) throw invalid(`variables are nested more than ${MAX_DEPTH} levels deep`);
+    if (++this.#depth > MAX_DEPTH)
+      throw syntaxError(`variables are nested more than ${MAX_DEPTH} levels deep`);
     const before = this.#keepEscapes;
     this.#keepEscapes = keepEscapes;
     const pieces: Piece[] = [];
@@ -67,7 +68,7 @@ class Lexer {
       if (this.#at > from) add(this.#text.slice(from, this.#at), false);
       if (char === undefined) {
         if (stop !== undefined) {
-          throw invalid(`syntax error: missing '${stop}'${stop === "}" ? "" : " in ${}"}`);
+          throw syntaxError(`syntax error: missing '${stop}'${stop === "}" ? "" : " in ${}"}`);
         }
         break;
       }
@@ -94,7 +95,7 @@ class Lexer {
   #checkLength(length: number): void {
     const { maxLength } = this.#options;
     if (length > maxLength) {
-      throw invalid(`with its variables replaced, the text has more than ${maxLength} characters`);
+      throw syntaxError(`with its variables replaced, the text has more than ${maxLength} characters`);
     }
   }
 
@@ -142,7 +143,7 @@ class Lexer {
 
   #singleQuoted(): string {
     const end = this.#text.indexOf("'", this.#at + 1);
-    if (end < 0) throw invalid("unexpected end of statement while looking for matching single-quote");
+    if (end < 0) throw syntaxError("unexpected end of statement while looking for matching single-quote");
     const inner = this.#text.slice(this.#at + 1, end);
     this.#at = end + 1;
     return this.#options.quotes === "keep" ? `'${inner}'` : inner;
@@ -156,7 +157,7 @@ class Lexer {
     for (;;) {
       const char = this.#text[this.#at];
       if (char === undefined) {
-        throw invalid("unexpected end of statement while looking for matching double-quote");
+        throw syntaxError("unexpected end of statement while looking for matching double-quote");
       }
       if (char === "$") {
         result += this.#variable();
@@ -198,8 +199,8 @@ class Lexer {
     }
     this.#at++;
     const first = this.#text[this.#at];
-    if (first === undefined) throw invalid("syntax error: missing '}'");
-    if ("{}:".includes(first)) throw invalid("syntax error: bad substitution");
+    if (first === undefined) throw syntaxError("syntax error: missing '}'");
+    if ("{}:".includes(first)) throw syntaxError("syntax error: bad substitution");
     const name = this.#name();
     let operator = this.#take();
     if (operator === "}") {
@@ -208,11 +209,11 @@ class Lexer {
     if (operator === "/") return this.#replace(name);
     const colon = operator === ":";
     if (colon) operator = this.#take();
-    if (operator === undefined) throw invalid("syntax error: missing '}'");
+    if (operator === undefined) throw syntaxError("syntax error: missing '}'");
     const written = (colon ? ":" : "") + operator;
     const pattern = operator === "#" || operator === "%";
     if (!(colon || "+-?#%".includes(operator)) || (colon && pattern)) {
-      throw invalid(`unsupported modifier (${written}) in substitution`);
+      throw syntaxError(`unsupported modifier (${written}) in substitution`);
     }
     const word = textOf(this.read("}", pattern));
     const value = this.#options.variables(name);
@@ -225,7 +226,7 @@ class Lexer {
         return missing ? "" : word;
       case "?":
         if (!missing) return value;
-        throw invalid(
+        throw syntaxError(
           `${name}: ${word || `is not allowed to be ${value === undefined ? "unset" : "empty"}`}`,
         );
       case "#":
@@ -235,7 +236,7 @@ class Lexer {
         return remove(value ?? "", longest ? word.slice(1) : word, longest);
       }
       default:
-        throw invalid(`unsupported modifier (${written}) in substitution`);
+        throw syntaxError(`unsupported modifier (${written}) in substitution`);
     }
   }
 

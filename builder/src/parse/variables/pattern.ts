@@ -1,4 +1,4 @@
-import { invalid } from "../error.ts";
+import { syntaxError } from "../error.ts";
 
 /** Matching compares each character of the value with up to each of the pattern. */
 const MAX_COMPARISONS = 50_000_000;
@@ -14,7 +14,7 @@ type Pattern = Token[][];
 function parsePattern(text: string, value: string[]): Pattern {
   const chars = Array.from(text);
   if (chars.length * value.length > MAX_COMPARISONS) {
-    throw invalid("a pattern and the value that it is matched with are too long");
+    throw syntaxError("a pattern and the value that it is matched with are too long");
   }
   const parts: Pattern = [[]];
   for (let i = 0; i < chars.length; i++) {
@@ -26,7 +26,7 @@ function parsePattern(text: string, value: string[]): Pattern {
         char = chars[++i] ?? "";
         // the escapes of "}" and "/" belong to ${}
         if (!["*", "?", "\\", "}", "/"].includes(char)) {
-          throw invalid(`invalid pattern (${text}) in substitution: invalid escape '\\${char}'`);
+          throw syntaxError(`invalid pattern (${text}) in substitution: invalid escape '\\${char}'`);
         }
       }
       parts.at(-1)!.push(char);

@@ -1,9 +1,9 @@
 import type { AlertList, AlertSilence } from "@creel/shared/api/alerts";
+import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { parseDuration } from "../../options/values.ts";
 import { ago, humanDuration, plural } from "../../output/format.ts";
 import { printable } from "../../output/printable.ts";

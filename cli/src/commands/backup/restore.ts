@@ -1,10 +1,10 @@
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
 import type { ClusterVolume, VolumeOperation } from "@creel/shared/api/cluster-volumes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { type FollowOptions, follow, followOptions, interruptible, poll } from "../operation/follow.ts";
 
 interface Options extends FollowOptions {

@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import { fileErrorText } from "../../compose/environment.ts";
-import { invalid } from "../../invalid.ts";
 
 /** As in BuildKit. */
 const MAX_SECRET_BYTES = 500 << 10;

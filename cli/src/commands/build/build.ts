@@ -2,6 +2,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGzip } from "node:zlib";
 import type { QueryOf } from "@creel/shared/api/routes";
+import { invalid } from "@creel/shared/errors";
 import { sourceLines } from "@creel/shared/source-lines";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -9,7 +10,6 @@ import { Credentials } from "../../config/credentials.ts";
 import { readConfig } from "../../config/files.ts";
 import { proxyVariables } from "../../config/proxies.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { keyValues } from "../../options/key-values.ts";
 import {
   collect,

@@ -11,9 +11,9 @@ import {
 import { basename, isAbsolute, join, posix, relative, sep } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { invalid } from "@creel/shared/errors";
 import { decodeText, IgnorePatterns, type IgnoreResult, parseIgnoreFile } from "@creel/shared/text";
 import { pack } from "tar-stream";
-import { invalid } from "../../invalid.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
 
 const URL_PREFIX = /^(https?:\/\/|git:\/\/|ssh:\/\/|git@|github\.com\/)/;

@@ -1,5 +1,5 @@
 import type { Readable } from "node:stream";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import { StatusLines } from "../../output/status-lines.ts";
 import { hasColour, paint } from "../../output/style.ts";
 import { jsonLines } from "../../rest/client.ts";

@@ -8,10 +8,10 @@ import {
   rmSync,
   writeSync,
 } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { readKey } from "../swarm/lock.ts";
 

@@ -1,9 +1,9 @@
 import type { Node } from "@creel/shared/api/nodes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { CLUSTER_PORT, isPrivate, parseSubnet, probe, sshAddress } from "../../machines/addresses.ts";
 import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
 import {

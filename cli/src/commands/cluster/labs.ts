@@ -1,12 +1,12 @@
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, rmdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { ContextStore, checkName, type StoredContext } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 

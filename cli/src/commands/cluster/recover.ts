@@ -1,10 +1,10 @@
 import type { Node } from "@creel/shared/api/nodes";
+import { invalid } from "@creel/shared/errors";
 import type { Repository } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { checkRepository, shownRepository, sshOptions } from "@creel/shared/repository";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { FIND_ROOT, type Machine } from "../../machines/machine.ts";
 import type { Newcomer } from "../../machines/newcomer.ts";
 import { changeNode } from "../../machines/nodes.ts";

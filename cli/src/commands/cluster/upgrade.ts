@@ -1,10 +1,10 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Info } from "@creel/shared/api/system";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type Facts, factsOf } from "../../machines/facts.ts";
 import { install, prepareSystem } from "../../machines/install.ts";
 import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";

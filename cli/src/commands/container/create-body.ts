@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import type { CreateContainer, EndpointSchema, HostConfig } from "@creel/shared/api/container-config";
 import type { Static } from "@creel/shared/api/schema";
 import { isDeviceName } from "@creel/shared/devices";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import { type AddressOptions, type RequestedAddresses, requestedAddresses } from "../../options/addresses.ts";
 import { deviceRequests } from "../../options/devices.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";

@@ -1,8 +1,8 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { demultiplex, write } from "../../rest/frames.ts";

@@ -1,11 +1,11 @@
 import { closeSync, openSync, rmSync, writeSync } from "node:fs";
 import type { Container } from "@creel/shared/api/containers";
+import { invalid } from "@creel/shared/errors";
 import { isImageId } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { pullImage } from "../image/pull.ts";
 import { createBody } from "./create-body.ts";
 import { exitForFailure, foreground } from "./foreground.ts";

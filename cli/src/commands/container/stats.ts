@@ -1,9 +1,9 @@
 import type { Stats } from "@creel/shared/api/containers";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { printClusterStats } from "../../live/cluster-stats.ts";
 import { printRepeatedly } from "../../live/repeat.ts";
 import { formatList, type ListOptions } from "../../output/listing.ts";

@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
+import { invalid } from "@creel/shared/errors";
 import { readConfig } from "../../config/files.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 
 /** Standard input while it is forwarded to a container. */
 export interface ForwardedInput {

@@ -1,8 +1,8 @@
 import type { BodyOf } from "@creel/shared/api/routes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import {
   parseCpus,
   parseInteger,

@@ -1,4 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { pemOf } from "@creel/shared/text";
 import type { Command } from "commander";
@@ -13,7 +14,6 @@ import {
   withHosts,
 } from "../../config/contexts.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { parseAddress } from "../../rest/address.ts";

@@ -1,10 +1,10 @@
 import { createReadStream, writeFileSync } from "node:fs";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { MAX_ARCHIVE, packContext, unpackContext } from "../../config/context-archive.ts";
 import { ContextStore, checkName, DEFAULT, hostsOf } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { parseAddress } from "../../rest/address.ts";
 import { defaultContext } from "./contexts.ts";
 

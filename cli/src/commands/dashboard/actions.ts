@@ -2,7 +2,7 @@ import type { Stored } from "@creel/shared/api/common";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
 import type { RouteKey } from "@creel/shared/api/routes";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { Client } from "../../rest/client.ts";
 import { author } from "../stack/prepare.ts";
 import { planBackupAction, startBackupAction } from "./backups.ts";

@@ -1,7 +1,7 @@
 // The dashboard's actions on a volume or folder. They change no spec, so their plan is a sentence.
 import type { BackupSnapshot } from "@creel/shared/api/backups";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { Client } from "../../rest/client.ts";
 
 /** The version of a restore is the time of its backup. */

@@ -3,8 +3,8 @@ import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { files } from "@creel/dashboard";
+import { invalid } from "@creel/shared/errors";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import type { Client } from "../../rest/client.ts";
 import { answer } from "./answers.ts";
 

@@ -1,9 +1,9 @@
+import { invalid } from "@creel/shared/errors";
 import { fullName, splitReference, withoutTag, withTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { Credentials, registryOf } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { pushToNodes } from "./push-to-nodes.ts";

@@ -1,6 +1,6 @@
 import type { NodeProgress } from "@creel/shared/api/images";
+import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { humanSize } from "../../output/format.ts";
 
 /** `creel image push --cluster`: copies an image to other nodes of the cluster, and prints a line for each. */

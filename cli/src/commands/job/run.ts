@@ -1,9 +1,9 @@
 import type { Task } from "@creel/shared/api/tasks";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { interruptible, poll } from "../operation/follow.ts";

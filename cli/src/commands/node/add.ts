@@ -1,7 +1,7 @@
+import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { nearest, parseSubnet, probe } from "../../machines/addresses.ts";
 import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import {

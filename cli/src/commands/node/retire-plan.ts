@@ -1,8 +1,8 @@
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Node } from "@creel/shared/api/nodes";
+import { invalid } from "@creel/shared/errors";
 import type { Context } from "../../context.ts";
 import type { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { sshTargetOf, troubleOf } from "../../machines/nodes.ts";
 import { plural } from "../../output/format.ts";
 import type { Host } from "../../rest/address.ts";

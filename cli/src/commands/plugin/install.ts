@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterPlugin, Privilege } from "@creel/shared/api/plugins";
+import { invalid } from "@creel/shared/errors";
 import { fullName } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { confirm } from "../prune.ts";

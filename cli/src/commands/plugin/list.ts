@@ -1,8 +1,8 @@
 import type { ClusterPlugin, Plugin } from "@creel/shared/api/plugins";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
 import { truncate } from "../../output/text-width.ts";

@@ -1,10 +1,10 @@
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type AuthConfig, Credentials, HUB, serverName } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { readText } from "../../rest/client.ts";
 
 interface LoginOptions {

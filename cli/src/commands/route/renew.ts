@@ -1,9 +1,9 @@
+import { invalid } from "@creel/shared/errors";
 import { hostName } from "@creel/shared/route-labels";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { interruptible, poll } from "../operation/follow.ts";
 
 /** `creel route renew` */

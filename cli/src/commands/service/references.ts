@@ -1,5 +1,5 @@
 import type { SecretReference } from "@creel/shared/api/services";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 
 type File = NonNullable<SecretReference["File"]>;
 

@@ -1,8 +1,8 @@
 import type { Service } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type WaitOptions, waitFor, waitOptions } from "./wait.ts";
 
 /** `creel service restart` */

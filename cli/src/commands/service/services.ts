@@ -1,9 +1,9 @@
 import type { ImageQuery, Service, ServiceNotes, ServiceSpec } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { applyOptions, type FindId } from "./spec.ts";

@@ -1,6 +1,6 @@
 import type { ContainerSpec } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
-import { invalid } from "../../invalid.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
 import { environment } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";

@@ -6,7 +6,7 @@ import type {
   TaskSpec,
 } from "@creel/shared/api/services";
 import { ALL_DEVICES, isDeviceKind } from "@creel/shared/devices";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import { keyValues } from "../../options/key-values.ts";
 import type { PublishedPort } from "../../options/ports.ts";
 import { changedByKey, changedList, changedMap, merge, merged } from "./changes.ts";

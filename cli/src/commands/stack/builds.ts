@@ -1,6 +1,7 @@
 import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { removeTreeSync } from "@creel/shared/remove-tree";
 import { clusterName, imageName } from "../../compose/convert/names.ts";
@@ -9,7 +10,6 @@ import type { Build, FileUse, Model, Service } from "../../compose/model.ts";
 import { originOf } from "../../compose/problems.ts";
 import { CONTEXT_URL } from "../../compose/read/build.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type Attachables, findAgent } from "../build/attachables.ts";
 import { sendBuild } from "../build/build.ts";
 import { openContext } from "../build/context.ts";

@@ -1,3 +1,4 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -6,7 +7,6 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { PlaceOptions } from "../../compose/paths/places.ts";
 import { applyScale } from "../../compose/scale.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
 import { planOptions, planRequests, showPlan } from "../plan/planned.ts";
 import { type WaitOptions, waitFor, waitOptions } from "../service/wait.ts";

@@ -1,12 +1,12 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
+import { invalid } from "@creel/shared/errors";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { confirm } from "../prune.ts";
 import {
   type FileOptions,

@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { invalid } from "@creel/shared/errors";
 import { STACK_NAME } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
 

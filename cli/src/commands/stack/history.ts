@@ -1,9 +1,9 @@
 import type { Commit, Deployment } from "@creel/shared/api/stacks";
 import { commitText, shortCommit } from "@creel/shared/commit";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";

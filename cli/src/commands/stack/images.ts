@@ -1,10 +1,10 @@
+import { invalid } from "@creel/shared/errors";
 import { digestOf, isImageId, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
 import { Option } from "commander";
 import type { StackObjects } from "../../compose/changes.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
 type PullPolicy = "always" | "missing" | "never";

@@ -1,7 +1,7 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";

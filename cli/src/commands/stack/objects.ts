@@ -1,10 +1,10 @@
 import type { Service } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import { RUN_LABEL } from "@creel/shared/stack";
 import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import { didYouMean } from "../../compose/problems.ts";
-import { invalid } from "../../invalid.ts";
 import type { Client } from "../../rest/client.ts";
 
 /** The API's filter for a stack's objects. */

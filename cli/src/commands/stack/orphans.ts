@@ -1,5 +1,6 @@
 // Services of a stack that its files do not have, or whose profiles are not selected.
 import type { DeployBody } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
 import { withoutTag } from "@creel/shared/image-reference";
 import { PRE_START_LABEL, RUN_LABEL } from "@creel/shared/stack";
 import { clusterName } from "../../compose/convert/names.ts";
@@ -7,7 +8,6 @@ import { IMAGE, type StackServiceSpec } from "../../compose/convert/specs.ts";
 import { isTrue } from "../../compose/find-files.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import type { Prepared } from "./prepare.ts";
 
 /** The deployed services that the files do not have, under any profile. */

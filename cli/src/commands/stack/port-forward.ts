@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { errorText } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { locateContainer } from "../container/locate.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { runningTask } from "./objects.ts";

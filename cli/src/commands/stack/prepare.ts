@@ -1,6 +1,7 @@
 import { hostname, userInfo } from "node:os";
 import type { StackMemory } from "@creel/shared/api/stack-records";
 import type { DeployBody, StackPaths } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
 import { removeHostAccess } from "@creel/shared/host-access";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { checkExternal, type StackObjects } from "../../compose/changes.ts";
@@ -18,7 +19,6 @@ import { type Place, type PlaceOptions, placePaths } from "../../compose/paths/p
 import { Credentials } from "../../config/credentials.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { registryAuthOf } from "../image/pull.ts";
 import { type BuildOptions, type Built, buildImages, builtAs } from "./builds.ts";
 import { clusterPaths } from "./cluster-paths.ts";

@@ -1,8 +1,8 @@
 import type { Service } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { restartServices } from "../service/restart.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";

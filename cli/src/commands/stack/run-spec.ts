@@ -1,6 +1,7 @@
 // What `creel stack run` runs: the service as it is deployed, or as the files describe it.
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
+import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
 import { PRE_START_LABEL } from "@creel/shared/stack";
 import { withIds } from "../../compose/changes.ts";
@@ -11,7 +12,6 @@ import { withDependencies } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { type FileOptions, loadFiles, projectOf } from "./files.ts";
 import { follow } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";

@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
+import { invalid } from "@creel/shared/errors";
 import { pemOf } from "@creel/shared/text";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { parseDuration } from "../../options/values.ts";
 import { withSettings } from "./settings.ts";
 

@@ -1,8 +1,8 @@
 import { createInterface } from "node:readline/promises";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 
 export function autolockText(key: string): string {
   return `To unlock a manager after it restarts, run \`creel swarm unlock\` and provide the following key:

@@ -1,8 +1,8 @@
 import type { SwarmSpec } from "@creel/shared/api/swarm";
+import { invalid } from "@creel/shared/errors";
 import { type Command, InvalidArgumentError } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
 import {
   changeRouteSettings,

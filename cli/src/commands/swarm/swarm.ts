@@ -1,7 +1,7 @@
+import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect, parseDuration, parseWholeNumber } from "../../options/values.ts";
 import { autolockText } from "./lock.ts";
 import { type ClusterSettings, settingOptions, withSettings } from "./settings.ts";

@@ -1,8 +1,8 @@
 import type { Grants, User } from "@creel/shared/api/users";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { collect } from "../../options/values.ts";
 import { type InspectOptions, inspectEach } from "../../output/inspect.ts";
 

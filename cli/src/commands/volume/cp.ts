@@ -1,12 +1,12 @@
 import { posix } from "node:path";
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import { COPY_TARGET, copyContainerOf } from "@creel/shared/api/volume-copy";
+import { invalid } from "@creel/shared/errors";
 import { SENT_SUBPATH } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { didYouMean } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { humanSize } from "../../output/format.ts";
 import { type CpOptions, copyIn, copyOptions, copyOut } from "../container/cp/cp.ts";
 import { parseCopyPath, statInContainer } from "../container/cp/paths.ts";

@@ -1,8 +1,8 @@
 import type { Volume } from "@creel/shared/api/volumes";
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { invalid } from "../../invalid.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";

@@ -1,8 +1,8 @@
+import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { invalid } from "../../invalid.ts";
 import { whyLines } from "../../output/why-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
 import { explainStack } from "../stack/history.ts";

@@ -12,9 +12,9 @@ import {
 } from "node:fs";
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { DATA_START_BYTES, isDatabaseFolder, isDataFile } from "@creel/shared/data-files";
+import { invalid } from "@creel/shared/errors";
 import type { TreeEntry } from "@creel/shared/gen/cluster/v1/task_options.ts";
 import { MAX_SENT_BYTES, MAX_SENT_FILES } from "@creel/shared/stack";
-import { invalid } from "../../invalid.ts";
 
 const PLACEHOLDERS = new Set([".gitkeep", ".gitignore", ".keep", ".placeholder", ".DS_Store"]);
 

@@ -1,6 +1,6 @@
 import { posix, resolve } from "node:path";
 import type { RecordedPath } from "@creel/shared/api/stack-records";
-import { invalid } from "../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import { fileErrorText } from "../environment.ts";
 import type { LoadedStack } from "../load.ts";
 import { didYouMean, Problems, positionOf } from "../problems.ts";

@@ -1,6 +1,6 @@
 // Takes an order to its certificate. Each step is stored before the next, so that another leader goes on where this one was.
 import { createPublicKey, webcrypto } from "node:crypto";
-import { type Millis, sleep } from "@creel/shared";
+import { backoff, type Millis, sleep } from "@creel/shared";
 import {
   AcmeCertificate,
   type AcmeOrder,
@@ -78,7 +78,8 @@ export async function obtain(attempt: Attempt): Promise<void> {
   const account = await accounts.open(context, client, directory, settings);
   const order = begun ?? (await place(attempt, account));
   const end = clock.now() + ORDER_TIMEOUT_MS;
-  for (let pause = POLL_MS; ; pause *= 1.2) {
+  for (let polls = 1; ; polls++) {
+    const pause = backoff(POLL_MS, ORDER_TIMEOUT_MS, polls, 1.2);
     const { value: state, retryAt } = await client.post<OrderState>(account, order.url);
     if (state.status === "valid") {
       const { text } = await client.post(account, state.certificate);
@@ -180,7 +181,8 @@ export async function awaitAnswer(
   if (settings.acmeSkipCheck) return { answered: "all", problem: "" };
   const { clock, signal } = context;
   const end = clock.now() + SPREAD_MS;
-  for (let pause = 200; ; pause *= 2) {
+  for (let tries = 1; ; tries++) {
+    const pause = backoff(200, SPREAD_MS, tries);
     const check = await checkName(web, host, challenge);
     if (
       check.answered === "all" ||

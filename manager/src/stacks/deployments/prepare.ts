@@ -1,11 +1,10 @@
 import { isDeepStrictEqual } from "node:util";
-import { append, CreelError, messageOf } from "@creel/shared";
+import { append, CreelError, invalid, messageOf } from "@creel/shared";
 import type { Secret } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type StackChange, StackContent, StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentValue, STACK_VALUES } from "@creel/shared/kinds/deployment";
 import { nextRevision } from "../../control/secrets.ts";
-import { invalid } from "../../control/validation.ts";
 import {
   keepCompletedTasks,
   SECRETS,

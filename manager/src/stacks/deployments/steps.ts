@@ -1,10 +1,9 @@
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, messageOf } from "@creel/shared";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { toAllocate } from "@creel/shared/overlay-addresses";
 import { ADDRESSES_LABEL } from "@creel/shared/stack";
 import { withAwaitedPorts } from "../../control/awaited-ports.ts";
-import { invalid } from "../../control/validation.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";

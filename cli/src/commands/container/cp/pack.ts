@@ -10,8 +10,8 @@ import {
 } from "node:fs";
 import { basename, join, resolve, sep } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { invalid } from "@creel/shared/errors";
 import { type Header, type Pack, pack } from "tar-stream";
-import { invalid } from "../../../invalid.ts";
 import { deviceNode } from "./device-nodes.ts";
 
 type Entry = Partial<Header> & { name: string };

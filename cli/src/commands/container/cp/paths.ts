@@ -1,5 +1,5 @@
 import { isAbsolute, posix, sep } from "node:path";
-import { invalid } from "../../../invalid.ts";
+import { invalid } from "@creel/shared/errors";
 import type { Client } from "../../../rest/client.ts";
 
 /** A path in a container, which is absolute, or a local path. */

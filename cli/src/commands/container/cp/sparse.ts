@@ -1,7 +1,7 @@
 import { type FileHandle, open } from "node:fs/promises";
 import type { Readable } from "node:stream";
+import { invalid } from "@creel/shared/errors";
 import type { Header } from "tar-stream";
-import { invalid } from "../../../invalid.ts";
 
 const BLOCK = 512;
 const MAX_PIECES = 1 << 20;

@@ -14,8 +14,8 @@ import {
 import { dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import { invalid } from "@creel/shared/errors";
 import { extract, type Header } from "tar-stream";
-import { invalid } from "../../../invalid.ts";
 import { createDeviceNode } from "./device-nodes.ts";
 import { type SparseFile, sparseFile, writeSparse } from "./sparse.ts";
 

@@ -1,9 +1,10 @@
 // While a manager has a release without deployments, the client changes the objects itself, as that release's did.
+
+import { invalid } from "@creel/shared/errors";
 import { NEWER_KEYS } from "../../../compose/convert/one-machine.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
-import { invalid } from "../../../invalid.ts";
 import { type WaitOptions, waitFor } from "../../service/wait.ts";
 import type { BuildOptions } from "../builds.ts";
 import { dropHostAccess, notAManager } from "../prepare.ts";
