@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { ParsedUrlQuery } from "node:querystring";
 import { CreelError } from "@creel/shared";
-import type { RouteKey } from "@creel/shared/api/routes";
+import type { RestKey } from "@creel/shared/api/rest";
 
 /** `read` shows something, `deploy` changes or enters what belongs to a stack, `admin` is everything else. */
 export type Need = "read" | "deploy" | "admin";
@@ -30,8 +30,8 @@ export type ObjectKind =
   | "volume";
 
 /** A row of the route table. */
-export interface Route {
-  key: RouteKey;
+export interface RestRoute {
+  key: RestKey;
   method: string;
   path: string;
   needs: Need;
@@ -79,7 +79,7 @@ export const LOCAL_ADMIN: Caller = { name: "", role: "admin", stacks: [], via: "
 export interface Call {
   id: string;
   caller: Caller;
-  route: Route;
+  route: RestRoute;
   /** As it was sent, with version and query. */
   url: string;
   params: Readonly<Record<string, string>>;

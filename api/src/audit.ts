@@ -4,7 +4,7 @@ import type { AuditEntry } from "@creel/shared/api/users";
 import { commitText } from "@creel/shared/commit";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
-import type { Call, Guard, ObjectKind, Route } from "./access.ts";
+import type { Call, Guard, ObjectKind, RestRoute } from "./access.ts";
 import type { AuditTopic, ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { taskName } from "./map/find.ts";
@@ -97,7 +97,7 @@ function plain(text: string, length = MAX_TEXT): string {
 }
 
 /** `POST /services/:id/update` is `service update`. */
-function actionOf({ key, method, path, kind }: Route): string {
+function actionOf({ key, method, path, kind }: RestRoute): string {
   const words = path.split("/").filter((word) => !/^($|[:*]|creel$|json$)/.test(word));
   const [first = kind, ...rest] = words;
   const verb =

@@ -12,7 +12,7 @@ import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/s
 import type { HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
 import type { Job } from "@creel/shared/api/jobs";
 import type { OverviewChanges } from "@creel/shared/api/overview";
-import type { ResponseOf } from "@creel/shared/api/routes";
+import type { ResponseOf } from "@creel/shared/api/rest";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";

@@ -5,7 +5,7 @@ export {
   type Identify,
   LOCAL_ADMIN,
   type Origin,
-  type Route,
+  type RestRoute,
 } from "./access.ts";
 export { auditGuard } from "./audit.ts";
 export { authorizationGuard } from "./authorization.ts";

@@ -5,12 +5,12 @@ import type { Caller } from "./access.ts";
 import type { EngineBackend, PlannedCluster } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
-import { RouteTable } from "./http/route-table.ts";
-import { serveRoutes } from "./http/serve-routes.ts";
+import { RestTable } from "./http/rest-table.ts";
+import { serveRest } from "./http/serve-rest.ts";
 import { stripVersion } from "./http/version.ts";
 import { override } from "./override.ts";
 
-/** Runs requests through the regular routes and their check, but on a copy of the cluster. So a plan fails with the same errors. */
+/** Runs requests through the regular handlers and their check, but on a copy of the cluster. So a plan fails with the same errors. */
 export class PlanningApi {
   readonly #app: FastifyInstance;
   #error: unknown;
@@ -19,7 +19,7 @@ export class PlanningApi {
     context: ApiContext,
     caller: Caller,
     planned: PlannedCluster,
-    routes: readonly ((table: RouteTable, context: ApiContext) => void)[],
+    handlers: readonly ((table: RestTable, context: ApiContext) => void)[],
   ) {
     const app = Fastify({ logger: false, exposeHeadRoutes: false, rewriteUrl: stripVersion });
     parseJsonBodies(app);
@@ -31,9 +31,10 @@ export class PlanningApi {
       throw new CreelError("not_plannable", { what: `${method} ${url.split("?")[0]}` });
     });
     const cluster = override(context.cluster, planned);
-    const table = new RouteTable();
-    for (const register of routes) register(table, { ...context, cluster, engine: readOnly(context.engine) });
-    serveRoutes(app, table, { identify: () => caller, guards: context.guards ?? [], planned: true });
+    const table = new RestTable();
+    for (const register of handlers)
+      register(table, { ...context, cluster, engine: readOnly(context.engine) });
+    serveRest(app, table, { identify: () => caller, guards: context.guards ?? [], planned: true });
     this.#app = app;
   }
 

@@ -2,10 +2,11 @@ import { createServer, type IncomingMessage, type RequestListener, type Server }
 import { createServer as createTlsServer, type ServerOptions as TlsOptions } from "node:https";
 import { CreelError, messageOf } from "@creel/shared";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { type Identify, LOCAL_ADMIN, type Route } from "./access.ts";
+import { type Identify, LOCAL_ADMIN, type RestRoute } from "./access.ts";
 import type { ApiContext } from "./context.ts";
+import { registerHandlers } from "./handlers/mod.ts";
 import { answerClientError } from "./http/client-error.ts";
-import { findDockerRoute } from "./http/docker-routes.ts";
+import { findDockerRestRoute } from "./http/docker-rest-routes.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { adaptOldVersions } from "./http/old-versions.ts";
 import { lingerOnClose } from "./http/request-body.ts";
@@ -18,12 +19,11 @@ import {
   serverHeaders,
   toCreelError,
 } from "./http/response.ts";
-import { RouteTable } from "./http/route-table.ts";
-import { serveRoutes } from "./http/serve-routes.ts";
+import { RestTable } from "./http/rest-table.ts";
+import { serveRest } from "./http/serve-rest.ts";
 import { PendingResponses } from "./http/shutdown.ts";
 import { Upgrades } from "./http/upgrade.ts";
 import { checkVersion, stripVersion, versionOf } from "./http/version.ts";
-import { registerRoutes } from "./routes/mod.ts";
 
 const HEADERS_TIMEOUT_MS = 15_000;
 /** As dockerd's: `docker build` sends the credentials for all registries, and build arguments, in headers and URL. */
@@ -39,7 +39,7 @@ const MAX_PARAM_LENGTH = 16 << 10;
 /** The REST API of one node, to be served on any number of listeners. */
 export interface Api {
   /** Every route with what it needs. */
-  readonly routes: readonly Route[];
+  readonly restRoutes: readonly RestRoute[];
   /**
    * A server for one listener, not yet listening; with `tls` it serves HTTPS. Without `identify`, whoever can connect is an
    * administrator.
@@ -66,10 +66,10 @@ export async function createApi(context: ApiContext): Promise<Api> {
   addErrorHandlers(app, context);
   addRequestLog(app, context);
   adaptOldVersions(app);
-  const table = new RouteTable();
-  registerRoutes(table, context);
+  const table = new RestTable();
+  registerHandlers(table, context);
   const identifiers = new WeakMap<IncomingMessage, Identify>();
-  serveRoutes(app, table, {
+  serveRest(app, table, {
     identify: (request) => identifiers.get(request)!(request),
     guards: context.guards ?? [],
     planned: false,
@@ -80,7 +80,7 @@ export async function createApi(context: ApiContext): Promise<Api> {
   const servers = new Set<Server>();
   const pending = new PendingResponses();
   return {
-    routes: table.entries.map(({ route }) => route),
+    restRoutes: table.entries.map(({ route }) => route),
     server({ tls, identify = () => LOCAL_ADMIN } = {}) {
       const listener: RequestListener = (request, response) => {
         identifiers.set(request, identify);
@@ -179,9 +179,9 @@ function addErrorHandlers(app: FastifyInstance, { logger }: ApiContext): void {
   app.setNotFoundHandler(sendNotFound);
 }
 
-/** Responds 501 to routes of Docker's that Creel does not implement, and 404 to all others. */
+/** Responds 501 to REST routes of Docker's that Creel does not implement, and 404 to all others. */
 function sendNotFound({ method, url }: FastifyRequest, reply: FastifyReply): void {
-  const route = findDockerRoute(method, url.split("?")[0]!);
+  const route = findDockerRestRoute(method, url.split("?")[0]!);
   sendError(
     reply,
     route ? new CreelError("route_not_implemented", { method, route }) : new CreelError("page_not_found"),

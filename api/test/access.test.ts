@@ -7,7 +7,7 @@ import {
   type ClusterBackend,
   type Guard,
   LOCAL_ADMIN,
-  type Route,
+  type RestRoute,
 } from "../src/mod.ts";
 import { noCluster, startApi, type TestApi, unavailableEngine } from "./support.ts";
 
@@ -24,11 +24,11 @@ describe("the check of calls", () => {
 
   /** Each route as a plain request, and as an upgrade if it has one. */
   const ways = () =>
-    api.routes.flatMap((route) => [
+    api.restRoutes.flatMap((route) => [
       { route, headers: {} },
       ...(route.protocol ? [{ route, headers: { connection: "Upgrade", upgrade: route.protocol } }] : []),
     ]);
-  const send = ({ method, path }: Route, headers: object, id = ID) =>
+  const send = ({ method, path }: RestRoute, headers: object, id = ID) =>
     api.call(method, `/v1.51${path.replace(/:\w+/g, id).replace(/\*\w+/, "a/b")}`, undefined, { ...headers });
 
   before(async () => {
@@ -90,14 +90,14 @@ describe("the check of calls", () => {
 
   it("lets no route that changes something be read by viewers", () => {
     assert.deepEqual(
-      api.routes.filter(({ needs, changes }) => needs === "read" && changes),
+      api.restRoutes.filter(({ needs, changes }) => needs === "read" && changes),
       [],
     );
   });
 
   it("has a row for each route of the OpenAPI document", () => {
     const { paths } = JSON.parse(readFileSync(new URL("../../docs/openapi.json", import.meta.url), "utf8"));
-    const served = new Set(api.routes.map(({ key }) => key.replace(/[:*](\w+)/g, "{$1}")));
+    const served = new Set(api.restRoutes.map(({ key }) => key.replace(/[:*](\w+)/g, "{$1}")));
     const documented = Object.entries<object>(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
     );

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { seededRandom } from "@creel/shared";
-import { dockerRoutes } from "../src/http/docker-routes.ts";
+import { dockerRestRoutes } from "../src/http/docker-rest-routes.ts";
 import { startApi, type TestApi } from "./support.ts";
 
 describe("the HTTP API", function () {
@@ -67,7 +67,7 @@ describe("the HTTP API", function () {
 
   it("handles every route of Docker's API", async () => {
     // the stream of events never ends
-    for (const { method, route } of dockerRoutes.filter((candidate) => candidate.route !== "/events")) {
+    for (const { method, route } of dockerRestRoutes.filter((candidate) => candidate.route !== "/events")) {
       const path = route.replace("{id}", "x").replace("{name}", "x");
       const { status, text } = await api.call(method, `/v1.51${path}`, method === "POST" ? "{}" : undefined);
       assert.doesNotMatch(text, /page not found/, `${method} ${route}`);

@@ -12,7 +12,7 @@ import {
   EventHub,
   type Guard,
   type Identify,
-  type Route,
+  type RestRoute,
 } from "../src/mod.ts";
 
 const STREAMS = new Set([
@@ -102,7 +102,7 @@ export interface Answer {
 
 export interface TestApi {
   socket: string;
-  routes: readonly Route[];
+  restRoutes: readonly RestRoute[];
   events: EventHub;
   call(
     method: string,
@@ -157,7 +157,7 @@ export async function startApi(
   await new Promise<void>((resolve) => server.listen(socket, resolve));
   return {
     socket,
-    routes: api.routes,
+    restRoutes: api.restRoutes,
     events,
     call: (method, path, body, headers) => call(socket, method, path, body, headers),
     async close(graceMs) {

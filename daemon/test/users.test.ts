@@ -3,7 +3,7 @@ import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { request } from "node:https";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { type ApiContext, createApi, type Route } from "@creel/api";
+import { type ApiContext, createApi, type RestRoute } from "@creel/api";
 import { type NewCluster, newCluster, withoutUser, withUser } from "@creel/manager";
 import { type Clock, CreelError, createLogger, systemClock, systemRandom } from "@creel/shared";
 import type { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -29,7 +29,7 @@ describe("the managers' port for users", function () {
   let cluster: NewCluster;
   let directory: UserDirectory | undefined;
   let listener: UserListener;
-  let routes: readonly Route[];
+  let routes: readonly RestRoute[];
   let port: number;
   const reached: string[] = [];
   const known: Partial<ApiContext> = {
@@ -63,7 +63,7 @@ describe("the managers' port for users", function () {
     clients[name] = { cert: added.certificate, key: privateKey };
   }
 
-  function call(tls: Tls, { method, path, protocol }: Pick<Route, "method" | "path" | "protocol">) {
+  function call(tls: Tls, { method, path, protocol }: Pick<RestRoute, "method" | "path" | "protocol">) {
     const options = { host: "127.0.0.1", port, ca: directory!.caCertificate, ...tls, agent: false, method };
     const headers = protocol && { connection: "Upgrade", upgrade: protocol };
     return new Promise<{ status: number; text: string }>((resolve, reject) => {
@@ -87,7 +87,7 @@ describe("the managers' port for users", function () {
     await add("deployer", "deployer", ["shop"]);
     await add("admin", "admin");
     const api = await createApi(context);
-    routes = api.routes;
+    routes = api.restRoutes;
     await api.close(0);
     const free = createServer().listen(0, "127.0.0.1");
     await once(free, "listening");
@@ -129,7 +129,7 @@ describe("the managers' port for users", function () {
   });
 
   it("has no route that a viewer could change anything with, or that gives a deployer a single container", () => {
-    const keys = (test: (route: Route) => boolean) => routes.filter(test).map(({ key }) => key);
+    const keys = (test: (route: RestRoute) => boolean) => routes.filter(test).map(({ key }) => key);
     assert.deepEqual(
       keys(({ needs, changes }) => needs === "read" && changes),
       [],

@@ -1,10 +1,10 @@
 // Requests to `creel dashboard`, which passes them on to the cluster.
-import type { Action, PlannedChange, READ_ROUTES } from "@creel/shared/api/dashboard";
-import type { QueryOf, ResponseOf } from "@creel/shared/api/routes";
+import type { Action, PlannedChange, READ_CALLS } from "@creel/shared/api/dashboard";
+import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 
 const TOKEN = "creel-token";
 
-export type ReadRoute = (typeof READ_ROUTES)[number];
+export type ReadCall = (typeof READ_CALLS)[number];
 
 /** Status 0: `creel dashboard` does not answer. */
 export class ApiError extends Error {
@@ -38,7 +38,7 @@ function withQuery(path: string, query: object = {}): string {
   return `${path}?${new URLSearchParams(given)}`;
 }
 
-export async function read<K extends ReadRoute>(
+export async function read<K extends ReadCall>(
   key: K,
   query: QueryOf<K>,
   signal: AbortSignal,

@@ -1,6 +1,6 @@
-import type { QueryOf, ResponseOf } from "@creel/shared/api/routes";
+import type { QueryOf, ResponseOf } from "@creel/shared/api/rest";
 import { useEffect, useState } from "preact/hooks";
-import { type ReadRoute, read } from "./api.ts";
+import { type ReadCall, read } from "./api.ts";
 import { cluster } from "./cluster.ts";
 
 const CHECK_MS = 300;
@@ -14,7 +14,7 @@ export interface Reading<T> {
 }
 
 /** Reads a route, and again after each change of the cluster, or else `everyMs`. One request is on its way at a time. */
-export function useRead<K extends ReadRoute>(
+export function useRead<K extends ReadCall>(
   key: K,
   query: QueryOf<K>,
   everyMs?: number,

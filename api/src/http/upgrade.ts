@@ -3,7 +3,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type CreelError, invalid } from "@creel/shared";
 import { createWebSocketStream, WebSocketServer } from "ws";
-import { type Call, checkCall, type Identify, type Route } from "../access.ts";
+import { type Call, checkCall, type Identify, type RestRoute } from "../access.ts";
 import type { ApiContext } from "../context.ts";
 import { headerRead } from "./header-read.ts";
 import { type Hijack, serveHijack, writeHead } from "./hijack.ts";
@@ -23,7 +23,7 @@ export type ServeConnection = (client: Duplex, head: Buffer, headerRead?: Promis
 
 /** How a route turns a connection into something else than HTTP/1.1. */
 export interface Upgrade<Params = Call["params"]> {
-  protocol: NonNullable<Route["protocol"]>;
+  protocol: NonNullable<RestRoute["protocol"]>;
   /** Whether a JSON body precedes the stream. */
   hasBody?: boolean;
   /** What it throws becomes an error response. */
@@ -68,10 +68,10 @@ export function toHttp2<Params>(
 /** Serves the requests that upgrade their connection, which Fastify does not get. */
 export class Upgrades {
   readonly #context: ApiContext;
-  readonly #routes: { route: Route; upgrade: Upgrade; pattern: RegExp }[];
+  readonly #routes: { route: RestRoute; upgrade: Upgrade; pattern: RegExp }[];
   readonly #webSockets = new WebSocketServer({ noServer: true, maxPayload: MAX_MESSAGE });
 
-  constructor(context: ApiContext, entries: { route: Route; upgrade?: Upgrade }[]) {
+  constructor(context: ApiContext, entries: { route: RestRoute; upgrade?: Upgrade }[]) {
     this.#context = context;
     this.#routes = entries.flatMap(({ route, upgrade }) =>
       upgrade

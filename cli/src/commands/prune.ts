@@ -1,5 +1,5 @@
 import { createInterface } from "node:readline/promises";
-import type { ResponseOf } from "@creel/shared/api/routes";
+import type { ResponseOf } from "@creel/shared/api/rest";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../command.ts";
@@ -7,9 +7,9 @@ import type { Context } from "../context.ts";
 import { filterOption, filterQuery } from "../options/filters.ts";
 import { humanSize } from "../output/format.ts";
 
-type PruneRoute = `POST /${"containers" | "images" | "networks" | "volumes"}/prune`;
+type PruneCall = `POST /${"containers" | "images" | "networks" | "volumes"}/prune`;
 
-interface PruneSpec<K extends PruneRoute> {
+interface PruneSpec<K extends PruneCall> {
   route: K;
   warning: string;
   filters: string;
@@ -19,7 +19,7 @@ interface PruneSpec<K extends PruneRoute> {
 }
 
 /** Defines a command that removes unused objects after a confirmation. */
-export function definePrune<K extends PruneRoute>(command: Command, bind: Bind, prune: PruneSpec<K>): void {
+export function definePrune<K extends PruneCall>(command: Command, bind: Bind, prune: PruneSpec<K>): void {
   filterOption(command, prune.filters, "--filter <filter>").option(
     "-f, --force",
     "do not ask for confirmation",
@@ -29,7 +29,7 @@ export function definePrune<K extends PruneRoute>(command: Command, bind: Bind, 
     bind(async ({ client, print }: Context, o: { force?: boolean; all?: boolean; filter?: string[] }) => {
       if (!o.force && !(await confirm(prune.warning))) return;
       const query = filterQuery(o.filter, o.all ? prune.all : {});
-      const reply = await client.call<PruneRoute>(prune.route, { query });
+      const reply = await client.call<PruneCall>(prune.route, { query });
       for (const name of prune.removed(reply as ResponseOf<K>) ?? []) print(name);
       if ("SpaceReclaimed" in reply) print(`Total reclaimed space: ${humanSize(reply.SpaceReclaimed)}`);
     }),

@@ -1,7 +1,7 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from "node:http";
 import type { Socket } from "node:net";
 import type { Readable } from "node:stream";
-import type { LineOf, RouteKey } from "@creel/shared/api/routes";
+import type { LineOf, RestKey } from "@creel/shared/api/rest";
 import { API_VERSION } from "@creel/shared/api/system";
 import { debug } from "../debug.ts";
 import { DaemonError } from "../error.ts";
@@ -50,19 +50,19 @@ export class Client {
   }
 
   /** Calls a route of the contract, and returns its JSON. */
-  call<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<ResultOf<K>> {
+  call<K extends RestKey>(key: K, ...[request]: CallArguments<K>): Promise<ResultOf<K>> {
     return this.send(resolveCall(key, request)) as Promise<ResultOf<K>>;
   }
   /** Calls a route of the contract, and returns its response as a stream. */
-  open<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<IncomingMessage> {
+  open<K extends RestKey>(key: K, ...[request]: CallArguments<K>): Promise<IncomingMessage> {
     return this.#stream(resolveCall(key, request));
   }
   /** Calls a route of the contract that responds with lines of JSON. */
-  async *lines<K extends RouteKey>(key: K, ...request: CallArguments<K>): AsyncGenerator<LineOf<K>> {
+  async *lines<K extends RestKey>(key: K, ...request: CallArguments<K>): AsyncGenerator<LineOf<K>> {
     yield* jsonLines<LineOf<K>>(await this.open(key, ...request));
   }
   /** Calls a route of the contract that takes over the connection. */
-  upgrade<K extends RouteKey>(key: K, ...[request]: CallArguments<K>): Promise<Hijacked> {
+  upgrade<K extends RestKey>(key: K, ...[request]: CallArguments<K>): Promise<Hijacked> {
     const { path, query, body } = resolveCall(key, request);
     return this.#hijack(path, query, body);
   }

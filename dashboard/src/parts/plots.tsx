@@ -1,4 +1,4 @@
-import type { QueryOf } from "@creel/shared/api/routes";
+import type { QueryOf } from "@creel/shared/api/rest";
 import type { UsageHistory } from "@creel/shared/api/usage";
 import { missingTexts } from "@creel/shared/overview";
 import { parameter, setParameter } from "../address.ts";

@@ -118,7 +118,7 @@ describe("creel up", function () {
     assert.match(await notes.fails("stack", "history"), /has no deployments/);
   });
 
-  it("gives the keys of one machine their meaning, and serves the daily work", async () => {
+  it("gives the keys that docker stack ignores their meaning, and serves the daily work", async () => {
     const idle = "image: busybox, command: sleep 1000, stop_signal: SIGKILL";
     const serve = (text: string) =>
       `image: busybox, stop_signal: SIGKILL, command: [sh, -c, 'echo up; echo ${text} > /tmp/index.html; exec busybox httpd -f -h /tmp']`;

@@ -51,7 +51,10 @@ export class Decider {
     );
     const ending = records.list().filter(({ id, endedAt }) => endedAt === 0 && !present.has(id));
     this.#beginAt = new Map(
-      beginning.map(({ ID, patience }) => [ID, Math.min(this.#beginAt.get(ID) ?? Infinity, now + patience)]),
+      beginning.map(({ ID, alertDelay }) => [
+        ID,
+        Math.min(this.#beginAt.get(ID) ?? Infinity, now + alertDelay),
+      ]),
     );
     this.#endAt = new Map(ending.map((each) => [each.id, this.#endAt.get(each.id) ?? now + calmOf(each)]));
     const dueAt = minOf([...this.#beginAt.values(), ...this.#endAt.values()]);

@@ -14,7 +14,7 @@ import { alertMessage, webhookRequest } from "./formats.ts";
 import type { CallWebhook } from "./webhook.ts";
 
 /** Far longer than an election takes. */
-const PATIENCE_MS = 20_000;
+const ALERT_DELAY_MS = 20_000;
 /** With the delays between them, about an hour. */
 const MAX_ATTEMPTS = 36;
 
@@ -71,7 +71,7 @@ export class DirectAlerts {
   async #tellOfNoLeader(over: AbortSignal): Promise<void> {
     const { replica, raftFacts, peers, clock } = this.#options;
     for (;;) {
-      await sleep(clock, PATIENCE_MS, over);
+      await sleep(clock, ALERT_DELAY_MS, over);
       if (over.aborted) return;
       const [view, raft] = [replica.view(), raftFacts()];
       const all = view.of(ALERT_RECEIVERS).list();

@@ -11,7 +11,7 @@ import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
 /** Backups that fail for one reason do so one after the other. */
-const PATIENCE_MS = 10_000;
+const ALERT_DELAY_MS = 10_000;
 
 /** All failed backups are one problem, as a repository that is away lets each of them fail; so are all gaps. */
 export function backupFindings(view: StoreView, now: Millis): Finding[] {
@@ -44,7 +44,7 @@ function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Sum
       Severity: "warning",
       Subject: { Kind: "backups", ID: "", Name: "backups" },
       since: minOf(problems.map(({ at }) => at)),
-      patience: PATIENCE_MS,
+      alertDelay: ALERT_DELAY_MS,
       causes: () => [...problems.slice(0, MAX_CAUSES).map(({ text }) => text), ...more],
     },
   ];

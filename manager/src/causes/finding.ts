@@ -10,7 +10,7 @@ const MAX_CAUSE_LENGTH = 500;
 export interface Finding extends Omit<Problem, "Since" | "Causes"> {
   since: Millis;
   /** How long it has to last before it is worth an alert. */
-  patience: Millis;
+  alertDelay: Millis;
   /** Besides the subject's name, the names whose silence holds its alert back. */
   silencedWith?: string[];
   /** Computed on demand: explaining takes longer than finding. */
@@ -21,7 +21,7 @@ export function serviceSubject({ id, spec }: Service): Subject {
   return { Kind: "service", ID: id, Name: spec?.name ?? id };
 }
 
-export function toProblem({ since, patience: _, silencedWith: __, causes, ...rest }: Finding): Problem {
+export function toProblem({ since, alertDelay: _, silencedWith: __, causes, ...rest }: Finding): Problem {
   const Causes = causes().map((text) =>
     text.length > MAX_CAUSE_LENGTH ? `${text.slice(0, MAX_CAUSE_LENGTH).toWellFormed()}…` : text,
   );

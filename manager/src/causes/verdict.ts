@@ -14,7 +14,7 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { endCause, endCode, type VerdictCause } from "./cause.ts";
-import { lastProgress, patienceOf } from "./deadline.ts";
+import { lastProgress, progressTimeoutOf } from "./deadline.ts";
 import { endText, failureText, taskName } from "./format.ts";
 import { Progress } from "./progress.ts";
 import { type Replicas, replicasOf } from "./replicas.ts";
@@ -76,7 +76,7 @@ export function verdictOf(view: StoreView, service: Service, now: Millis, expect
   const progress = new Progress(view, service, now, expected?.only);
   const { tasks } = progress;
   const progressedAt = lastProgress(tasks, expected?.since ?? now);
-  const deadline = progressedAt + patienceOf(service, tasks, expected?.timeoutMs ?? -1);
+  const deadline = progressedAt + progressTimeoutOf(service, tasks, expected?.timeoutMs ?? -1);
   const isReplaced = progress.outdated.length === 0 && !isUpdating(service);
   let replicas: Replicas | undefined;
   const slots = () => {

@@ -7,8 +7,8 @@ import { listRoutes } from "./list.ts";
 /** A certificate is about to expire within this time, or within a sixth of its lifetime if that is less. */
 const EXPIRING_MS = 14 * 86_400_000;
 /** An authority fails now and then, and a new name needs time to spread. */
-const ORDER_PATIENCE_MS = 15 * 60_000;
-const ROUTE_PATIENCE_MS = 30_000;
+const ORDER_ALERT_DELAY_MS = 15 * 60_000;
+const ROUTE_ALERT_DELAY_MS = 30_000;
 
 /** Routes that are not served as their labels say, and hosts whose certificates are not renewed. */
 export function routeFindings(view: StoreView, now: Millis): Finding[] {
@@ -36,7 +36,7 @@ function wrongRoute({ ID, ServiceName }: HttpRoute, error: string, since: Millis
     Severity: "warning",
     Summary: `the route ${ID} of ${ServiceName} is not served as its labels say`,
     since,
-    patience: ROUTE_PATIENCE_MS,
+    alertDelay: ROUTE_ALERT_DELAY_MS,
     causes: () => [error],
   };
 }
@@ -59,7 +59,7 @@ function failingCertificate(certificate: HostCertificate, now: Millis): Omit<Fin
     Severity: now < end ? "warning" : "critical",
     Summary: Failure ? failed : `the certificate of ${Host} ${expiry}`,
     since: Failure ? Date.parse(Failure.Since) : expiringFrom,
-    patience: now < expiringFrom ? ORDER_PATIENCE_MS : 0,
+    alertDelay: now < expiringFrom ? ORDER_ALERT_DELAY_MS : 0,
     causes: () => [Failure?.Message ?? renewal],
   };
 }

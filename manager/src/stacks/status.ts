@@ -32,7 +32,7 @@ export function deploymentFindings(view: StoreView, ofServices: Finding[]): Find
         Subject: { Kind: "stack", ID: stack, Name: stack },
         Summary: `deployment ${number} of ${stack} ${hasFailed ? outcome : "is under way"}`,
         since: deployment.endedAt || deployment.meta!.createdAt,
-        patience: 0,
+        alertDelay: 0,
         causes: () => [
           ...error
             .split("\n", MAX_LINES)

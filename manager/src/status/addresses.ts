@@ -3,7 +3,7 @@ import { hasLeft, isReady, type StoreView } from "../store/mod.ts";
 import { nodeSubject } from "./nodes.ts";
 
 /** A node that follows its address has done so by then. */
-const PATIENCE_MS = 15_000;
+const ALERT_DELAY_MS = 15_000;
 
 /** The id of the problem that other nodes look for this one at an address which it does not have. */
 export function lostAddressId(nodeId: string): string {
@@ -25,7 +25,7 @@ export function addressFindings(view: StoreView): Finding[] {
         Subject,
         Summary: `${Subject.Name} no longer has its address ${lost.address}`,
         since: lost.since,
-        patience: PATIENCE_MS,
+        alertDelay: ALERT_DELAY_MS,
         causes: () => [
           `other nodes cannot reach ${effect}${lost.uplink && `; the machine has ${lost.uplinkAddress} on ${lost.uplink}`}`,
           `give it ${lost.address} again, or run on ${Subject.Name}: creel node set-address ${lost.uplink || "ADDRESS"}`,

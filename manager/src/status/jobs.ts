@@ -29,7 +29,7 @@ export function jobFinding(
     Subject,
     Summary: `job ${Subject.Name}${what}`,
     since,
-    patience: 0,
+    alertDelay: 0,
     causes,
   });
   // the user of a one-off task sees how it ends

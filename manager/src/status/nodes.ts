@@ -10,9 +10,9 @@ import { fullDiskText, whyNode } from "../why/node.ts";
 import { clusterName } from "./cluster-name.ts";
 
 /** Nodes that are lost together are found within this time, and make one message. */
-const PATIENCE_MS = 5_000;
+const ALERT_DELAY_MS = 5_000;
 /** For a manager that Raft misses while its node is not down: it may be restarting. */
-const MANAGER_PATIENCE_MS = 60_000;
+const MANAGER_ALERT_DELAY_MS = 60_000;
 
 /** What a manager knows of the Raft group besides the store. */
 export interface RaftFacts {
@@ -51,7 +51,7 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         Subject,
         Summary: `${Subject.Name} ${isDown(node) ? "is down" : "has not connected yet"}`,
         since: node.status?.since || (node.meta?.createdAt ?? now),
-        patience: PATIENCE_MS,
+        alertDelay: ALERT_DELAY_MS,
         causes() {
           const why = whyNode(view, node, now);
           // apart, so that many tasks do not push out the cause
@@ -71,7 +71,7 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         Subject,
         Summary: `the disk of ${Subject.Name} is nearly full`,
         since: disk.since,
-        patience: 0,
+        alertDelay: 0,
         causes: () => [fullDiskText(disk)],
         ...(isDown(node) && { CausedBy: nodeDownId(node.id) }),
       });
@@ -98,7 +98,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
       Subject,
       Summary: `the leader's ${failure.loop} loop fails`,
       since: failure.since,
-      patience: 0,
+      alertDelay: 0,
       causes: () => [loopFailureText(failure)],
     }),
   );
@@ -117,7 +117,7 @@ export function managerFindings(view: StoreView, raft: RaftFacts, now: Millis): 
     silencedWith: lost.map(hostnameOf),
     ...(only && lost.length === 1 && { CausedBy: nodeDownId(only.id) }),
     since: down.length > 0 ? maxOf(down.map(({ status }) => status?.since ?? 0)) : now,
-    patience: down.length === lost.length ? PATIENCE_MS : MANAGER_PATIENCE_MS,
+    alertDelay: down.length === lost.length ? ALERT_DELAY_MS : MANAGER_ALERT_DELAY_MS,
     causes: () => [
       `${Well} of ${Total} managers take part, and ${quorumOf(Total)} are needed; missing: ${names}`,
     ],
@@ -134,7 +134,7 @@ export function noLeaderFinding(view: StoreView, { selfId, leaderlessSince }: Ra
     Subject: clusterSubject(view),
     Summary: `the cluster has no leader, as ${nodeName(view, selfId)} sees it`,
     since: leaderlessSince,
-    patience: 0,
+    alertDelay: 0,
     causes: () => [
       `${quorumOf(total)} of its ${plural(total, "manager")} must run and reach each other`,
       "tasks go on running, but none is replaced and nothing can be changed",

@@ -36,7 +36,7 @@ export function halfThereFindings(view: StoreView): Finding[] {
           Subject: nodeSubject(node),
           Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
           since,
-          patience: 0,
+          alertDelay: 0,
           ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
           causes: () => troubleCauses(view, node).map(({ text }) => text),
         },
@@ -75,7 +75,7 @@ function mostLostFinding(leader: Node, lost: Node[]): Finding {
     Subject: nodeSubject(leader),
     Summary: `${name}, the leader, has lost contact with most nodes`,
     since: minOf(lost.map(({ status }) => status?.since ?? 0)),
-    patience: 0,
+    alertDelay: 0,
     causes: () => [
       `${shortList(names)} fell silent at once: check the network and firewall of ${name} first`,
       lost.every(isDown)

@@ -12,7 +12,7 @@ import { jobFinding, jobState } from "./jobs.ts";
 import { nodeDownId } from "./nodes.ts";
 
 /** A replica that is back within this time is worth no alert. */
-const PATIENCE_MS = 30_000;
+const ALERT_DELAY_MS = 30_000;
 
 /** A service's replicas, its problems, and both in a word. */
 export interface ServiceHealth {
@@ -78,7 +78,7 @@ function replicaFinding(
       const lines = common.causes();
       return lines.length > 0 ? lines : [`${taskName(view, failure)}: ${endText(view, failure)}`];
     };
-    return { ...common, causes, Kind: "crash-loop", Severity, Summary, patience: 0 };
+    return { ...common, causes, Kind: "crash-loop", Severity, Summary, alertDelay: 0 };
   }
   const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
   return {
@@ -86,7 +86,7 @@ function replicaFinding(
     Kind: "replicas-missing",
     Severity: shortfall.code === "starting" ? "pending" : Severity,
     Summary: `${Subject.Name}: ${count}`,
-    patience: PATIENCE_MS,
+    alertDelay: ALERT_DELAY_MS,
     ...(lostNodeId !== "" && { CausedBy: nodeDownId(lostNodeId) }),
   };
 }
@@ -113,7 +113,7 @@ function updateFinding(
     Subject,
     Summary: `the ${what} of ${Subject.Name} ${hasFailed ? failure : "is in progress"}`,
     since: status.startedAt,
-    patience: 0,
+    alertDelay: 0,
     causes: () => (hasFailed ? causeLines(whyService(view, service, now), isUpdateCause) : []),
   };
 }

@@ -6,7 +6,7 @@ import { type StoreView, stackOf } from "../store/mod.ts";
 import type { ServiceHealth } from "./services.ts";
 
 /** For a site without tasks. The proxies' findings have waited already. */
-const PATIENCE_MS = 30_000;
+const ALERT_DELAY_MS = 30_000;
 
 /**
  * The routes whose visitors get errors. Their services are not well, whatever their tasks do. If a service lacks its tasks, that is
@@ -40,7 +40,7 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
         Subject: { Kind: "route", ID: service.id, Name: route.host },
         Summary: `${route.id.replace(/\/$/, "")} ${summary}`,
         since,
-        patience: code === "no-task" ? PATIENCE_MS : 0,
+        alertDelay: code === "no-task" ? ALERT_DELAY_MS : 0,
         silencedWith: [name, stackOf(service) ?? name],
         causes: () => (own ? [] : [detail, advice()].flat().filter(Boolean)),
         ...(own && { CausedBy: own.CausedBy ?? own.ID }),

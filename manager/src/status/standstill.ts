@@ -104,7 +104,7 @@ export function fullLogFinding(view: StoreView, selfId: string, since: Millis): 
     Subject: clusterSubject(view),
     Summary: `the disk of ${name} is full, so that its manager cannot record changes`,
     since,
-    patience: 0,
+    alertDelay: 0,
     causes: () => [`no task is started or replaced until there is space: see 'creel system df' on ${name}`],
   };
 }

@@ -72,6 +72,6 @@ export function ended(operation: Operation, succeeded: boolean, message: string,
     phase: succeeded ? Phase.PHASE_SUCCEEDED : Phase.PHASE_FAILED,
     phaseSince: now,
     message,
-    untidyNodeIds: hasScratch ? [operation.toNodeId] : operation.untidyNodeIds,
+    cleanupNodeIds: hasScratch ? [operation.toNodeId] : operation.cleanupNodeIds,
   };
 }

@@ -107,7 +107,7 @@ describe("a move of volumes", () => {
     sim.run(10_000);
     assert.match(current(sim).message, /is down; the data is where it was/);
     assert.deepEqual(
-      [homeOf(sim, "data"), sim.perNode("db"), current(sim).untidyNodeIds],
+      [homeOf(sim, "data"), sim.perNode("db"), current(sim).cleanupNodeIds],
       [from, { [from]: 1 }, [to]],
     );
   });

@@ -68,7 +68,7 @@ export interface AlertTest {
   Error?: string;
 }
 
-export interface AlertRoutes {
+export interface AlertApi {
   /** Lists the receivers of alerts, the silences, and the alerts that have begun and not ended. */
   "GET /creel/alerts": { response: AlertList };
   /** Adds a receiver. Without `Name` and `Format`, they follow from the URL's host. */

@@ -71,8 +71,8 @@ export interface OperationsStarted {
   Operations: VolumeOperation[];
 }
 
-/** The routes of the cluster's volumes, their backups, and the operations on them. */
-export interface ClusterVolumeRoutes {
+/** The REST routes of the cluster's volumes, their backups, and the operations on them. */
+export interface ClusterVolumeApi {
   /** Lists the named volumes of all nodes. With `sizes`, the nodes measure them. */
   "GET /creel/volumes": { query: { sizes?: boolean }; response: ClusterVolume[] };
   /** Removes a volume of any node, unless it has the data of a service. */

@@ -127,8 +127,8 @@ type Attach = {
   status: 101;
 };
 
-/** The routes of a node's containers. */
-export interface ContainerRoutes {
+/** The REST routes of a node's containers. */
+export interface ContainerApi {
   "GET /containers/json": {
     query: FilterQuery & { all?: boolean; limit?: number; size?: boolean };
     response: ContainerEntry[];

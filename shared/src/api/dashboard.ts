@@ -1,8 +1,8 @@
 // What the dashboard's page and `creel dashboard` send each other, besides the answers of the REST API.
 import type { PlanResponse } from "./plan.ts";
 
-/** The routes of the REST API that the page may read, below /api. */
-export const READ_ROUTES = [
+/** The REST routes of the REST API that the page may read, below /api. */
+export const READ_CALLS = [
   "GET /creel/why",
   "GET /creel/stats/history",
   "GET /creel/deployments",

@@ -18,8 +18,8 @@ export interface Finding {
   means: string;
 }
 
-/** The routes of `creel doctor`. */
-export interface DoctorRoutes {
+/** The REST routes of `creel doctor`. */
+export interface DoctorApi {
   /** Checks the kernel, control groups, ports, disk and clock of the daemon's machine. */
   "GET /creel/doctor": { response: { Findings: Finding[] } };
 }

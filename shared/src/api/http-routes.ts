@@ -126,7 +126,7 @@ export const RenewalSchema = Type.Object({
 });
 
 /** The REST routes about HTTP routes. */
-export interface HttpRouteRoutes {
+export interface HttpRouteApi {
   /** Lists the routes, by host and path. With `check`, the nodes' proxies are asked for their errors too. */
   "GET /creel/routes": { query: { check?: boolean }; response: HttpRoute[] };
   /** Asks the proxies of all nodes for their state and counters. Empty while there are no routes. */

@@ -114,8 +114,8 @@ export interface BuildCacheEntry {
 type Platform = { platform?: string };
 type NewImage = { repo?: string; tag?: string; changes?: string[] };
 
-/** The routes of images, registries and builds. */
-export interface ImageRoutes {
+/** The REST routes of images, registries and builds. */
+export interface ImageApi {
   "GET /images/json": {
     query: FilterQuery & { all?: boolean; filter?: string; "shared-size"?: boolean };
     response: ImageEntry[];

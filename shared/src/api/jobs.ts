@@ -31,8 +31,8 @@ export interface Job {
   Runs: JobRun[];
 }
 
-/** The routes of jobs. */
-export interface JobRoutes {
+/** The REST routes of jobs. */
+export interface JobApi {
   /** Lists the jobs with their last runs. */
   "GET /creel/jobs": { response: Job[] };
   /** Returns a job with its last runs. */

@@ -83,8 +83,8 @@ export interface NetworkService {
   Tasks: { Name: string; EndpointID: string; EndpointIP?: string; Info: Labels }[];
 }
 
-/** The routes of networks. */
-export interface NetworkRoutes {
+/** The REST routes of networks. */
+export interface NetworkApi {
   "GET /networks": { query: FilterQuery; response: Network[] };
   "POST /networks/create": { body: NetworkCreate; response: { Id: string; Warning: string }; status: 201 };
   "GET /networks/:id": { query: { verbose?: boolean; scope?: string }; response: Network };

@@ -66,8 +66,8 @@ export interface NodeCheck {
   Paths: PathCheck[];
 }
 
-/** The routes of nodes. */
-export interface NodeRoutes {
+/** The REST routes of nodes. */
+export interface NodeApi {
   "GET /nodes": { query: FilterQuery; response: Node[] };
   "GET /nodes/:id": { response: Node };
   "POST /nodes/:id/update": { query: VersionQuery; body: Static<typeof NodeSpecSchema> };

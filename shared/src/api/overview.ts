@@ -104,7 +104,7 @@ export interface OverviewChanges {
   Activity?: Activity[];
 }
 
-export interface OverviewRoutes {
+export interface OverviewApi {
   /** Streams the state and the usage of nodes, services and tasks. Goes on while the cluster has no leader. */
   "GET /creel/watch": { lines: OverviewChanges };
 }

@@ -66,8 +66,8 @@ export interface PlanResponse {
   Warnings: string[];
 }
 
-/** The routes of plans. */
-export interface PlanRoutes {
+/** The REST routes of plans. */
+export interface PlanApi {
   /** Shows what requests that change services, nodes or networks would do, computed on a copy of the cluster's state. */
   "POST /creel/plan": { body: Static<typeof PlanSchema>; response: PlanResponse };
 }

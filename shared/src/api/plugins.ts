@@ -89,8 +89,8 @@ export interface ClusterPlugin {
 
 type Force = { force?: boolean };
 
-/** The routes of plugins. */
-export interface PluginRoutes {
+/** The REST routes of plugins. */
+export interface PluginApi {
   "GET /plugins": { query: FilterQuery; response: Plugin[] };
   "GET /plugins/privileges": { query: { remote: string }; response: Privilege[] };
   "POST /plugins/pull": {

@@ -49,8 +49,8 @@ export interface Rotation {
 type Kinds = "secrets" | "configs";
 type Rotate = { body: Static<typeof RotateSchema>; response: Rotation };
 
-/** The routes of secrets and configs. */
-export interface SecretRoutes
+/** The REST routes of secrets and configs. */
+export interface SecretApi
   extends Record<`GET /${Kinds}`, { query: FilterQuery; response: SecretOrConfig[] }>,
     Record<`POST /${Kinds}/create`, { body: DataBody; response: { ID: string }; status: 201 }>,
     Record<`GET /${Kinds}/:id`, { response: SecretOrConfig }>,

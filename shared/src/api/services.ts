@@ -68,8 +68,8 @@ export type ImageQuery = {
   details?: boolean;
 };
 
-/** The routes of services. */
-export interface ServiceRoutes {
+/** The REST routes of services. */
+export interface ServiceApi {
   "GET /services": {
     query: FilterQuery & { status?: boolean; insertDefaults?: boolean };
     response: Service[];

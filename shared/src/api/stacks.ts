@@ -173,8 +173,8 @@ export interface StackPlan extends PlanResponse {
   Changes: StackChange[];
 }
 
-/** The routes of stacks. */
-export interface StackRoutes {
+/** The REST routes of stacks. */
+export interface StackApi {
   /** Starts a deployment, which the managers carry through. */
   "POST /creel/stacks/:name/deploy": { body: DeployBody; response: DeployResponse };
   /** Shows what that would do. */

@@ -86,7 +86,7 @@ export interface ClusterStatus {
   Risks?: Risk[];
 }
 
-export interface StatusRoutes {
+export interface StatusApi {
   /** Tells whether all is well, and what is not. Also answers while the cluster has no leader. */
   "GET /creel/status": { response: ClusterStatus };
 }

@@ -98,8 +98,8 @@ export interface Swarm extends Cluster {
   JoinTokens: { Worker: string; Manager: string; WorkerExpiresAt?: string; ManagerExpiresAt?: string };
 }
 
-/** The routes of the cluster as a whole. */
-export interface SwarmRoutes {
+/** The REST routes of the cluster as a whole. */
+export interface SwarmApi {
   "GET /swarm": { response: Swarm };
   /** Returns the node's id. */
   "POST /swarm/init": { body: Static<typeof SwarmInitSchema>; response: string };

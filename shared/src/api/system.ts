@@ -97,8 +97,8 @@ export interface DiskUsage {
   BuildCache: BuildCacheEntry[] | null;
 }
 
-/** The routes about a node's daemon. */
-export interface SystemRoutes {
+/** The REST routes about a node's daemon. */
+export interface SystemApi {
   "GET /_ping": { media: "text/plain" };
   "HEAD /_ping": { status: 200 };
   "GET /version": { response: Version };

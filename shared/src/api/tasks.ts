@@ -42,8 +42,8 @@ export interface TaskMove {
   To: NodeName;
 }
 
-/** The routes of tasks. */
-export interface TaskRoutes {
+/** The REST routes of tasks. */
+export interface TaskApi {
   "GET /tasks": { query: FilterQuery; response: Task[] };
   "GET /tasks/:id": { response: Task };
   "GET /tasks/:id/logs": { query: LogQuery; media: Output };

@@ -69,7 +69,7 @@ export interface UsageHistory {
   Missing: MissingNode[];
 }
 
-export interface UsageRoutes {
+export interface UsageApi {
   /** Measures the containers of all nodes, or the tasks of the `services` (names, with commas between them). */
   "GET /creel/stats": { query: { services?: string }; response: ClusterStats };
   /**

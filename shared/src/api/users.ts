@@ -110,7 +110,7 @@ export interface Audit {
   Warnings: string[];
 }
 
-export interface UserRoutes {
+export interface UserApi {
   /** Lists the cluster's users. */
   "GET /creel/users": { response: User[] };
   /** Adds a user, and signs a certificate for their key. */

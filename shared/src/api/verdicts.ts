@@ -46,7 +46,7 @@ export interface VerdictQuery {
   since?: number | undefined;
 }
 
-export interface VerdictRoutes {
+export interface VerdictApi {
   /** Tells whether services have converged, and why not. */
   "GET /creel/verdicts": { query: VerdictQuery; lines: Verdicts };
 }

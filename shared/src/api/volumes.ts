@@ -30,8 +30,8 @@ export interface Volume {
   UsageData?: { Size: number; RefCount: number };
 }
 
-/** The routes of a node's volumes. */
-export interface VolumeRoutes {
+/** The REST routes of a node's volumes. */
+export interface VolumeApi {
   "GET /volumes": { query: FilterQuery; response: { Volumes: Volume[]; Warnings: string[] | null } };
   "POST /volumes/create": { body: Static<typeof VolumeCreateSchema>; response: Volume; status: 201 };
   "GET /volumes/:name": { response: Volume };

@@ -41,8 +41,8 @@ export interface Explanation {
   Causes: Cause[];
 }
 
-/** The routes that explain. */
-export interface WhyRoutes {
+/** The REST routes that explain. */
+export interface WhyApi {
   /** Explains the state of one service, task or node, what the routes of a host lack, or where connections to a name or address go. */
   "GET /creel/why": {
     query: { service?: string; task?: string; node?: string; endpoint?: string; route?: string };

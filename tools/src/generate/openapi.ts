@@ -23,8 +23,8 @@ export function openApiDocument(version: string): string {
   try {
     const config = join(CONTRACT, "tsconfig.json");
     const { checker, program } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!;
-    const exported = checker.getSymbolAtLocation(program.getSourceFile(join(CONTRACT, "routes.ts"))!)!;
-    const routes = checker.getExportsOfModule(exported).find(({ name }) => name === "Routes")!;
+    const exported = checker.getSymbolAtLocation(program.getSourceFile(join(CONTRACT, "rest.ts"))!)!;
+    const routes = checker.getExportsOfModule(exported).find(({ name }) => name === "RestApi")!;
     return `${JSON.stringify(describe(checker, checker.getDeclaredTypeOfSymbol(routes), version), undefined, 1)}\n`;
   } finally {
     api.close();

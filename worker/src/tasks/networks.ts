@@ -16,9 +16,9 @@ import type { Engine } from "../dependencies.ts";
 const RETRY_MS = 300;
 const MAX_RETRY_MS = 10_000;
 /** How long tasks wait for a network that has failed. */
-const PATIENCE_MS = 2_000;
+const FAILURE_TIMEOUT_MS = 2_000;
 /** The same while a removed network with its name or VXLAN identifier is kept by tasks that are stopping. */
-const CLASH_PATIENCE_MS = 120_000;
+const CONFLICT_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
 /** These say nothing about one network. They end the session, and the next one assigns everything again. */
 const ENGINE_ERRORS = ["engine_unavailable", "engine_unresponsive", "remote_unreachable", "timeout"] as const;
@@ -141,8 +141,8 @@ export class Networks implements NetworkKinds {
     );
     if (!this.#assigned.has(id)) return;
     const { since = this.#clock.now(), waitUntil = 0 } = this.#failures.get(id) ?? {};
-    const patience = clashes ? CLASH_PATIENCE_MS : PATIENCE_MS;
-    this.#failures.set(id, { error, since, waitUntil: Math.max(waitUntil, since + patience) });
+    const timeout = clashes ? CONFLICT_TIMEOUT_MS : FAILURE_TIMEOUT_MS;
+    this.#failures.set(id, { error, since, waitUntil: Math.max(waitUntil, since + timeout) });
     this.#scheduleRepair();
   }
 

@@ -17,7 +17,7 @@ import type { StepContext } from "./environment.ts";
 import { dataFolder } from "./folders.ts";
 import { Mirror, trimMirrors } from "./mirror.ts";
 import { Moment } from "./moment.ts";
-import { whileStill } from "./pause.ts";
+import { whilePaused } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
 import { dataVolume, type Place, SERVICE_LABEL, usersOf, withinRoom } from "./volume.ts";
 
@@ -106,8 +106,8 @@ async function byPause(context: StepContext, moment: Moment, sources: Source[]):
   }
   try {
     const time = context.clock.now();
-    const pause = await whileStill(context, sources, maxPauseOf(sources), (still) =>
-      withinRoom(still, async (inner) => {
+    const pause = await whilePaused(context, sources, maxPauseOf(sources), (paused) =>
+      withinRoom(paused, async (inner) => {
         for (const mirror of mirrors) await mirror.finish(inner);
       }),
     );
@@ -131,7 +131,7 @@ async function withoutMirrors(context: StepContext, moment: Moment, sources: Sou
     await flush(context, source.mountpoint);
     await moment.storeDraft(labelled(source, ""), source.mountpoint);
   }
-  const pause = await whileStill(context, sources, maxPauseOf(sources), async (inner, paused) => {
+  const pause = await whilePaused(context, sources, maxPauseOf(sources), async (inner, paused) => {
     for (const source of sources) {
       // Two changes within one tick of the clock leave the same times, and restic may have read between them. A chmod that changes
       // no bit has it read these files again.

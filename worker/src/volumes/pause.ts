@@ -1,4 +1,4 @@
-// Keeps volumes still by pausing the containers that write to them.
+// Quiesces volumes by pausing the containers that write to them.
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreelError, isCreelError, sleep } from "@creel/shared";
@@ -12,7 +12,7 @@ const RESUME_ATTEMPTS = 600;
 type Environment = Pick<VolumeEnvironment, "engine" | "dir" | "clock">;
 
 /** Runs `work` while all that write to these places are paused, for at most `limitMs`. Throws if something may have written meanwhile. */
-export async function whileStill(
+export async function whilePaused(
   context: StepContext,
   places: Place[],
   limitMs: number,

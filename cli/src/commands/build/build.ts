@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGzip } from "node:zlib";
-import type { QueryOf } from "@creel/shared/api/routes";
+import type { QueryOf } from "@creel/shared/api/rest";
 import { invalid } from "@creel/shared/errors";
 import { sourceLines } from "@creel/shared/source-lines";
 import { type Command, Option } from "commander";

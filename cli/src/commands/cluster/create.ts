@@ -5,17 +5,17 @@ import { type Bind, examples } from "../../command.ts";
 import { ContextStore, checkName, withHosts } from "../../config/contexts.ts";
 import type { Context } from "../../context.ts";
 import { CLUSTER_PORT, isPrivate, parseSubnet, probe, sshAddress } from "../../machines/addresses.ts";
-import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
 import {
   examine,
   installAll,
   isMember,
+  type JoiningMachine,
+  type JoiningOptions,
   join,
-  type Newcomer,
-  type NewcomerOptions,
   promote,
-  refuseStrangers,
-} from "../../machines/newcomer.ts";
+  refuseForeignNodes,
+} from "../../machines/joining.ts";
+import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
 import { SSH_LABEL } from "../../machines/nodes.ts";
 import { packageOption } from "../../machines/package-sources.ts";
 import { MachineLines, type Report } from "../../machines/progress.ts";
@@ -31,19 +31,19 @@ const CLUSTER_KEY = "creel.cluster";
 const FIRST_WITH_SSH = "0.3.0";
 
 /** The options of the commands that make machines a cluster. */
-export interface CreateOptions extends NewcomerOptions {
+export interface CreateOptions extends JoiningOptions {
   managers?: number;
   dispatcherHeartbeat?: number;
 }
 
 /** How the first machine gets its cluster: a new one, or one from a backup. */
-export interface Founding {
+export interface Bootstrap {
   /** Whether an earlier run has given this manager the cluster, before it could save the context. */
-  isFounder(client: Client): Promise<boolean>;
+  isFirstManager(client: Client): Promise<boolean>;
   /** The context may be that of the cluster's lost machines. */
   replacesContext: boolean;
   /** `knownId`: the id of the cluster that the context is for. */
-  found(founder: Newcomer, report: Report, knownId: string | undefined): Promise<void>;
+  init(first: JoiningMachine, report: Report, knownId: string | undefined): Promise<void>;
   /** Once all have joined. `ids`: of their nodes. */
   finish(client: Client, ids: string[]): Promise<void>;
 }
@@ -86,7 +86,7 @@ export function onMachines(
   name: string,
   machines: string[],
   o: CreateOptions,
-  founding: Founding,
+  bootstrap: Bootstrap,
 ): Promise<void> {
   if (name.includes("@")) throw invalid(`name the cluster first: creel cluster create NAME ${name} …`);
   checkName(name);
@@ -94,15 +94,15 @@ export function onMachines(
   if (managers < 1 || managers > machines.length)
     throw invalid(`--managers ${managers}: choose 1 to ${machines.length}, the number of machines`);
   return withMachines(machines.map(parseTarget), (all) =>
-    createCluster(context, name, all, { ...o, managers }, founding),
+    createCluster(context, name, all, { ...o, managers }, bootstrap),
   );
 }
 
-function newCluster({ print }: Context, name: string, o: CreateOptions): Founding {
+function newCluster({ print }: Context, name: string, o: CreateOptions): Bootstrap {
   return {
-    isFounder: async (client) => (await client.call("GET /swarm")).Spec.Labels?.[CLUSTER_KEY] === name,
+    isFirstManager: async (client) => (await client.call("GET /swarm")).Spec.Labels?.[CLUSTER_KEY] === name,
     replacesContext: false,
-    async found({ machine, candidates }, report) {
+    async init({ machine, candidates }, report) {
       report("creating the cluster");
       const Dispatcher =
         o.dispatcherHeartbeat === undefined ? {} : { HeartbeatPeriod: o.dispatcherHeartbeat };
@@ -126,23 +126,23 @@ async function createCluster(
   name: string,
   machines: Machine[],
   o: CreateOptions & { managers: number },
-  founding: Founding,
+  bootstrap: Bootstrap,
 ): Promise<void> {
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const all = await examine(machines, o, lines);
-  await findFounder(name, all, founding);
+  await findFirstManager(name, all, bootstrap);
   await chooseAddresses(all);
   const warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
-  const founder = (await findFounder(name, all, founding)) ?? all[0]!;
-  const cluster = founder.machine.client;
-  if (!isMember(founder))
-    await lines.on(founder.machine.name, async (report) => {
-      await founding.found(founder, report, knownIdOf(name));
-      founder.info = await cluster.call("GET /info");
+  const first = (await findFirstManager(name, all, bootstrap)) ?? all[0]!;
+  const cluster = first.machine.client;
+  if (!isMember(first))
+    await lines.on(first.machine.name, async (report) => {
+      await bootstrap.init(first, report, knownIdOf(name));
+      first.info = await cluster.call("GET /info");
     });
-  const ids = new Map<Newcomer, string>();
-  for (const each of new Set([founder, ...all]))
+  const ids = new Map<JoiningMachine, string>();
+  for (const each of new Set([first, ...all]))
     await lines.on(each.machine.name, async (report) => {
       ids.set(each, await join(cluster, each, report));
       report("joined");
@@ -157,7 +157,7 @@ async function createCluster(
       report(`${isManager ? "manager" : "worker"} at ${each.candidates[0]}`);
     });
   const hosts = (await managers()).flatMap(({ Spec }) => Spec.Labels[SSH_LABEL] ?? []);
-  saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(founder.machine.target), ...hosts]);
+  saveContext(name, (await cluster.call("GET /swarm")).ID, [targetUrl(first.machine.target), ...hosts]);
   if (all.length > 1 && !all.every(({ candidates }) => isPrivate(candidates[0]!)))
     warnings.push(
       "the nodes talk on public addresses: open UDP port 4789 only to them, and use encrypted networks",
@@ -170,7 +170,7 @@ async function createCluster(
     if (process.env[key])
       warnings.push(`${key} is set, and overrides the context: unset it to use "${name}"`);
   for (const warning of warnings) warn(`Warning: ${warning}`);
-  await founding.finish(cluster, [...ids.values()]);
+  await bootstrap.finish(cluster, [...ids.values()]);
 }
 
 function knownIdOf(name: string): string | undefined {
@@ -179,26 +179,30 @@ function knownIdOf(name: string): string | undefined {
 }
 
 /** A manager of the cluster that an earlier run has begun. Throws if machines or the context belong to something else. */
-async function findFounder(name: string, all: Newcomer[], founding: Founding): Promise<Newcomer | undefined> {
+async function findFirstManager(
+  name: string,
+  all: JoiningMachine[],
+  bootstrap: Bootstrap,
+): Promise<JoiningMachine | undefined> {
   const context = new ContextStore().find(name);
   const known = knownIdOf(name);
   for (const each of all.filter(({ info }) => info?.Swarm.ControlAvailable)) {
     const { client } = each.machine;
-    if (context ? (await client.call("GET /swarm")).ID !== known : !(await founding.isFounder(client)))
+    if (context ? (await client.call("GET /swarm")).ID !== known : !(await bootstrap.isFirstManager(client)))
       continue;
-    refuseStrangers(all, await each.machine.client.call("GET /nodes"));
+    refuseForeignNodes(all, await each.machine.client.call("GET /nodes"));
     return each;
   }
-  if (context && !(founding.replacesContext && known))
+  if (context && !(bootstrap.replacesContext && known))
     throw invalid(
       `the context "${name}" exists, and none of these machines manages its cluster: use creel node add, another name, or creel context rm ${name}`,
     );
-  refuseStrangers(all, []);
+  refuseForeignNodes(all, []);
   return undefined;
 }
 
 /** Leaves each machine with the one address at which all others reach it. */
-async function chooseAddresses(all: Newcomer[]): Promise<void> {
+async function chooseAddresses(all: JoiningMachine[]): Promise<void> {
   const [only] = all;
   if (only && all.length === 1) {
     const { facts, candidates } = only;
@@ -208,15 +212,15 @@ async function chooseAddresses(all: Newcomer[]): Promise<void> {
     if (best) only.candidates = [best];
     return;
   }
-  const othersOf = (one: Newcomer): Newcomer[] => all.filter((each) => each !== one);
+  const othersOf = (one: JoiningMachine): JoiningMachine[] => all.filter((each) => each !== one);
   // An address that several have is that of a bridge, or behind NAT.
-  const unique = (one: Newcomer): string[] =>
+  const unique = (one: JoiningMachine): string[] =>
     one.candidates.filter((address) => !othersOf(one).some(({ facts }) => facts.addresses.includes(address)));
   const endpoint = (address: string): string => `${address}:${CLUSTER_PORT}`;
   const reached = await onAll(all, (each) =>
     probe(each.machine, othersOf(each).flatMap(unique).map(endpoint)),
   );
-  const cutOff = (one: Newcomer, address: string): Newcomer[] =>
+  const cutOff = (one: JoiningMachine, address: string): JoiningMachine[] =>
     all.filter((each, i) => each !== one && !reached[i]!.has(endpoint(address)));
   throwAll(
     all.flatMap((one) => {

@@ -5,8 +5,8 @@ import { checkRepository, shownRepository, sshOptions } from "@creel/shared/repo
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import type { JoiningMachine } from "../../machines/joining.ts";
 import { FIND_ROOT, type Machine } from "../../machines/machine.ts";
-import type { Newcomer } from "../../machines/newcomer.ts";
 import { changeNode } from "../../machines/nodes.ts";
 import type { Report } from "../../machines/progress.ts";
 import { readTextFile } from "../../options/text-files.ts";
@@ -62,23 +62,23 @@ async function recoverCluster(context: Context, name: string, machines: string[]
   const unlockKey = o.unlockKeyFile === undefined ? "" : readTextFile(o.unlockKeyFile).trim();
   let taken = "";
   await onMachines(context, name, machines, o, {
-    async isFounder(client) {
+    async isFirstManager(client) {
       const { Repository, Rehearsal = false } = await client.call("GET /creel/backups");
       return Repository === shownRepository(o.repository) && Rehearsal === Boolean(o.rehearse);
     },
     // a rehearsal must not take the place of the real cluster
     replacesContext: !o.rehearse,
-    async found(founder, report, knownId) {
+    async init(first, report, knownId) {
       report("reading the repository");
       const listed = await withRestic(
-        founder.machine,
+        first.machine,
         repository,
         "list the backups",
         "restic snapshots --json --tag creel,state",
       );
       const snapshot = chooseState(JSON.parse(listed.split("\n").at(-1) ?? "") ?? [], o.snapshot, knownId);
       taken = stateText(snapshot);
-      await restoreState(founder, report, { repository, snapshot, unlockKey, rehearse: Boolean(o.rehearse) });
+      await restoreState(first, report, { repository, snapshot, unlockKey, rehearse: Boolean(o.rehearse) });
     },
     async finish(client, ids) {
       if (taken) context.print(`\nThe cluster's state is that of ${taken}.`);
@@ -147,7 +147,7 @@ function stateText(snapshot: StateSnapshot): string {
 }
 
 async function restoreState(
-  { machine, candidates }: Newcomer,
+  { machine, candidates }: JoiningMachine,
   report: Report,
   what: { repository: Repository; snapshot: StateSnapshot; unlockKey: string; rehearse: boolean },
 ): Promise<void> {

@@ -1,4 +1,4 @@
-import type { ResponseOf } from "@creel/shared/api/routes";
+import type { ResponseOf } from "@creel/shared/api/rest";
 import type { Task } from "@creel/shared/api/tasks";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";

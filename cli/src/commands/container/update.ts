@@ -1,4 +1,4 @@
-import type { BodyOf } from "@creel/shared/api/routes";
+import type { BodyOf } from "@creel/shared/api/rest";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";

@@ -1,7 +1,7 @@
 import type { Stored } from "@creel/shared/api/common";
 import type { Action, PlannedChange } from "@creel/shared/api/dashboard";
 import type { PlannedRequest } from "@creel/shared/api/plan";
-import type { RouteKey } from "@creel/shared/api/routes";
+import type { RestKey } from "@creel/shared/api/rest";
 import { invalid } from "@creel/shared/errors";
 import type { Client } from "../../rest/client.ts";
 import { author } from "../stack/prepare.ts";
@@ -21,7 +21,7 @@ const KINDS: Action["Kind"][] = [
 
 /** The request of an action, and the same as a plan takes it. */
 interface Change {
-  key: RouteKey;
+  key: RestKey;
   id: string;
   query: Record<string, string>;
   body: unknown;
@@ -103,7 +103,7 @@ async function changeFor(client: Client, { Kind, ID: id, Replicas }: Action): Pr
 }
 
 function change(
-  key: RouteKey,
+  key: RestKey,
   { ID: id, Version }: Pick<Stored, "ID" | "Version">,
   query: Change["query"],
   body?: unknown,

@@ -1,4 +1,4 @@
-import { READ_ROUTES } from "@creel/shared/api/dashboard";
+import { READ_CALLS } from "@creel/shared/api/dashboard";
 import { followLog } from "../../live/logs.ts";
 import { watchOnce } from "../../live/watch.ts";
 import { watchAgain } from "../../live/watch-again.ts";
@@ -33,7 +33,7 @@ export async function answer(
     case "POST /api/apply":
       return { json: await carryOut(client, readAction(body)) };
   }
-  const key = READ_ROUTES.find((each) => each.replace(" ", " /api") === route);
+  const key = READ_CALLS.find((each) => each.replace(" ", " /api") === route);
   if (!key) return undefined;
   const response = await client.open(key, { query: Object.fromEntries(query), signal } as never);
   return { json: JSON.parse(await readText(response)) };

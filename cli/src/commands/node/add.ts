@@ -3,23 +3,23 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { nearest, parseSubnet, probe } from "../../machines/addresses.ts";
-import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import {
   examine,
   installAll,
+  type JoiningMachine,
+  type JoiningOptions,
   join,
   managerAddresses,
-  type Newcomer,
-  type NewcomerOptions,
   promote,
-  refuseStrangers,
-} from "../../machines/newcomer.ts";
+  refuseForeignNodes,
+} from "../../machines/joining.ts";
+import { type Machine, onAll, withMachines } from "../../machines/machine.ts";
 import { changeContextHosts } from "../../machines/nodes.ts";
 import { packageOption } from "../../machines/package-sources.ts";
 import { MachineLines } from "../../machines/progress.ts";
 import { parseTarget, targetUrl } from "../../ssh/target.ts";
 
-interface AddOptions extends NewcomerOptions {
+interface AddOptions extends JoiningOptions {
   role: "worker" | "manager";
 }
 
@@ -58,11 +58,11 @@ async function addNodes(
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const nodes = await client.call("GET /nodes");
   const all = await examine(machines, o, lines);
-  refuseStrangers(all, nodes);
+  refuseForeignNodes(all, nodes);
   await onAll(all, (each) => chooseAddress(each, managerAddresses(nodes)));
   const warnings = await installAll(all, lines);
   // A machine may have kept its data from an earlier installation.
-  refuseStrangers(all, nodes);
+  refuseForeignNodes(all, nodes);
   for (const each of all)
     await lines.on(each.machine.name, async (report) => {
       const id = await join(client, each, report);
@@ -82,13 +82,13 @@ async function addNodes(
   for (const warning of warnings) warn(`Warning: ${warning}`);
 }
 
-async function chooseAddress(newcomer: Newcomer, managers: string[]): Promise<void> {
-  const { machine, candidates } = newcomer;
+async function chooseAddress(joining: JoiningMachine, managers: string[]): Promise<void> {
+  const { machine, candidates } = joining;
   const reached = await probe(machine, managers);
   const closed = managers.filter((address) => reached.get(address) !== "open");
   if (closed.length > 0)
     throw invalid(
       `${machine.name} does not reach the managers at ${closed.join(", ")}: open this TCP port, 2387/tcp and 4789-4790/udp between all nodes`,
     );
-  newcomer.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
+  joining.candidates = [nearest(candidates, managers[0]!.replace(/:\d+$/, ""))!];
 }

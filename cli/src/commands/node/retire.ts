@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { promote } from "../../machines/newcomer.ts";
+import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
 import { lostTasks, servicesOf } from "../../machines/services.ts";

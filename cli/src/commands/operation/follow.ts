@@ -7,7 +7,7 @@ import { StatusLines } from "../../output/status-lines.ts";
 
 const POLL_MS = 200;
 /** For a manager that restarts, or an election. */
-const PATIENCE_MS = 60_000;
+const UNREACHABLE_TIMEOUT_MS = 60_000;
 const INTERRUPTED = 130;
 
 /** Options of commands that start operations. */
@@ -66,7 +66,7 @@ export async function poll<T>(signal: AbortSignal, ask: () => Promise<T | undefi
       answeredAt = Date.now();
     } catch (error) {
       const isRefusal = error instanceof DaemonError && error.status >= 400 && error.status < 500;
-      if (isRefusal || Date.now() - answeredAt > PATIENCE_MS) throw error;
+      if (isRefusal || Date.now() - answeredAt > UNREACHABLE_TIMEOUT_MS) throw error;
     }
   }
 }

@@ -6,11 +6,11 @@ import type { Model } from "../model.ts";
 import type { Place } from "../paths/places.ts";
 import { originOf } from "../problems.ts";
 import { useFixedAddresses } from "./addresses.ts";
+import { applyComposeOnlyKeys } from "./compose-only.ts";
 import { reservedDevices } from "./devices.ts";
 import { useInterfaces } from "./interfaces.ts";
 import { conditionsOn, mayEnd, useJobMode } from "./jobs.ts";
 import { clusterName } from "./names.ts";
-import { useKeysOfOneMachine } from "./one-machine.ts";
 import { usePlaces, type Values } from "./places.ts";
 import type { FileSpec, StackServiceSpec, StackSpecs } from "./specs.ts";
 
@@ -35,7 +35,7 @@ export function deployedServices(
 ): DeployedService[] {
   return keys.map((key) => {
     const Spec = specs.services.find(({ Name }) => Name === clusterName(specs.name, key))!;
-    useKeysOfOneMachine(Spec, key, model, specs.name, foreign);
+    applyComposeOnlyKeys(Spec, key, model, specs.name, foreign);
     useInterfaces(Spec, key, model, specs.name);
     useFixedAddresses(Spec, key, model, specs);
     const isJob = useJobMode(Spec, key, model);

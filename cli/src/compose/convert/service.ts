@@ -161,7 +161,7 @@ function healthcheckOf(check: Healthcheck): object {
   });
 }
 
-/** The limits of `deploy`, and else those of the keys for one machine. */
+/** The limits of `deploy`, and else those of the keys that only `docker compose` applies. */
 function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_limit = 0 }: Service) {
   const own = definedOnly({
     cpus: cpus ?? (cpu_quota > 0 ? `${cpu_quota / (cpu_period || DEFAULT_CPU_PERIOD)}` : undefined),

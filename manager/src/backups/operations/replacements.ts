@@ -132,7 +132,7 @@ async function release(work: Work): Promise<void> {
   const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
   const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);
-  const untidy = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
+  const cleanupProblem = await problemOf(work.step(toNodeId, { $case: "tidy", value: { uninstall: [] } }));
   const notes = kept ? [`what it has replaced is in ${holdingText(kept)} of ${to}`] : [];
   if (kept && kind === "restore") notes.push(`creel backup undo ${volumes[0]!.name} brings that back`);
   if (kind === "move") {
@@ -151,7 +151,7 @@ async function release(work: Work): Promise<void> {
         : `undid the last restore on ${to}`;
   await work.update((operation) => ({
     ...ended(operation, true, [done, ...notes].join("; "), work.context.clock.now()),
-    untidyNodeIds: untidy ? [toNodeId] : [],
+    cleanupNodeIds: cleanupProblem ? [toNodeId] : [],
   }));
 }
 
@@ -169,7 +169,7 @@ export async function tidy(work: Work, nodeId: string): Promise<void> {
   await work.step(nodeId, { $case: "tidy", value: { uninstall } });
   await work.update((operation) => ({
     ...operation,
-    untidyNodeIds: operation.untidyNodeIds.filter((each) => each !== nodeId),
+    cleanupNodeIds: operation.cleanupNodeIds.filter((each) => each !== nodeId),
   }));
 }
 

@@ -59,7 +59,7 @@ export class VolumeController implements Controller {
     for (const [id, at] of this.#retryAt) if (at <= now) this.#retryAt.delete(id);
     const operations = operationsIn(context.view());
     for (const operation of operations) this.#attend(context, operation);
-    this.#awaitsNodes = operations.some(({ untidyNodeIds }) => untidyNodeIds.length > 0);
+    this.#awaitsNodes = operations.some(({ cleanupNodeIds }) => cleanupNodeIds.length > 0);
     return [...due, ...this.#retryAt.values()].sort((a, b) => a - b)[0];
   }
 
@@ -93,7 +93,7 @@ function jobFor(
 ): ((work: Work) => Promise<void>) | undefined {
   if (isActive(operation))
     return !hasWork(operation) ? undefined : replacesData(operation) ? runPhase : runAndRecord;
-  const nodeId = operation.untidyNodeIds.find((id) => isReady(view().node(id)));
+  const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }
 
@@ -185,6 +185,6 @@ async function forgetOld({ view, clock, propose }: ControllerContext): Promise<v
         !isActive(each) &&
         each.phaseSince + (each.kind === "restore" && each.kept ? UNDO_MS : KEPT_MS) < clock.now(),
     )
-    .filter(({ untidyNodeIds }) => !untidyNodeIds.some((id) => view().node(id)));
+    .filter(({ cleanupNodeIds }) => !cleanupNodeIds.some((id) => view().node(id)));
   if (old.length > 0) await propose([write(old.map(({ id }) => OPERATIONS.remove(id)))]);
 }

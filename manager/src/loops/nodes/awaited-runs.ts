@@ -5,7 +5,7 @@ import { hasLeft, isDrained, type StoreView, type TaskRecord } from "../../store
 import { validScheduleOf } from "../jobs/schedule.ts";
 import { runsOnce } from "../restart-policy.ts";
 
-const PATIENCE_MS = 10 * 60_000;
+const NODE_TIMEOUT_MS = 10 * 60_000;
 /** The run has to be over when the next one is due, which would be skipped otherwise. */
 const BEFORE_NEXT_RUN_MS = 1_000;
 
@@ -20,5 +20,5 @@ export function awaitedUntil(view: StoreView, node: Node, task: TaskRecord): Mil
   const since = node.status?.since ?? 0;
   const schedule = validScheduleOf(job);
   const next = (schedule && nextTime(schedule, since)) ?? Number.POSITIVE_INFINITY;
-  return Math.min(since + PATIENCE_MS, next - BEFORE_NEXT_RUN_MS);
+  return Math.min(since + NODE_TIMEOUT_MS, next - BEFORE_NEXT_RUN_MS);
 }

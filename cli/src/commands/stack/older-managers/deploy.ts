@@ -1,7 +1,7 @@
 // While a manager has a release without deployments, the client changes the objects itself, as that release's did.
 
 import { invalid } from "@creel/shared/errors";
-import { NEWER_KEYS } from "../../../compose/convert/one-machine.ts";
+import { NEWER_KEYS } from "../../../compose/convert/compose-only.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";

@@ -158,7 +158,7 @@ export interface Operation {
   /** ms until they ran again */
   stoppedFor: number;
   /** nodes that may have scratch files of it */
-  untidyNodeIds: string[];
+  cleanupNodeIds: string[];
   /** the volumes that have what it has replaced */
   kept: string;
   /** backup: the user has said that the data is right as it is */
@@ -598,7 +598,7 @@ function createBaseOperation(): Operation {
     snapshot: undefined,
     stoppedAt: 0,
     stoppedFor: 0,
-    untidyNodeIds: [],
+    cleanupNodeIds: [],
     kept: "",
     accept: false,
     pausedFor: 0,
@@ -643,7 +643,7 @@ export const Operation: MessageFns<Operation> = {
     if (message.stoppedFor !== 0) {
       writer.uint32(96).int64(message.stoppedFor);
     }
-    for (const v of message.untidyNodeIds) {
+    for (const v of message.cleanupNodeIds) {
       writer.uint32(106).string(v!);
     }
     if (message.kept !== "") {
@@ -772,7 +772,7 @@ export const Operation: MessageFns<Operation> = {
               break;
             }
 
-            message.untidyNodeIds.push(reader.string());
+            message.cleanupNodeIds.push(reader.string());
             continue;
           }
           case 14: {
@@ -847,10 +847,10 @@ export const Operation: MessageFns<Operation> = {
         : isSet(object.stopped_for)
         ? globalThis.Number(object.stopped_for)
         : 0,
-      untidyNodeIds: globalThis.Array.isArray(object?.untidyNodeIds)
-        ? object.untidyNodeIds.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.untidy_node_ids)
-        ? object.untidy_node_ids.map((e: any) => globalThis.String(e))
+      cleanupNodeIds: globalThis.Array.isArray(object?.cleanupNodeIds)
+        ? object.cleanupNodeIds.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.cleanup_node_ids)
+        ? object.cleanup_node_ids.map((e: any) => globalThis.String(e))
         : [],
       kept: isSet(object.kept) ? globalThis.String(object.kept) : "",
       accept: isSet(object.accept) ? globalThis.Boolean(object.accept) : false,
@@ -900,8 +900,8 @@ export const Operation: MessageFns<Operation> = {
     if (message.stoppedFor !== 0) {
       obj.stoppedFor = Math.round(message.stoppedFor);
     }
-    if (message.untidyNodeIds?.length) {
-      obj.untidyNodeIds = message.untidyNodeIds;
+    if (message.cleanupNodeIds?.length) {
+      obj.cleanupNodeIds = message.cleanupNodeIds;
     }
     if (message.kept !== "") {
       obj.kept = message.kept;
@@ -934,7 +934,7 @@ export const Operation: MessageFns<Operation> = {
       : undefined;
     message.stoppedAt = object.stoppedAt ?? 0;
     message.stoppedFor = object.stoppedFor ?? 0;
-    message.untidyNodeIds = object.untidyNodeIds?.map((e) => e) || [];
+    message.cleanupNodeIds = object.cleanupNodeIds?.map((e) => e) || [];
     message.kept = object.kept ?? "";
     message.accept = object.accept ?? false;
     message.pausedFor = object.pausedFor ?? 0;

@@ -1,0 +1,83 @@
+import type { Duplex } from "node:stream";
+import { TLSSocket } from "node:tls";
+import { ControlService } from "@creel/shared/gen/moby/buildkit/v1/control.ts";
+import { LLBBridgeService } from "@creel/shared/gen/moby/buildkit/v1/frontend/gateway.ts";
+import { Server, ServerCredentials } from "@grpc/grpc-js";
+import type { ApiContext } from "../context.ts";
+import { clientSocket } from "../http/client-socket.ts";
+import { proxy } from "../http/proxy.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { toHttp2 } from "../http/upgrade.ts";
+import { AwaitableMap } from "./awaitable-map.ts";
+import { bridgeService } from "./bridge.ts";
+import { controlService, type Shared } from "./control.ts";
+import { Handlers } from "./grpc.ts";
+import type { Job } from "./job.ts";
+import { readSessionHeaders, type Sessions } from "./sessions.ts";
+import { Solver } from "./solver.ts";
+
+/** As large as BuildKit's. */
+const MAX_MESSAGE = 16 << 20;
+
+/**
+ * BuildKit's API, with which docker build, buildx, bake and compose build images. Each connection of `POST /grpc` becomes
+ * one of a gRPC server. On those of `POST /session`, the client is the server, and the engine its client.
+ */
+export function buildkitHandlers(rest: RestTable, context: ApiContext, sessions: Sessions): void {
+  const shared: Shared = {
+    context,
+    sessions,
+    handlers: new Handlers(context.logger),
+    jobs: new AwaitableMap<Job>(context.clock),
+    solver: new Solver(sessions),
+  };
+  const server = new Server({
+    "grpc.max_receive_message_length": MAX_MESSAGE,
+    "grpc.max_send_message_length": MAX_MESSAGE,
+  });
+  server.addService(ControlService, controlService(shared));
+  server.addService(LLBBridgeService, bridgeService(shared));
+  const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+  rest.cleanups.push(() => server.forceShutdown());
+
+  rest.upgrade(
+    "POST /grpc",
+    "deploy:build",
+    toHttp2(async () => async (client, head) => {
+      await flushed(client);
+      if (client.destroyed) return;
+      if (head.length > 0) client.unshift(head);
+      // HTTP/1 servers leave their half of a connection open, on which HTTP/2 would go on
+      client.once("end", () => client.destroy());
+      // with TLS, Node takes the protocol from the handshake, which was before the upgrade
+      if (client instanceof TLSSocket) client.alpnProtocol = "h2";
+      injector.injectConnection(client);
+    }),
+  );
+  rest.upgrade(
+    "POST /session",
+    { access: "deploy:build", changes: false },
+    toHttp2(async ({ headers, socket }) => {
+      const { engine, taken } = await sessions.open({
+        ...readSessionHeaders(headers),
+        client: clientSocket(socket),
+      });
+      return (client, head) => (taken ? handOver(client, engine, head) : proxy(client, engine, { head }));
+    }),
+  );
+}
+
+/** Leaves a connection to the engine, which has a descriptor of it too. It gets what has been read here. */
+async function handOver(client: Duplex, engine: Duplex, head: Buffer): Promise<void> {
+  await flushed(client);
+  const read = [head];
+  for (let data = client.read(); data !== null; data = client.read()) read.push(data);
+  client.destroy();
+  // it closes with the session
+  engine.end(Buffer.concat(read)).resume();
+}
+
+/** Resolves when the response is written: Node's HTTP/2 takes over the handle, and aborts the process on older writes. */
+function flushed(client: Duplex): Promise<void> {
+  return new Promise((resolve) => client.write("", () => resolve()));
+}

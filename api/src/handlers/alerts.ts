@@ -1,0 +1,138 @@
+import { CreelError, invalid, isCreelError } from "@creel/shared";
+import {
+  type AlertFormat,
+  type AlertReceiver,
+  NewReceiverSchema,
+  NewSilenceSchema,
+} from "@creel/shared/api/alerts";
+import type { AlertReceiver as StoredReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import {
+  ALERT_MESSAGES,
+  ALERT_RECEIVERS,
+  ALERT_SILENCES,
+  ALERTS,
+  EVERYTHING,
+  fromStoredProblem,
+  lastMessageNumber,
+} from "@creel/shared/kinds/alerts";
+import { callerOf } from "../access.ts";
+import type { ClusterView } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import { text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { limitedProblem } from "../roles/limited-monitor.ts";
+import { Scope } from "../roles/scope.ts";
+import { bodyOf } from "../schema/body.ts";
+
+const FORMATS: readonly string[] = ["json", "slack", "discord", "ntfy", "heartbeat"] satisfies AlertFormat[];
+const MAX_RECEIVERS = 16;
+const MAX_SILENCES = 256;
+const MAX_SILENCE_DAYS = 90;
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
+const readReceiver = bodyOf(NewReceiverSchema);
+const readSilence = bodyOf(NewSilenceSchema);
+
+/** The receivers of alerts, and silences. The leader's controller does the rest. */
+export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): void {
+  const currentView = () => cluster.view({ linearizable: true });
+
+  rest.add("GET /creel/alerts", "read:alert", async (request) => {
+    const view = await currentView();
+    const scope = new Scope(callerOf(request), view);
+    const byId = <T extends { id: string }>(all: T[]) => all.toSorted((a, b) => (a.id < b.id ? -1 : 1));
+    return {
+      Receivers: byId(view.of(ALERT_RECEIVERS).list()).map((receiver) => toReceiver(view, receiver)),
+      Silences: byId(view.of(ALERT_SILENCES).list())
+        .filter(({ until }) => until > clock.now())
+        .map(({ id, until }) => ({
+          Subject: id === EVERYTHING ? "" : id,
+          Until: new Date(until).toISOString(),
+        })),
+      Firing: byId(view.of(ALERTS).list())
+        .filter(({ endedAt }) => endedAt === 0)
+        .map(({ problem }) => ({
+          ...limitedProblem(fromStoredProblem(problem!), scope),
+          State: "firing" as const,
+        })),
+    };
+  });
+
+  rest.add("POST /creel/alerts/receivers", "admin:alert", async (request, reply) => {
+    const { URL: given, Name, Format } = readReceiver(request.body);
+    const url = URL.parse(given.trim());
+    if (url?.protocol !== "http:" && url?.protocol !== "https:")
+      throw invalid("a receiver's URL must begin with https:// or http://");
+    const format = Format || formatOf(url);
+    if (!FORMATS.includes(format)) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
+    if (Name && !NAME.test(Name))
+      throw invalid("a receiver's name has up to 63 letters, digits, dots, hyphens and underscores");
+    const view = await currentView();
+    const receivers = view.of(ALERT_RECEIVERS);
+    const same = receivers.list().find((each) => each.url === url.href);
+    if (same) throw new CreelError("conflict", { message: `receiver ${same.id} has this URL already` });
+    if (receivers.size >= MAX_RECEIVERS)
+      throw invalid(`a cluster can have at most ${MAX_RECEIVERS} receivers`);
+    const base = format === "json" ? "webhook" : format;
+    let id = Name || base;
+    for (let n = 2; !Name && receivers.get(id); n++) id = `${base}-${n}`;
+    const delivered = lastMessageNumber(view);
+    const receiver = { id, meta: undefined, url: url.href, format, delivered, error: "" };
+    await cluster.control(write([ALERT_RECEIVERS.put(receiver, ABSENT)])).catch((error: unknown) => {
+      if (!isCreelError(error, "out_of_sequence")) throw error;
+      throw new CreelError("name_in_use", { message: `receiver ${id} exists already` });
+    });
+    reply.code(201);
+    return toReceiver(view, receiver);
+  });
+
+  rest.add("DELETE /creel/alerts/receivers/:name", "admin:alert", async ({ params }, reply) => {
+    await cluster.control(write([ALERT_RECEIVERS.remove(findReceiver(await currentView(), params.name).id)]));
+    return reply.code(204).send();
+  });
+
+  rest.add("POST /creel/alerts/test", "admin:alert", async ({ query }) => {
+    const [view, name] = [await currentView(), text(query, "name")];
+    return await cluster.testReceivers(
+      name === "" ? view.of(ALERT_RECEIVERS).list() : [findReceiver(view, name)],
+    );
+  });
+
+  rest.add("POST /creel/alerts/silences", "admin:alert", async (request) => {
+    const { Subject, Seconds } = readSilence(request.body);
+    if (!(Seconds >= 0 && Seconds <= MAX_SILENCE_DAYS * 86_400))
+      throw invalid(`a silence lasts for at most ${MAX_SILENCE_DAYS} days`);
+    const silences = (await currentView()).of(ALERT_SILENCES);
+    const [id, until] = [Subject || EVERYTHING, Math.round(clock.now() + Seconds * 1000)];
+    if (Seconds > 0) {
+      if (!silences.get(id) && silences.size >= MAX_SILENCES)
+        throw invalid(`a cluster can have at most ${MAX_SILENCES} silences`);
+      await cluster.control(write([ALERT_SILENCES.put({ id, meta: undefined, until })]));
+    } else if (silences.get(id)) await cluster.control(write([ALERT_SILENCES.remove(id)]));
+    return { Subject: id === EVERYTHING ? "" : id, Until: new Date(until).toISOString() };
+  });
+}
+
+function formatOf({ hostname }: URL): AlertFormat {
+  if (hostname === "hooks.slack.com") return "slack";
+  if (/(^|\.)discord(app)?\.com$/.test(hostname)) return "discord";
+  return hostname.startsWith("ntfy.") ? "ntfy" : "json";
+}
+
+function findReceiver(view: ClusterView, name: string): StoredReceiver {
+  const receiver = view.of(ALERT_RECEIVERS).get(name);
+  if (!receiver) throw new CreelError("no_such_receiver", { name });
+  return receiver;
+}
+
+function toReceiver(view: ClusterView, { id, url, format, delivered, error }: StoredReceiver): AlertReceiver {
+  const queued = format === "heartbeat" ? [] : view.of(ALERT_MESSAGES).list();
+  return {
+    Name: id,
+    Format: format as AlertFormat,
+    Origin: new URL(url).origin,
+    Waiting: queued.filter(({ number }) => number > delivered).length,
+    ...(error !== "" && { Error: error }),
+  };
+}

@@ -1,0 +1,43 @@
+import type { ApiContext } from "../context.ts";
+import { headerRead } from "../http/header-read.ts";
+import { type Hijack, serveHijack, takeSocket } from "../http/hijack.ts";
+import { connectStreamSocket } from "../http/proxy.ts";
+import { flag, type Query, text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { RAW_STREAM } from "../http/stream.ts";
+import { toStream, toWebSocket } from "../http/upgrade.ts";
+
+export function attachHandlers(rest: RestTable, context: ApiContext): void {
+  rest.upgrade(
+    "POST /containers/:id/attach",
+    { access: "admin:container", forwarded: true },
+    toStream(({ params, query }) => attach(context, params.id, query)),
+    async ({ params, query }, reply) => {
+      const hijack = await attach(context, params.id, query);
+      await serveHijack(takeSocket(reply, RAW_STREAM), hijack, headerRead(context, reply.raw.req));
+    },
+  );
+  rest.upgrade(
+    "GET /containers/:id/attach/ws",
+    { access: "admin:container", changes: true },
+    toWebSocket(async ({ params, query }) => {
+      const hijack = await attach(context, params.id, query);
+      return { ...hijack, raw: true, engineRaw: hijack.raw };
+    }),
+  );
+}
+
+/** Attaches before the client gets its response, because the client starts the container right after it. */
+async function attach(context: ApiContext, id: string, query: Query): Promise<Hijack> {
+  const { socket, raw } = await context.engine.containers.attach({
+    id,
+    stdin: flag(query, "stdin"),
+    stdout: flag(query, "stdout"),
+    stderr: flag(query, "stderr"),
+    logs: flag(query, "logs"),
+    stream: flag(query, "stream"),
+    detachKeys: text(query, "detachKeys"),
+  });
+  const engine = await connectStreamSocket(socket);
+  return { raw, open: async () => engine };
+}

@@ -1,0 +1,46 @@
+import { invalid } from "@creel/shared";
+import { type NodeProgress, PushToNodesSchema } from "@creel/shared/api/images";
+import { withoutTag } from "@creel/shared/image-reference";
+import type { ImageDistributionProgress } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { disconnectSignal, errorMessageLine, openStream, writeLine } from "../http/stream.ts";
+import { bodyOf } from "../schema/body.ts";
+
+const readPush = bodyOf(PushToNodesSchema);
+
+/** `POST /creel/images/push` distributes an image of this node to other nodes, and reports progress in lines of JSON. */
+export function clusterImageHandlers(rest: RestTable, { cluster, engine }: ApiContext): void {
+  rest.add("POST /creel/images/push", "deploy:image", async (request, reply) => {
+    const { Name, NodeLabels } = readPush(request.body);
+    if (Name.includes("@")) {
+      throw invalid(
+        `${Name} has a digest: name the image by its tag, for example ${withoutTag(Name)}:latest`,
+      );
+    }
+    await cluster.view();
+    const image = withoutTag(Name) === Name ? `${Name}:latest` : Name;
+    const { digest } = await engine.images.getManifest({ ref: image });
+    const distribution = { image: `${image}@${digest}`, nodeLabels: NodeLabels ?? {} };
+    try {
+      for await (const progress of cluster.distributeImage(distribution, disconnectSignal(reply.raw))) {
+        if (!reply.sent) openStream(reply, "application/json");
+        if (!(await writeLine(reply.raw, toLine(progress)))) return;
+      }
+    } catch (error) {
+      if (!reply.sent) throw error;
+      await writeLine(reply.raw, errorMessageLine(error));
+    }
+    reply.raw.end();
+  });
+}
+
+function toLine({ nodeId, hostname, state, current, total, error }: ImageDistributionProgress): NodeProgress {
+  return {
+    Node: { ID: nodeId, Hostname: hostname },
+    State: state,
+    Current: current,
+    Total: total,
+    Error: error || undefined,
+  };
+}

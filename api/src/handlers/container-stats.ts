@@ -1,0 +1,53 @@
+import { isCreelError, messageOf } from "@creel/shared";
+import type { ContainerStats } from "@creel/shared/gen/engine/v1/container.ts";
+import type { ApiContext } from "../context.ts";
+import { flag, text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
+import { toStats } from "../map/stats.ts";
+
+const INTERVAL_MS = 1_000;
+
+/** Resource usage: once, or every second until the client disconnects or the container is removed. */
+export function containerStatsHandlers(rest: RestTable, context: ApiContext): void {
+  const { containers } = context.engine;
+
+  rest.add(
+    "GET /containers/:id/stats",
+    { access: "read:container", forwarded: true },
+    async (request, reply) => {
+      const { query } = request;
+      const signal = disconnectSignal(reply.raw);
+      const pause = () =>
+        new Promise<void>((resolve) => {
+          const timer = context.clock.after(INTERVAL_MS, done);
+          signal.addEventListener("abort", done, { once: true });
+          function done() {
+            timer.cancel();
+            signal.removeEventListener("abort", done);
+            resolve();
+          }
+        });
+      const first = await containers.stats({ id: request.params.id });
+      const { id } = first;
+      if (text(query, "stream") !== "" && !flag(query, "stream")) {
+        if (flag(query, "one-shot") || !first.running) return toStats(first, undefined);
+        await pause();
+        return toStats(await containers.stats({ id }), first);
+      }
+      const raw = openStream(reply, "application/json");
+      let before: ContainerStats | undefined;
+      let now = first;
+      try {
+        while (!signal.aborted && (await writeLine(raw, toStats(now, before)))) {
+          await pause();
+          [before, now] = [now, await containers.stats({ id })];
+        }
+      } catch (error) {
+        if (!isCreelError(error, "no_such_container"))
+          context.logger.warn({ error: messageOf(error), container: id }, "cannot read a container's stats");
+      }
+      raw.end();
+    },
+  );
+}

@@ -1,0 +1,80 @@
+import { invalid, isCreelError } from "@creel/shared";
+import type { ApiContext } from "../context.ts";
+import { texts } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { toBuildCacheEntry } from "../map/build-cache.ts";
+import { toListEntry } from "../map/container-json.ts";
+import { toImageListEntry } from "../map/image.ts";
+import { refCountOf, toVolume } from "./volumes.ts";
+
+const TYPES = ["container", "image", "volume", "build-cache"];
+
+/** `docker system df`: what images, containers, volumes and the build cache take on disk. */
+export function diskUsageHandlers(rest: RestTable, context: ApiContext): void {
+  const { engine } = context;
+
+  rest.add("GET /system/df", "admin:system", async (request) => {
+    const types = texts(request.query, "type");
+    const unknown = types.find((type) => !TYPES.includes(type));
+    if (unknown !== undefined) {
+      throw invalid(`unknown object type: ${unknown}: use ${TYPES.join(", ")}`);
+    }
+    const wants = (type: string) => types.length === 0 || types.includes(type);
+    const needsContainers = wants("container") || wants("volume");
+    const [images, containers, volumes, builds] = await Promise.all([
+      wants("image")
+        ? engine.images.list({ all: false, filter: undefined, outdatedFilters: [], sizes: true })
+        : undefined,
+      needsContainers ? engine.containers.list({ all: true, labels: {} }) : { containers: [] },
+      wants("volume") ? engine.volumes.list({ sizes: true }) : undefined,
+      wants("build-cache") ? buildCache(context) : undefined,
+    ]);
+    const now = context.clock.now();
+    return {
+      LayersSize: images?.diskSize ?? 0,
+      // as Docker's client computes it: LayersSize without the unshared size (Size - SharedSize) of images in use
+      ImagesReclaimable: images?.reclaimableSize,
+      Images:
+        images?.images.map((image) => ({
+          ...toImageListEntry(image),
+          Size: image.diskSize,
+          SharedSize: image.sharedSize,
+        })) ?? null,
+      Containers: wants("container")
+        ? await Promise.all(
+            containers.containers.map(async (container) => ({
+              ...toListEntry(container, now),
+              ...(await sizeOf(context, container.id)),
+            })),
+          )
+        : null,
+      Volumes:
+        volumes?.volumes.map((volume) => ({
+          ...toVolume(volume),
+          UsageData: { Size: volume.size, RefCount: refCountOf(volume, containers.containers) },
+        })) ?? null,
+      BuildCache: builds?.records.map(toBuildCacheEntry) ?? null,
+    };
+  });
+}
+
+/** The disk space of a container's own files; nothing if it was removed meanwhile. */
+async function sizeOf({ engine }: ApiContext, id: string) {
+  try {
+    const { own, rootFs } = await engine.containers.size({ id });
+    return { SizeRw: own, SizeRootFs: rootFs };
+  } catch (error) {
+    if (isCreelError(error, "no_such_container")) return {};
+    throw error;
+  }
+}
+
+async function buildCache({ engine }: ApiContext) {
+  try {
+    return await engine.builds.diskUsage({ filter: undefined, outdatedFilters: [] });
+  } catch (error) {
+    // an engine that has not been restarted since an upgrade may not have a build cache
+    if (isCreelError(error, "peer_outdated")) return { records: [] };
+    throw error;
+  }
+}

@@ -1,0 +1,108 @@
+import { X509Certificate } from "node:crypto";
+import { CreelError, invalid } from "@creel/shared";
+import { type HttpSettings, HttpSettingsSchema, RenewalSchema } from "@creel/shared/api/http-routes";
+import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
+import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { ABSENT, write } from "@creel/shared/kind";
+import { HTTP_SETTINGS, httpSettings, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { hostName, subnet } from "@creel/shared/route-labels";
+import type { ApiContext } from "../context.ts";
+import { flag, integer, text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { bodyOf } from "../schema/body.ts";
+
+const MAX_TAIL = 1_000;
+const MAX_TRUSTED_PROXIES = 1_000;
+const readRenewal = bodyOf(RenewalSchema);
+const readSettings = bodyOf(HttpSettingsSchema);
+
+/** The cluster's HTTP routes, their proxies, and their settings. */
+export function httpRouteHandlers(rest: RestTable, { cluster }: ApiContext): void {
+  const view = () => cluster.view({ linearizable: true });
+
+  rest.add("GET /creel/routes", "read:route", async ({ query }) =>
+    (await cluster.routes()).list(flag(query, "check")),
+  );
+
+  rest.add("GET /creel/routes/proxies", "read:route", async () => (await cluster.routes()).proxies());
+
+  rest.add("GET /creel/routes/log", "read:route", async ({ query }) => {
+    const [asked, tail] = [text(query, "host"), integer(query, "tail", 100)];
+    const host = asked === "" ? "" : (hostName(asked) ?? refuse(asked, "a host name"));
+    if (tail < 1 || tail > MAX_TAIL) refuse(String(tail), `a number of requests from 1 to ${MAX_TAIL}`);
+    return (await cluster.routes()).log(host, tail);
+  });
+
+  rest.add("GET /creel/routes/ca", "read:route", async () => {
+    const authority = (await view()).of(SITE_AUTHORITY).get(ONLY);
+    if (authority) return { Certificate: authority.certificate };
+    throw new CreelError("conflict", {
+      message: "the cluster makes its CA for sites with the first route that has HTTPS",
+    });
+  });
+
+  rest.add("POST /creel/routes/renew", "admin:route", async ({ body }, reply) => {
+    const { Host, Revoke } = readRenewal(body);
+    const value = { host: hostName(Host) ?? refuse(Host, "a host name"), revoke: Revoke ?? false };
+    await cluster.control({ kind: { $case: "renewCertificate", value } });
+    return reply.code(204).send();
+  });
+
+  rest.add("GET /creel/routes/settings", "read:route", async () => toSettings(httpSettings(await view())));
+
+  rest.add("POST /creel/routes/settings", "admin:route", async ({ body }) => {
+    const { AcmeEmail, AcmeDirectory, AcmeCA, AcmeSkipCheck, AcmeEabID, AcmeEabKey, TrustedProxies } =
+      readSettings(body);
+    if (AcmeEmail && !/^[\w.+'=-]+@[\w.-]+$/.test(AcmeEmail)) refuse(AcmeEmail, "an email address");
+    if (AcmeDirectory && URL.parse(AcmeDirectory)?.protocol !== "https:")
+      refuse(AcmeDirectory, "an https:// URL");
+    if (TrustedProxies && TrustedProxies.length > MAX_TRUSTED_PROXIES)
+      refuse("…", `a list of at most ${MAX_TRUSTED_PROXIES} subnets`);
+    if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
+      throw invalid("an external account needs both its id and its key");
+    if (AcmeEabKey && !/^[\w+/-]{16,}={0,2}$/.test(AcmeEabKey))
+      refuse("…", "the key of an external account, in base 64");
+    const current = await view();
+    if (AcmeEabID) requireFeatures([ACME_REQUESTS], current.nodes());
+    const before = httpSettings(current);
+    const after: StoredSettings = {
+      ...before,
+      acmeEmail: AcmeEmail ?? before.acmeEmail,
+      acmeDirectory: AcmeDirectory ?? before.acmeDirectory,
+      acmeCa: AcmeCA ? certificatesIn(AcmeCA) : (AcmeCA ?? before.acmeCa),
+      acmeSkipCheck: AcmeSkipCheck ?? before.acmeSkipCheck,
+      acmeEabId: AcmeEabID ?? before.acmeEabId,
+      acmeEabKey: AcmeEabID === "" ? "" : AcmeEabKey || before.acmeEabKey,
+      trustedProxies:
+        TrustedProxies?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ??
+        before.trustedProxies,
+    };
+    await cluster.control(write([HTTP_SETTINGS.put(after, before.meta?.version ?? ABSENT)]));
+    return toSettings(after);
+  });
+}
+
+function refuse(value: string, expected: string): never {
+  throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
+}
+
+/** Only the certificates: a key in the same file is not stored. */
+function certificatesIn(pem: string): string {
+  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [""];
+  try {
+    return blocks.map((block) => new X509Certificate(block)).join("");
+  } catch {
+    throw invalid("the ACME authority's CA is not a certificate in PEM");
+  }
+}
+
+function toSettings(stored: StoredSettings): HttpSettings {
+  return {
+    AcmeEmail: stored.acmeEmail,
+    AcmeDirectory: stored.acmeDirectory,
+    AcmeCA: stored.acmeCa,
+    AcmeSkipCheck: stored.acmeSkipCheck,
+    AcmeEabID: stored.acmeEabId ?? "",
+    TrustedProxies: stored.trustedProxies,
+  };
+}

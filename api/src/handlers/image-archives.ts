@@ -1,0 +1,68 @@
+import { invalid } from "@creel/shared";
+import { splitReference } from "@creel/shared/image-reference";
+import type { FastifyReply } from "fastify";
+import type { ApiContext } from "../context.ts";
+import { receiveArchive, sendArchive } from "../http/archive.ts";
+import { download } from "../http/download.ts";
+import { sendProgress } from "../http/progress.ts";
+import { flag, text, texts } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { disconnectSignal } from "../http/stream.ts";
+import { checkImagePlatform, checkNodePlatform } from "../image-platform.ts";
+import { importedConfig } from "../map/new-image-config.ts";
+import { toImportMessages, toProgressMessages } from "../map/progress.ts";
+import { pullImage } from "./pull-push.ts";
+
+/** Image load, import and save. The archives are streamed between the client and the engine. */
+export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void {
+  const { images } = context.engine;
+
+  rest.add("POST /images/load", { access: "deploy:image", streamsBody: true }, async (request, reply) => {
+    const quiet = flag(request.query, "quiet");
+    await checkNodePlatform(context, text(request.query, "platform"));
+    const signal = disconnectSignal(reply.raw);
+    await sendProgress(
+      toProgressMessages(receiveArchive(images.load({ quiet }, { signal }), request.raw)),
+      reply,
+    );
+  });
+
+  rest.add("POST /images/create", { access: "deploy:image", streamsBody: true }, async (request, reply) => {
+    const { query } = request;
+    const source = text(query, "fromSrc");
+    if (text(query, "fromImage") !== "") return pullImage(context, request, reply);
+    if (source === "") throw invalid("either fromImage or fromSrc must be given");
+    const signal = disconnectSignal(reply.raw);
+    const config = importedConfig(texts(query, "changes"));
+    const body = source === "-" ? request.raw : await download(context, source, signal);
+    const { repo, tag } = splitRepo(text(query, "repo"), text(query, "tag"));
+    const progress = images.import(
+      {
+        repo,
+        tag,
+        message: text(query, "message"),
+        config,
+        outdatedChanges: [],
+        platform: text(query, "platform"),
+      },
+      { signal },
+    );
+    await sendProgress(toImportMessages(receiveArchive(progress, body)), reply);
+  });
+
+  rest.add("GET /images/get", "admin:image", async (request, reply) => {
+    const names = texts(request.query, "names").flatMap((name) => name.split(","));
+    for (const name of names) await checkImagePlatform(context, name, text(request.query, "platform"));
+    await saveImages(context, names, reply);
+  });
+}
+
+/** Sends the images as a `docker save` archive. */
+export async function saveImages(context: ApiContext, refs: string[], reply: FastifyReply): Promise<void> {
+  await sendArchive(reply, (options) => context.engine.images.save({ refs }, options));
+}
+
+function splitRepo(repo: string, tag: string): { repo: string; tag: string } {
+  const parts = splitReference(repo);
+  return tag !== "" || parts.digest ? { repo, tag } : { repo: parts.repository, tag: parts.tag ?? "" };
+}

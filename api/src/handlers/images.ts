@@ -1,0 +1,105 @@
+import { CreelError } from "@creel/shared";
+import { VerifySchema } from "@creel/shared/api/images";
+import type { ApiContext } from "../context.ts";
+import { booleanFilter, parseFilters } from "../http/filters.ts";
+import { flag, type Query, text, texts } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { checkImagePlatform } from "../image-platform.ts";
+import { toImageFilter } from "../map/engine-filters.ts";
+import { toHistory, toImageInspect, toImageListEntry } from "../map/image.ts";
+import { bodyOf } from "../schema/body.ts";
+import { saveImages } from "./image-archives.ts";
+import { pushImage } from "./pull-push.ts";
+
+const LIST_FILTERS = ["before", "dangling", "label", "reference", "since", "until"];
+const readVerify = bodyOf(VerifySchema);
+
+export function imageHandlers(rest: RestTable, context: ApiContext): void {
+  const { images, engine } = context.engine;
+
+  rest.add("GET /images/json", "read:image", async (request) => {
+    const { query } = request;
+    const parsed = parseFilters(text(query, "filters"), LIST_FILTERS);
+    const legacy = text(query, "filter");
+    if (legacy !== "") parsed.set("reference", [...(parsed.get("reference") ?? []), legacy]);
+    const filter = toImageFilter(parsed, context.clock.now());
+    const sizes = flag(query, "shared-size");
+    const found = (await images.list({ all: flag(query, "all"), filter, outdatedFilters: [], sizes })).images;
+    return found
+      .sort((a, b) => (BigInt(b.createdNanos) > BigInt(a.createdNanos) ? 1 : -1))
+      .map((image) => ({ ...toImageListEntry(image), ...(sizes && { SharedSize: image.sharedSize }) }));
+  });
+
+  rest.add("POST /images/prune", "admin:image", async (request) => {
+    const parsed = parseFilters(text(request.query, "filters"), ["dangling", "until", "label", "label!"]);
+    const all = booleanFilter(parsed, "dangling") === false;
+    parsed.delete("dangling");
+    const reply = await images.prune({
+      all,
+      filter: toImageFilter(parsed, context.clock.now()),
+      outdatedFilters: [],
+    });
+    return { ImagesDeleted: removed(reply), SpaceReclaimed: reply.freedBytes };
+  });
+
+  rest.add("POST /creel/images/verify", "admin:image", async (request) => {
+    const { Names, Repair } = readVerify(request.body);
+    const verified = await images.verify({ refs: Names ?? [], repair: Repair ?? false });
+    return {
+      Images: verified.images,
+      Bytes: verified.bytes,
+      Faults: verified.faults.map((fault) => ({
+        Image: fault.image,
+        Digest: fault.digest,
+        Text: fault.text,
+      })),
+    };
+  });
+
+  const inspect = async (name: string, query: Query) => {
+    await checkImagePlatform(context, name, text(query, "platform"));
+    return images.inspect({ ref: name });
+  };
+
+  rest.add("GET /images/*name/json", "deploy:image", async ({ params, query }) => {
+    const [image, info] = await Promise.all([inspect(params.name, query), engine.info({})]);
+    return toImageInspect(image, info.storageDriver);
+  });
+
+  rest.add("GET /images/*name/history", "deploy:image", async ({ params, query }) =>
+    toHistory(await inspect(params.name, query)),
+  );
+
+  rest.add("GET /images/*name/get", "admin:image", async ({ params, query }, reply) => {
+    await checkImagePlatform(context, params.name, text(query, "platform"));
+    await saveImages(context, [params.name], reply);
+  });
+
+  rest.add("POST /images/*name/push", "deploy:image", (request, reply) =>
+    pushImage(context, request.params.name, request, reply),
+  );
+
+  rest.add("POST /images/*name/tag", "deploy:image", async (request, reply) => {
+    const repo = text(request.query, "repo");
+    if (repo === "") throw new CreelError("invalid_reference", { ref: repo });
+    const tag = text(request.query, "tag");
+    await images.tag({ source: request.params.name, target: tag === "" ? repo : `${repo}:${tag}` });
+    return reply.code(201).send();
+  });
+
+  rest.add("DELETE /images/*name", "deploy:image", async (request) => {
+    const { query } = request;
+    const ref = request.params.name;
+    for (const platform of texts(query, "platforms")) await checkImagePlatform(context, ref, platform);
+    return removed(
+      await images.remove({ ref, force: flag(query, "force"), noPrune: flag(query, "noprune") }),
+    );
+  });
+}
+
+function removed(reply: { untagged: string[]; deleted: string[] }) {
+  return [
+    ...reply.untagged.map((Untagged) => ({ Untagged })),
+    ...reply.deleted.map((Deleted) => ({ Deleted })),
+  ];
+}

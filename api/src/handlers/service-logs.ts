@@ -1,0 +1,110 @@
+import { messageOf, sleep } from "@creel/shared";
+import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { LogsRequest } from "@creel/shared/gen/engine/v1/container.ts";
+import type { FastifyReply } from "fastify";
+import type { ApiContext } from "../context.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { disconnectSignal, MULTIPLEXED_STREAM, openStream, RAW_STREAM, write } from "../http/stream.ts";
+import { isBefore, versionOf } from "../http/version.ts";
+import { findService, findTask } from "../map/find.ts";
+import { logsRequest } from "../map/logs.ts";
+import { render } from "../service-logs/lines.ts";
+import { LogMerger } from "../service-logs/merge.ts";
+import { TaskLogs } from "../service-logs/read.ts";
+
+/** How often new tasks are looked for while following. */
+const POLL_INTERVAL_MS = 1000;
+
+export function serviceLogHandlers(rest: RestTable, context: ApiContext): void {
+  rest.add("GET /services/:id/logs", "read:service", async (request, reply) => {
+    const options = logsRequest("", request.query);
+    const view = await context.cluster.view({ linearizable: true });
+    const service = findService(view, request.params.id);
+    const tasks = async () => {
+      const latest = await context.cluster.view();
+      return latest.service(service.id) && latest.tasksOfService(service.id);
+    };
+    await sendLogs(context, reply, options, service.spec?.task?.container?.tty ?? false, tasks);
+  });
+
+  rest.add("GET /tasks/:id/logs", "read:task", async (request, reply) => {
+    const options = logsRequest("", request.query);
+    const view = await context.cluster.view({ linearizable: true });
+    const task = findTask(view, request.params.id);
+    const once = [task];
+    const tasks = async () => (once.length > 0 ? once.splice(0) : undefined);
+    await sendLogs(context, reply, options, task.spec?.container?.tty ?? false, tasks);
+  });
+}
+
+/**
+ * Sends the lines of several tasks in the order of their times. When following, new tasks are included until `tasks`
+ * returns undefined, which means that there will be no more.
+ */
+async function sendLogs(
+  context: ApiContext,
+  reply: FastifyReply,
+  options: LogsRequest,
+  tty: boolean,
+  tasks: () => Promise<Task[] | undefined>,
+): Promise<void> {
+  const type = tty || isBefore(versionOf(reply.request.raw), "1.42") ? RAW_STREAM : MULTIPLEXED_STREAM;
+  const response = openStream(reply, type);
+  const signal = disconnectSignal(response);
+  const merger = new LogMerger(context.clock, options.follow);
+  const finding = findTasks(context, options, tasks, merger, signal).finally(() => merger.close());
+  for await (const batch of merger.batches(signal)) {
+    const lines = batch.map(([line, { details }]) => render(line, details, options.timestamps, tty));
+    if (!(await write(response, Buffer.concat(lines)))) break;
+  }
+  await finding;
+  response.end();
+}
+
+/** Reads the log of each task, also of those that are created meanwhile. */
+async function findTasks(
+  context: ApiContext,
+  options: LogsRequest,
+  tasks: () => Promise<Task[] | undefined>,
+  merger: LogMerger,
+  signal: AbortSignal,
+): Promise<void> {
+  const logs = new TaskLogs(context, options, signal);
+  const started = new Set<string>();
+  let { tail } = options;
+  while (!signal.aborted) {
+    const latest = await tasks();
+    if (!latest) return;
+    for (const task of latest) {
+      if (started.has(task.id) || !hasLogs(task)) continue;
+      started.add(task.id);
+      const source = merger.add(options.details ? detailsOf(task) : "");
+      logs
+        .copy(task, tail, source)
+        .catch((error: unknown) =>
+          context.logger.error({ task: task.id, error: messageOf(error) }, "cannot send a task's logs"),
+        )
+        .finally(() => source.end());
+    }
+    if (!options.follow) return;
+    // all lines of later tasks are new
+    tail = -1;
+    await sleep(context.clock, POLL_INTERVAL_MS, signal);
+  }
+}
+
+/** Whether the task has, or had, a container. */
+function hasLogs(task: Task): boolean {
+  const state = task.status?.state ?? TaskState.TASK_STATE_NEW;
+  return task.nodeId !== "" && state >= TaskState.TASK_STATE_STARTING && state <= TaskState.TASK_STATE_FAILED;
+}
+
+/** The details by which clients identify the task of each line. */
+function detailsOf(task: Task): string {
+  return [
+    `com.docker.swarm.node.id=${encodeURIComponent(task.nodeId)}`,
+    `com.docker.swarm.service.id=${encodeURIComponent(task.serviceId)}`,
+    `com.docker.swarm.task.id=${encodeURIComponent(task.id)}`,
+  ].join(",");
+}

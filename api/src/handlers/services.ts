@@ -1,0 +1,180 @@
+import { invalid } from "@creel/shared";
+import { type ServiceBody, ServiceSpecSchema } from "@creel/shared/api/service-spec";
+import type { ServiceNotes } from "@creel/shared/api/services";
+import { anyOf, labelsMatch } from "@creel/shared/filters";
+import { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { NodeState, type Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { RegistryAuth } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { FastifyRequest } from "fastify";
+import type { ApiContext } from "../context.ts";
+import { parseFilters } from "../http/filters.ts";
+import { flag, integer, type Query, text } from "../http/query.ts";
+import { AUTH_HEADER, readRegistryAuth } from "../http/registry-auth.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { findService } from "../map/find.ts";
+import { keepOwnFields } from "../map/own-fields.ts";
+import { randomName } from "../map/random-name.ts";
+import { toService, toServiceStatus, withStuckStatus } from "../map/service.ts";
+import { fromServiceBody } from "../map/service-spec.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
+import { bodyOf } from "../schema/body.ts";
+import { type PinOptions, type PinResult, pinImage } from "../service-image.ts";
+
+import { nameGlobalDrivers } from "../service-volumes.ts";
+
+const readSpec = bodyOf(ServiceSpecSchema);
+const MODES: Record<string, string> = {
+  replicated: "replicated",
+  global: "global",
+  replicatedJob: "replicated-job",
+  globalJob: "global-job",
+};
+
+export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: RecentLookups): void {
+  const { cluster } = context;
+  const currentView = () => cluster.view({ linearizable: true });
+  const specOf = async (body: ServiceBody) => {
+    const isOnNetworks = body.TaskTemplate?.Networks?.length || body.Networks?.length;
+    const local = isOnNetworks ? (await context.engine.networks.list({})).networks : [];
+    return fromServiceBody(body, local.find(({ driver }) => driver === "host")?.id);
+  };
+  const pin = (request: FastifyRequest, spec: ServiceSpec, existing: ServiceSpec | undefined) => {
+    const container = spec.task?.container;
+    const lookup = lookups.of(container?.image ?? "");
+    return pinImage(context, spec, {
+      auth: container?.registryAuth,
+      existing,
+      resolve: whenToResolve(request),
+      lookup,
+    });
+  };
+  const mode = (service: Service) => MODES[service.spec?.mode?.$case ?? "replicated"];
+
+  rest.add("GET /services", "read:service", async (request) => {
+    const { query } = request;
+    const filters = parseFilters(text(query, "filters"), ["id", "name", "label", "mode", "runtime"]);
+    const view = await currentView();
+    const status = flag(query, "status");
+    const isReady = (id: string) => view.node(id)?.status?.state === NodeState.NODE_STATE_READY;
+    return view
+      .services()
+      .filter(
+        (service) =>
+          anyOf(filters, "id", (id) => service.id.startsWith(id)) &&
+          anyOf(filters, "name", (name) => (service.spec?.name ?? "").startsWith(name)) &&
+          labelsMatch(filters, "label", service.spec?.labels ?? {}) &&
+          anyOf(filters, "mode", (wanted) => mode(service) === wanted) &&
+          anyOf(filters, "runtime", (runtime) => (service.spec?.task?.runtime || "container") === runtime),
+      )
+      .map((service) => ({
+        ...toService(service, (id) => view.network(id), flag(query, "insertDefaults")),
+        ServiceStatus: status
+          ? toServiceStatus(service, view.tasksOfService(service.id), isReady)
+          : undefined,
+      }));
+  });
+
+  rest.add("POST /services/create", "deploy:service", async (request, reply) => {
+    const spec = await specOf(readSpec(request.body));
+    spec.name ||= randomName();
+    const auth = readRegistryAuth(request.headers[AUTH_HEADER]);
+    setAuth(spec, auth);
+    await nameGlobalDrivers(context.engine, spec, undefined);
+    const image = await pin(request, spec, undefined);
+    const { id, warnings } = await cluster.control(
+      ControlRequest.fromPartial({ kind: { $case: "createService", value: { spec } } }),
+    );
+    reply.code(201);
+    return { ID: id, ...notes(request, image, warnings) };
+  });
+
+  rest.add("GET /services/:id", "read:service", async (request) => {
+    const view = await currentView();
+    const service = findService(view, request.params.id);
+    const json = toService(service, (id) => view.network(id), flag(request.query, "insertDefaults"));
+    return withStuckStatus(json, service, cluster.stuck(service.id));
+  });
+
+  rest.add("POST /services/:id/update", "deploy:service", async (request) => {
+    const { query } = request;
+    const rollbackTo = text(query, "rollback");
+    if (!["", "none", "previous"].includes(rollbackTo)) {
+      throw invalid(`unrecognized rollback option ${rollbackTo}`);
+    }
+    if (text(query, "version") === "") {
+      throw invalid("invalid service version '': the version of the service must be given");
+    }
+    const rollback = rollbackTo === "previous";
+    const body = rollback ? undefined : readSpec(request.body);
+    const spec = body ? await specOf(body) : ServiceSpec.fromPartial({});
+    const service = findService(await currentView(), request.params.id);
+    const { id } = service;
+    let image: PinResult = { warnings: [] };
+    if (body) {
+      keepOwnFields(spec, body, service);
+      await nameGlobalDrivers(context.engine, spec, service.spec);
+      const auth =
+        readRegistryAuth(request.headers[AUTH_HEADER]) ??
+        existingAuth(service, text(query, "registryAuthFrom"));
+      setAuth(spec, auth);
+      image = await pin(request, spec, service.spec);
+    }
+    const { warnings } = await cluster.control(
+      ControlRequest.fromPartial({
+        kind: {
+          $case: "updateService",
+          value: { id, version: integer(query, "version", 0), spec, rollback },
+        },
+      }),
+    );
+    return notes(request, image, warnings);
+  });
+
+  rest.add("POST /creel/services/:id/restart", "deploy:service", async (request, reply) => {
+    const { id } = findService(await currentView(), request.params.id);
+    await cluster.control({ kind: { $case: "restartService", value: id } });
+    return reply.code(204).send();
+  });
+
+  rest.add("DELETE /services/:id", "deploy:service", async (request, reply) => {
+    const { id } = findService(await currentView(), request.params.id);
+    await cluster.control(ControlRequest.fromPartial({ kind: { $case: "removeService", value: id } }));
+    return reply.code(200).send();
+  });
+}
+
+/** The warnings of a response. Where the image is from is one of them for Docker's client, which shows nothing else. */
+function notes(request: FastifyRequest, { source, warnings }: PinResult, more: string[]): ServiceNotes {
+  const all = [...(source !== undefined && isDockerClient(request) ? [source] : []), ...warnings, ...more];
+  return {
+    Warnings: all.length > 0 ? all : null,
+    ...(flag((request.query ?? {}) as Query, "details") && { ImageSource: source }),
+  };
+}
+
+/** Docker's client resolves the digest itself, unless its user sets --no-resolve-image. */
+function whenToResolve(request: FastifyRequest): PinOptions["resolve"] {
+  const when = text((request.query ?? {}) as Query, "resolveImage");
+  if (when === "never" || when === "always") return when;
+  return isDockerClient(request) ? "client" : "changed";
+}
+
+function isDockerClient({ headers }: FastifyRequest): boolean {
+  return headers["user-agent"]?.startsWith("Docker-Client/") ?? false;
+}
+
+function setAuth({ task }: ServiceSpec, auth: RegistryAuth | undefined): void {
+  if (task?.container) task.container.registryAuth = auth;
+}
+
+/** The service's existing credentials, for an update without new ones. */
+function existingAuth({ spec, previousSpec }: Service, from: string): RegistryAuth | undefined {
+  if (from === "" || from === "spec") return spec?.task?.container?.registryAuth;
+  if (from !== "previous-spec") {
+    throw invalid(`unsupported registryAuthFrom value: ${from}`);
+  }
+  if (!previousSpec) {
+    throw invalid("service does not have a previous spec");
+  }
+  return previousSpec.task?.container?.registryAuth;
+}

@@ -1,0 +1,213 @@
+import { CreelError, invalid, type Plan } from "@creel/shared";
+import {
+  type DeployBody,
+  type DeployResponse,
+  DeploySchema,
+  PathsSchema,
+  RollbackSchema,
+  type StackChange,
+  type StackPlan,
+  StackValueSchema,
+} from "@creel/shared/api/stacks";
+import { DEPLOYING, nodesWithout } from "@creel/shared/features";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { DEPLOYMENTS, deploymentsOf, stackValue } from "@creel/shared/kinds/deployment";
+import { hostnameOf } from "@creel/shared/node-name";
+import { STACK_NAME } from "@creel/shared/stack";
+import type { FastifyRequest } from "fastify";
+import { callerOf } from "../access.ts";
+import type { ClusterView } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import { text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { toChanges, toDeployment } from "../map/deployment.ts";
+import { toPlan } from "../map/plan.ts";
+import { fromBase64 } from "../map/secrets-and-configs.ts";
+import { fromRecord, toMemory } from "../map/stack-record.ts";
+import type { RecentLookups } from "../recent-lookups.ts";
+import { checkStack } from "../roles/deployments.ts";
+import { Scope } from "../roles/scope.ts";
+import { bodyOf } from "../schema/body.ts";
+import { readStack } from "../stack-request.ts";
+import { checkStackVolumes } from "../stack-volumes.ts";
+
+const readDeploy = bodyOf(DeploySchema);
+const readRollback = bodyOf(RollbackSchema);
+const readValue = bodyOf(StackValueSchema);
+const readPaths = bodyOf(PathsSchema);
+const MAX_PATHS = 2_000;
+
+type StackRequest = FastifyRequest<{ Params: { name: string } }>;
+
+/** Deployments of stacks. */
+export function stackHandlers(rest: RestTable, context: ApiContext, lookups: RecentLookups): void {
+  const { cluster } = context;
+  const currentView = () => cluster.view({ linearizable: true });
+
+  async function deployOf(
+    request: StackRequest,
+  ): Promise<{ deploy: Deploy; warnings: string[]; external: string[] }> {
+    const body = readDeploy(request.body);
+    const { content, values, warnings } = await readStack(context, lookups, stackOf(request), body);
+    const deploy = {
+      ...baseOf(request, body),
+      ...fromRecord(body.Record),
+      content,
+      values,
+      prune: body.Prune ?? false,
+      partial: body.Partial ?? false,
+      remove: body.Remove ?? [],
+      recreate: body.Recreate ?? [],
+      commit: body.Commit
+        ? { id: printable(body.Commit.ID), subject: printable(body.Commit.Subject), dirty: body.Commit.Dirty }
+        : undefined,
+    };
+    return { deploy, warnings, external: body.ExternalVolumes ?? [] };
+  }
+
+  /** Carries the deployment through on a copy of the cluster; throws if the managers refuse any part of it. */
+  async function rehearse(
+    deploy: Deploy,
+    external: string[],
+  ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
+    let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
+    const plan = await cluster.plan(async (planned) => {
+      const before = await planned.view();
+      result = { before, id: (await planned.control(requestOf(deploy))).id, view: () => planned.view() };
+    });
+    const { id, before, view } = result!;
+    const deployment = (await view()).of(DEPLOYMENTS).get(id)!;
+    if (deployment.refused) throw invalid(deployment.error);
+    const isNew = before.of(DEPLOYMENTS).get(id) === undefined;
+    return {
+      plan,
+      changes: isNew ? toChanges(deployment, before) : [],
+      warnings: isNew ? deployment.warnings : [],
+      // last, so that nodes are asked only about volumes that the caller may mount
+      volumeWarnings: deploy.content ? await checkStackVolumes(cluster, deploy.content, external) : [],
+    };
+  }
+
+  async function planOf(deploy: Deploy, warnings: string[], external: string[] = []): Promise<StackPlan> {
+    const { plan, changes, warnings: later, volumeWarnings } = await rehearse(deploy, external);
+    return {
+      ...toPlan(plan),
+      Changes: changes,
+      Warnings: [...warnings, ...plan.warnings, ...later, ...volumeWarnings],
+    };
+  }
+
+  async function start(deploy: Deploy, warnings: string[], external: string[] = []): Promise<DeployResponse> {
+    const { volumeWarnings } = await rehearse(deploy, external);
+    const before = await cluster.view();
+    const reply = await cluster.control(requestOf(deploy));
+    const view = await cluster.view();
+    return {
+      Deployment: toDeployment(find(view, reply.id), view),
+      New: before.of(DEPLOYMENTS).get(reply.id) === undefined,
+      Warnings: [...warnings, ...reply.warnings, ...volumeWarnings],
+    };
+  }
+
+  rest.add("POST /creel/stacks/:name/deploy", "deploy:stack", async (request) => {
+    const { deploy, warnings, external } = await deployOf(request);
+    return await start(deploy, warnings, external);
+  });
+
+  rest.add("POST /creel/stacks/:name/plan", { access: "deploy:stack", changes: false }, async (request) => {
+    const { deploy, warnings, external } = await deployOf(request);
+    return await planOf(deploy, warnings, external);
+  });
+
+  rest.add("POST /creel/stacks/:name/rollback", "deploy:stack", (request) => start(rollbackOf(request), []));
+
+  rest.add("POST /creel/stacks/:name/rollback/plan", { access: "deploy:stack", changes: false }, (request) =>
+    planOf(rollbackOf(request), []),
+  );
+
+  rest.add("POST /creel/stacks/:name/values", "deploy:stack", async (request, reply) => {
+    const value = stackValue(stackOf(request), fromBase64(readValue(request.body).Data));
+    await cluster.control({ kind: { $case: "storeStackValue", value } });
+    reply.code(201);
+    return { ID: value.id };
+  });
+
+  rest.add("POST /creel/stacks/:name/paths", { access: "deploy:stack", changes: false }, async (request) => {
+    const prefix = `${stackOf(request)}_`;
+    const { Paths } = readPaths(request.body);
+    if (Paths.length > MAX_PATHS) throw invalid(`a stack can mount at most ${MAX_PATHS} paths`);
+    const [view, caller] = [await currentView(), callerOf(request)];
+    const isLimited = caller.role !== "admin";
+    if (isLimited) checkStack(new Scope(caller, view), stackOf(request));
+    const nodes = view.nodes();
+    const found = Paths.length > 0 ? await cluster.findPaths(Paths) : undefined;
+    return {
+      Limited: isLimited || undefined,
+      Nodes: nodes.map((node) => ({
+        ID: node.id,
+        Hostname: hostnameOf(node),
+        Paths: found ? found.get(node.id) : [],
+      })),
+      Volumes: [...new Set(nodes.flatMap(({ description }) => description?.volumes ?? []))].filter((name) =>
+        name.startsWith(prefix),
+      ),
+      Memory: toMemory(await currentView(), stackOf(request)),
+      OutdatedManagers: nodesWithout(DEPLOYING, nodes).map(hostnameOf),
+    };
+  });
+
+  rest.add("GET /creel/stacks/:name/deployments/:number", "read:stack", async (request) => {
+    const view = await currentView();
+    return toDeployment(find(view, `${stackOf(request)}/${request.params.number}`), view);
+  });
+
+  rest.add("DELETE /creel/stacks/:name", "deploy:stack", async (request, reply) => {
+    const value = stackOf(request);
+    // older managers have no deployments, and do not know the request
+    if (deploymentsOf(await currentView(), value).length > 0)
+      await cluster.control({ kind: { $case: "forgetStack", value } });
+    return reply.code(204).send();
+  });
+
+  rest.add("GET /creel/deployments", "read:stack", async ({ query }) => {
+    const [view, stack] = [await currentView(), text(query, "stack")];
+    const found = stack === "" ? view.of(DEPLOYMENTS).list() : deploymentsOf(view, stack);
+    return found
+      .sort((a, b) => b.meta!.createdAt - a.meta!.createdAt || b.number - a.number)
+      .map((each) => toDeployment(each, view));
+  });
+}
+
+const requestOf = (value: Deploy): ControlRequest => ({ kind: { $case: "deploy", value } });
+
+function stackOf({ params: { name } }: Pick<StackRequest, "params">): string {
+  if (STACK_NAME.test(name)) return name;
+  throw invalid(
+    `invalid stack name "${name}": use letters, digits, dots, dashes and underscores, at most 63`,
+  );
+}
+
+function baseOf(
+  request: StackRequest,
+  { Author, Timeout, Probation }: Pick<DeployBody, "Author" | "Timeout" | "Probation">,
+): Deploy {
+  const timeout = Timeout === 0 ? -1 : Math.ceil((Timeout ?? 0) / 1e6);
+  const author = callerOf(request).name || printable(Author ?? "");
+  const probation = typeof Probation === "number" ? Math.max(0, Math.ceil(Probation / 1e6)) : undefined;
+  return Deploy.fromPartial({ stack: stackOf(request), author, timeout, probation });
+}
+
+function rollbackOf(request: StackRequest): Deploy {
+  const body = readRollback(request.body ?? {});
+  return { ...baseOf(request, body), rollbackTo: body.To ?? 0, skipJobs: body.SkipJobs ?? false };
+}
+
+const printable = (text: string): string => text.replace(/\p{C}/gu, "");
+
+function find(view: ClusterView, id: string) {
+  const deployment = view.of(DEPLOYMENTS).get(id);
+  const [stack = "", number] = id.split("/");
+  if (!deployment) throw new CreelError("no_such_deployment", { stack, which: `deployment ${number}` });
+  return deployment;
+}

@@ -1,0 +1,55 @@
+import { invalid } from "@creel/shared";
+import { ALL_TASKS, MACHINE } from "@creel/shared/usage-series";
+import { callerOf } from "../access.ts";
+import type { ClusterView } from "../backend.ts";
+import type { ApiContext } from "../context.ts";
+import { integer, type Query, text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { disconnectSignal, openStream, writeLine } from "../http/stream.ts";
+import { findNode, findService } from "../map/find.ts";
+
+const MAX_MINUTES = 360;
+
+/** How the cluster is, and what it uses. None of these needs a leader. */
+export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
+  rest.add("GET /creel/status", "read:cluster", async () => await (await cluster.monitor()).status());
+
+  rest.add("GET /creel/watch", "read:cluster", async (request, reply) => {
+    const monitor = await cluster.monitor();
+    const { name, role, stacks } = callerOf(request);
+    const response = openStream(reply, "application/json");
+    let first: object | undefined = { Caller: { Name: name, Role: role, Stacks: stacks } };
+    try {
+      for await (const changes of monitor.watch(disconnectSignal(response))) {
+        if (!(await writeLine(response, { ...first, ...changes }))) break;
+        first = undefined;
+      }
+    } finally {
+      response.end();
+    }
+  });
+
+  rest.add("GET /creel/stats", "read:cluster", async ({ query }) => {
+    const view = await cluster.view();
+    const names = text(query, "services");
+    const ids = names === "" ? [] : [...new Set(names.split(","))].map((name) => findService(view, name).id);
+    return await (await cluster.monitor()).stats([...new Set(ids)]);
+  });
+
+  rest.add("GET /creel/stats/history", "read:cluster", async ({ query }) => {
+    const minutes = integer(query, "minutes", 15);
+    if (minutes < 1 || minutes > MAX_MINUTES) throw invalid(`minutes must be from 1 to ${MAX_MINUTES}`);
+    const view = await cluster.view();
+    const node = text(query, "node");
+    const nodeId = node === "" ? "" : findNode(view, node, cluster.nodeId()).id;
+    return await (await cluster.monitor()).history({ series: seriesOf(view, query), nodeId, minutes });
+  });
+}
+
+function seriesOf(view: ClusterView, query: Query): string[] {
+  const [service, stack] = [text(query, "service"), text(query, "stack")];
+  if (service !== "") return [findService(view, service).id];
+  if (stack === "") return [text(query, "node") === "" ? ALL_TASKS : MACHINE];
+  const services = view.services().filter(({ spec }) => spec?.labels["com.docker.stack.namespace"] === stack);
+  return services.map(({ id }) => id);
+}

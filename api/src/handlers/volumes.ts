@@ -1,0 +1,119 @@
+import { isCreelError } from "@creel/shared";
+import { AdoptSchema, type Volume as DockerVolume, VolumeCreateSchema } from "@creel/shared/api/volumes";
+import { anyOf, labelsMatch } from "@creel/shared/filters";
+import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
+import type { ApiContext } from "../context.ts";
+import { booleanFilter, nameMatches, parseFilters } from "../http/filters.ts";
+import { flag, text } from "../http/query.ts";
+import type { RestTable } from "../http/rest-table.ts";
+import { fromNanos } from "../http/time.ts";
+import { findNode } from "../map/find.ts";
+import { pruneTest } from "../map/prune-filter.ts";
+import { bodyOf } from "../schema/body.ts";
+
+const readCreate = bodyOf(VolumeCreateSchema);
+const readAdopt = bodyOf(AdoptSchema);
+const ANONYMOUS = "com.docker.volume.anonymous";
+
+export function volumeHandlers(rest: RestTable, context: ApiContext): void {
+  const { volumes, containers } = context.engine;
+  const usageTest = async () => {
+    const all = (await containers.list({ all: true, labels: {} })).containers;
+    return (volume: Volume) => refCountOf(volume, all) > 0;
+  };
+
+  rest.add("GET /volumes", "read:volume", async (request) => {
+    const filters = parseFilters(text(request.query, "filters"), ["dangling", "driver", "label", "name"]);
+    const dangling = booleanFilter(filters, "dangling");
+    const isUsed = dangling === undefined ? () => false : await usageTest();
+    const listed = await volumes.list({ sizes: false, plugins: true });
+    const found = listed.volumes.filter(
+      (volume) =>
+        anyOf(filters, "driver", (driver) => volume.driver === driver) &&
+        nameMatches(filters, "name", volume.name) &&
+        labelsMatch(filters, "label", volume.labels) &&
+        (dangling === undefined || dangling !== isUsed(volume)),
+    );
+    return { Volumes: found.map(toVolume), Warnings: listed.warnings.length > 0 ? listed.warnings : null };
+  });
+
+  rest.add("POST /volumes/create", "admin:volume", async (request, reply) => {
+    const body = readCreate(request.body);
+    const volume = await volumes.create({
+      name: body.Name ?? "",
+      driver: body.Driver ?? "",
+      labels: { ...body.Labels, ...(!body.Name && { [ANONYMOUS]: "" }) },
+      options: body.DriverOpts ?? {},
+      mountpoint: "",
+      createdNanos: "0",
+      size: -1,
+    });
+    reply.code(201);
+    return toVolume(volume);
+  });
+
+  rest.add("GET /volumes/:name", "read:volume", async (request) => {
+    return toVolume(await volumes.inspect({ name: request.params.name }));
+  });
+
+  rest.add("DELETE /volumes/:name", "admin:volume", async (request, reply) => {
+    await volumes.remove({ name: request.params.name, force: flag(request.query, "force") });
+    return reply.code(204).send();
+  });
+
+  rest.add("POST /creel/volumes/:name/adopt", "deploy:volume", async (request, reply) => {
+    const { Node } = readAdopt(request.body);
+    const { id: nodeId } = findNode(
+      await context.cluster.view({ linearizable: true }),
+      Node,
+      context.cluster.nodeId(),
+    );
+    await context.cluster.control({
+      kind: { $case: "adoptVolume", value: { name: request.params.name, nodeId } },
+    });
+    return reply.code(204).send();
+  });
+
+  rest.add("POST /volumes/prune", "admin:volume", async (request) => {
+    const filters = parseFilters(text(request.query, "filters"), ["all", "label", "label!"]);
+    const all = booleanFilter(filters, "all") ?? false;
+    const isWanted = pruneTest(filters, context.clock.now());
+    const isUsed = await usageTest();
+    const VolumesDeleted: string[] = [];
+    let SpaceReclaimed = 0;
+    for (const volume of (await volumes.list({ sizes: true })).volumes) {
+      if (isUsed(volume) || !(all || Object.hasOwn(volume.labels, ANONYMOUS))) continue;
+      if (!isWanted(volume.labels, volume.createdNanos)) continue;
+      try {
+        await volumes.remove({ name: volume.name, force: false });
+        VolumesDeleted.push(volume.name);
+        SpaceReclaimed += Math.max(0, volume.size);
+      } catch (error) {
+        if (!isCreelError(error, "volume_in_use") && !isCreelError(error, "no_such_volume")) throw error;
+      }
+    }
+    context.events.publishLocal("volume", "prune", "", { reclaimed: `${SpaceReclaimed}` });
+    return { VolumesDeleted, SpaceReclaimed };
+  });
+}
+
+/** How many containers mount the volume. */
+export function refCountOf(volume: Volume, containers: readonly { mounts: readonly Mount[] }[]): number {
+  const isThis = (mount: Mount) => mount.type === "volume" && mount.volumeName === volume.name;
+  return containers.filter(({ mounts }) => mounts.some(isThis)).length;
+}
+
+/** A volume in Docker's format. */
+export function toVolume(volume: Volume): DockerVolume {
+  return {
+    CreatedAt: fromNanos(volume.createdNanos),
+    Driver: volume.driver || "local",
+    Labels: Object.keys(volume.labels).length > 0 ? volume.labels : null,
+    Mountpoint: volume.mountpoint,
+    Name: volume.name,
+    Options: Object.keys(volume.options).length > 0 ? volume.options : null,
+    Scope: volume.scope ?? "local",
+    ...(volume.status !== undefined && { Status: JSON.parse(volume.status) }),
+  };
+}

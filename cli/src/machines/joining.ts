@@ -1,0 +1,228 @@
+// The steps that `cluster create` and `node add` share. Each can be repeated, and finds out from the machine what is left to do.
+
+import type { BlockList } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Node, NodeCheck } from "@creel/shared/api/nodes";
+import type { Info } from "@creel/shared/api/system";
+import { invalid } from "@creel/shared/errors";
+import type { Client } from "../rest/client.ts";
+import { SshError } from "../ssh/process.ts";
+import { targetUrl } from "../ssh/target.ts";
+import { CLUSTER_PORT, candidatesOf, probe, sshAddress } from "./addresses.ts";
+import { type Facts, factsOf, unfitness, waitForCloudInit } from "./facts.ts";
+import { install, prepareSystem } from "./install.ts";
+import { type Machine, onAll, throwAll } from "./machine.ts";
+import { changeNode, SSH_LABEL, STEP_MS, waitForNode } from "./nodes.ts";
+import { type Package, packageFor } from "./package.ts";
+import { loadPackages } from "./package-sources.ts";
+import { type MachineLines, type Report, waitUntilWell } from "./progress.ts";
+
+/** Overlay networks reach a new node within seconds. */
+const PATHS_MS = 15_000;
+/** With an older release, a machine that has just left a cluster sends its tries from its old address, until it has sent none for 30 s. */
+const FORGET_MS = 35_000;
+const JOIN_MS = 60_000;
+
+/** A machine that is to be a node. */
+export interface JoiningMachine {
+  machine: Machine;
+  facts: Facts;
+  /** Absent until Creel is installed. */
+  info?: Info;
+  /** What is to be installed. */
+  package?: Package;
+  /** The addresses that it could use, best first. */
+  candidates: string[];
+}
+
+export interface JoiningOptions {
+  package?: string[];
+  subnet?: BlockList;
+}
+
+/** Whether the machine belongs to a cluster. */
+export const isMember = ({ info }: JoiningMachine): boolean =>
+  (info?.Swarm.LocalNodeState ?? "inactive") !== "inactive";
+
+/** Checks all machines, and changes none. */
+export async function examine(
+  machines: Machine[],
+  o: JoiningOptions,
+  lines: MachineLines,
+): Promise<JoiningMachine[]> {
+  const all = await onAll(machines, (machine) =>
+    lines.on(machine.name, (report) => examineOne(machine, o, report)),
+  );
+  const identity = ({ facts }: JoiningMachine): string => [facts.hostname, ...facts.addresses].join();
+  throwAll(
+    all.flatMap((each) => {
+      const first = all.find((other) => identity(other) === identity(each))!;
+      return first === each
+        ? []
+        : [`${first.machine.name} and ${each.machine.name} are the same machine: name it once`];
+    }),
+  );
+  const bare = all.filter(({ facts }) => !facts.installed);
+  const packages = bare.length > 0 ? await loadPackages(o.package) : [];
+  await onAll(bare, async (each) => (each.package = packageFor(each.machine.name, each.facts, packages)));
+  return all;
+}
+
+async function examineOne(machine: Machine, o: JoiningOptions, report: Report): Promise<JoiningMachine> {
+  report("checking");
+  await waitForCloudInit(machine, () => report("waiting for cloud-init"));
+  const facts = await factsOf(machine);
+  const problem = unfitness(machine.name, facts);
+  if (problem) throw invalid(problem);
+  const joining: JoiningMachine = { machine, facts, candidates: [] };
+  if (facts.installed) joining.info = await settledInfo(machine, 30_000);
+  if (isMember(joining)) return { ...joining, candidates: [joining.info!.Swarm.NodeAddr] };
+  const own = `127.0.0.1:${CLUSTER_PORT}`;
+  if ((await probe(machine, [own])).get(own) === "open")
+    throw invalid(
+      `another program uses port ${CLUSTER_PORT} on ${machine.name}: if it is Swarm, run docker swarm leave there`,
+    );
+  const candidates = candidatesOf(facts, await sshAddress(machine.target));
+  joining.candidates = candidates.filter((address) => o.subnet?.check(address) ?? true);
+  if (joining.candidates.length > 0) return joining;
+  throw invalid(
+    `${machine.name} has no IPv4 address${o.subnet ? " in the --subnet" : ""}: give it one, which other nodes reach`,
+  );
+}
+
+/** What creeld says once it has started. */
+async function settledInfo(machine: Machine, timeoutMs: number): Promise<Info> {
+  let info: Info | undefined;
+  const ask = async (): Promise<string | undefined> => {
+    info = await machine.client.call("GET /info");
+    const { LocalNodeState: state, Error: error } = info.Swarm;
+    if (state === "locked") return `${machine.name} is a locked manager: run creel swarm unlock there`;
+    if (state === "active" || state === "inactive") return undefined;
+    return `${machine.name} belongs to a cluster, but is not active in it (${error || state}): correct that, or run creel swarm leave --force there`;
+  };
+  await waitUntilWell(timeoutMs, ask, (problem) => problem);
+  return info!;
+}
+
+/** Throws for the machines that belong to a cluster and are not among `nodes`. */
+export function refuseForeignNodes(all: JoiningMachine[], nodes: Node[]): void {
+  throwAll(
+    all
+      .filter((each) => isMember(each) && !nodes.some(({ ID }) => ID === each.info!.Swarm.NodeID))
+      .map(
+        ({ machine }) =>
+          `${machine.name} belongs to another cluster: retire it from that one, or run creel swarm leave there`,
+      ),
+  );
+}
+
+/** Installs Creel on all machines that lack it, at once. Returns warnings. */
+export async function installAll(all: JoiningMachine[], lines: MachineLines): Promise<string[]> {
+  const warnings = await onAll(all, (each) =>
+    lines.on(each.machine.name, async (report) => {
+      const { machine, facts } = each;
+      if (each.package) await install(machine, facts, each.package, report);
+      report("preparing the system");
+      const warnings = await prepareSystem(machine, facts);
+      report("waiting for creeld");
+      each.info = await settledInfo(machine, STEP_MS);
+      report(`Creel ${each.info.ServerVersion} ${each.package ? "is installed" : "was already installed"}`);
+      return warnings;
+    }),
+  );
+  return warnings.flat();
+}
+
+/**
+ * Makes a machine a worker of the cluster whose manager is `cluster`, and returns its node's id. It gets tasks only when it has shown
+ * that it reaches the other nodes; if it does not, it leaves again.
+ */
+export async function join(cluster: Client, joining: JoiningMachine, report: Report): Promise<string> {
+  const { machine } = joining;
+  report("joining");
+  if (!isMember(joining)) await requestJoin(cluster, joining);
+  const id = (await settledInfo(machine, STEP_MS)).Swarm.NodeID;
+  const { Spec } = await cluster.call("GET /nodes/:id", { params: { id } });
+  const isNew = Spec.Availability === "pause" && !Spec.Labels?.[SSH_LABEL];
+  try {
+    await waitForNode(cluster, id, machine.name);
+    report("trying the paths to other nodes");
+    if (isNew) await tryPaths(cluster, id, machine.name);
+  } catch (error) {
+    if (!isNew || error instanceof SshError) throw error;
+    await machine.client.call("POST /swarm/leave", { query: { force: true } });
+    await cluster.call("DELETE /nodes/:id", { params: { id }, query: { force: true } });
+    throw error;
+  }
+  const Labels = { [SSH_LABEL]: targetUrl(machine.target) };
+  await changeNode(cluster, id, { Labels, ...(isNew && { Availability: "active" }) });
+  return id;
+}
+
+/** The `ADDRESS:PORT` of the managers that work. */
+export function managerAddresses(nodes: Node[]): string[] {
+  return nodes.flatMap(({ ManagerStatus: status }) =>
+    status?.Reachability === "reachable" ? [status.Addr] : [],
+  );
+}
+
+async function requestJoin(cluster: Client, { machine, candidates }: JoiningMachine): Promise<void> {
+  const { JoinTokens } = await cluster.call("GET /swarm");
+  if (Date.parse(JoinTokens.WorkerExpiresAt ?? "") < Date.now())
+    throw invalid(
+      `${machine.name} cannot join, as the token has expired: run creel swarm join-token --rotate worker`,
+    );
+  const request = {
+    AdvertiseAddr: candidates[0],
+    FollowAddress: true,
+    RemoteAddrs: managerAddresses(await cluster.call("GET /nodes")),
+    JoinToken: JoinTokens.Worker,
+    Availability: "pause",
+  };
+  const attempt = async (): Promise<undefined> => {
+    const { Swarm } = await machine.client.call("GET /info");
+    if (Swarm.LocalNodeState === "inactive") await machine.client.call("POST /swarm/join", { body: request });
+  };
+  await waitUntilWell(JOIN_MS, attempt, (problem) => `${machine.name} cannot join: ${problem}`);
+}
+
+async function tryPaths(cluster: Client, id: string, name: string): Promise<void> {
+  const attempt = (): Promise<void> =>
+    waitUntilWell(
+      PATHS_MS,
+      () => closedPath(cluster, id),
+      (problem) => `${name} has not joined, because ${problem}`,
+    );
+  await attempt().catch(async (error: Error) => {
+    if (error instanceof SshError) throw error;
+    await delay(FORGET_MS);
+    await attempt();
+  });
+}
+
+/** The first path between a node and the others that is closed. */
+async function closedPath(cluster: Client, id: string): Promise<string | undefined> {
+  const { Nodes } = await cluster.call("POST /creel/paths").catch((error) => {
+    // Managers of older releases cannot try paths.
+    if (error.status !== 404 && error.status !== 501) throw error;
+    return { Nodes: [] as NodeCheck[] };
+  });
+  const own = Nodes.find(({ ID }) => ID === id);
+  if (own?.Error) return `the managers do not reach it at ${own.Addr}/tcp: open this port to all nodes`;
+  for (const from of Nodes)
+    for (const { To, Connects, Overlay } of from.Paths) {
+      const to = Nodes.find(({ ID }) => ID === To);
+      // A node that is down is not this one's fault.
+      if (!to || to.Error || to.Unsupported || (from !== own && to !== own)) continue;
+      if (!Connects) return `${from.Hostname} does not reach ${to.Addr}/tcp: open this port to all nodes`;
+      if (Overlay?.Passed === 0)
+        return `${from.Hostname} gets no answer from ${to.DataPath}/udp: open this UDP port on all nodes`;
+    }
+  return undefined;
+}
+
+/** Makes a worker a manager. */
+export async function promote(cluster: Client, id: string, name: string): Promise<void> {
+  await changeNode(cluster, id, { Role: "manager" });
+  await waitForNode(cluster, id, name);
+}
