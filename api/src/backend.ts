@@ -193,16 +193,12 @@ export interface ClusterBackend {
   backup(): Promise<Uint8Array>;
   /** Makes this node the only manager of the cluster in a backup. Resolves with the node's id once it is ready. */
   restore(request: RestoreRequest): Promise<string>;
-  volumeAdmin(): Promise<VolumeBackend>;
-  jobs(): Promise<Job[]>;
   /** Decrypts the keys of a manager locked by autolock; resolves once the node is ready. */
   unlock(key: string): Promise<void>;
   /** Managers only. `linearizable`: includes every change that was acknowledged before the call. */
   view(options?: { linearizable?: boolean }): Promise<ClusterView>;
   managerStatus(nodeId: string): ManagerStatus | undefined;
   control(request: ControlRequest): Promise<ControlReply>;
-  /** Applies `change` to a copy of the cluster's state and returns what it would do. */
-  plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;
   /** The images that a name may mean on this node, and for a manager on all nodes. */
   findImages(ref: string): Promise<NodeImages>;
   /** Makes all nodes, or those with the given labels, fetch an image from this node. Ends when `signal` aborts. */
@@ -210,33 +206,48 @@ export interface ClusterBackend {
     request: DistributeImageRequest,
     signal: AbortSignal,
   ): AsyncIterable<ImageDistributionProgress>;
-  /** Which of these paths each node that answers has, by its id. */
-  findPaths(paths: string[]): Promise<Map<string, string[]>>;
-  /** How each node's volumes of these names differ from them, by the node's id. Nodes that cannot tell are missing. */
-  compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>>;
-  routes(): Promise<RoutesBackend>;
   /** Why a service cannot converge without intervention; empty while it can. */
   stuck(serviceId: string): string;
-  /** Managers only. */
-  monitor(): Promise<MonitorBackend>;
-  /** Sends a test message to each of these receivers of alerts. */
-  testReceivers(receivers: AlertReceiver[]): Promise<AlertTest[]>;
-  /** Explains the state of a service, task or node. */
-  why(kind: Why["kind"], id: string): Promise<Why>;
   /**
    * Reserves an address for a container of this node on a cluster network (id or name) and sets the network up on this
    * node. An empty `address` stands for any. Call `release` once the container is connected, or will not be.
    */
   attachNetwork(network: string, address: string): Promise<{ address: string; release(): void }>;
+  onEvent(listener: (event: ClusterEvent) => void): () => void;
+  /** This node's manager, after waiting for one that is starting. */
+  requireManager(): Promise<ManagerBackend>;
+  /** One of that manager's features. */
+  feature<K extends keyof FeatureBackends>(name: K): Promise<FeatureBackends[K]>;
+}
+
+/** What the API needs of a manager's core. */
+export interface ManagerBackend {
+  monitor: MonitorBackend;
+  /** Applies `change` to a copy of the cluster's state and returns what it would do. */
+  plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;
+  /** Explains the state of a service, task or node. */
+  why(kind: Why["kind"], id: string): Promise<Why>;
   /** The logs of a task on any node, in Docker's stdcopy frames unless `raw`; ends when `signal` aborts. */
   taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }>;
   /** A connection to the REST API of the node that runs the task, limited to requests about the task's container. */
-  connectToTask(taskId: string): Promise<Duplex>;
+  connectToTask(taskId: string): Duplex;
   /** The same for a node, and a container that has only this volume. */
-  connectToVolume(nodeId: string, volume: string): Promise<Duplex>;
-  /** Has each node try its paths to the others. */
-  tryPaths(): Promise<NodeCheck[]>;
-  onEvent(listener: (event: ClusterEvent) => void): () => void;
+  connectToVolume(nodeId: string, volume: string): Duplex;
+}
+
+/** What the API needs of a manager's features. */
+export interface FeatureBackends {
+  stacks: {
+    /** Which of these paths each node that answers has, by its id. */
+    findPaths(paths: string[]): Promise<Map<string, string[]>>;
+    /** How each node's volumes of these names differ from them, by the node's id. Nodes that cannot tell are missing. */
+    compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>>;
+  };
+  jobs: { list(): Promise<Job[]> };
+  sites: RoutesBackend;
+  backups: VolumeBackend;
+  alerts: { test(receivers: AlertReceiver[]): Promise<AlertTest[]> };
+  paths: { tryPaths(): Promise<NodeCheck[]> };
 }
 
 /** How the cluster is, as this manager sees it, also without a leader. */

@@ -18,10 +18,12 @@ export type {
   ClusterView,
   DistributeImageRequest,
   EngineBackend,
+  FeatureBackends,
   ImageDistributionProgress,
   InitRequest,
   JoinRequest,
   LocalNodeState,
+  ManagerBackend,
   ManagerStatus,
   MetricsBackend,
   NewUserRequest,
@@ -29,7 +31,6 @@ export type {
   NodeImages,
   PlannedCluster,
   RestoreRequest,
-  RoutesBackend,
   UsersBackend,
 } from "./backend.ts";
 export type { ApiContext, NodeFacts } from "./context.ts";

@@ -56,7 +56,7 @@ export async function taskInterfaces(
 
 /** Sends a request to the API of the task's node. */
 async function read(cluster: ClusterBackend, task: Task, path: string): Promise<unknown> {
-  const connection = await cluster.connectToTask(task.id);
+  const connection = (await cluster.requireManager()).connectToTask(task.id);
   // the request reports errors, but no longer listens when it has its response
   connection.on("error", () => {});
   const signal = AbortSignal.timeout(TIMEOUT_MS);

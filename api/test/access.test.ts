@@ -4,9 +4,9 @@ import { CreelError } from "@creel/shared";
 import {
   type Call,
   type Caller,
-  type ClusterBackend,
   type Guard,
   LOCAL_ADMIN,
+  type ManagerBackend,
   type RestRoute,
 } from "../src/mod.ts";
 import { noCluster, startApi, type TestApi, unavailableEngine } from "./support.ts";
@@ -32,7 +32,7 @@ describe("the check of calls", () => {
     api.call(method, `/v1.51${path.replace(/:\w+/g, id).replace(/\*\w+/, "a/b")}`, undefined, { ...headers });
 
   before(async () => {
-    const plan: ClusterBackend["plan"] = async (change) => {
+    const plan: ManagerBackend["plan"] = async (change) => {
       await change(noCluster);
       assert.fail("the plan's request was not refused");
     };
@@ -42,7 +42,7 @@ describe("the check of calls", () => {
           part === "plugins" ? { list: async () => ({ plugins: [] }) } : Reflect.get(engine, part),
       }),
       undefined,
-      { ...noCluster, plan },
+      { ...noCluster, requireManager: async () => ({ plan }) as ManagerBackend },
       {
         identify: async () => caller ?? Promise.reject(new CreelError("invalid_token")),
         guards: [

@@ -60,8 +60,6 @@ export const noCluster: ClusterBackend = {
   init: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
   join: () => Promise.reject(new CreelError("invalid_token")),
   backup: () => Promise.reject(new CreelError("not_a_manager")),
-  volumeAdmin: () => Promise.reject(new CreelError("not_a_manager")),
-  jobs: () => Promise.reject(new CreelError("not_a_manager")),
   restore: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
   unlock: () => Promise.reject(new CreelError("not_in_swarm")),
   setAddress: () => Promise.reject(new CreelError("not_in_swarm")),
@@ -69,27 +67,15 @@ export const noCluster: ClusterBackend = {
   view: () => Promise.reject(new CreelError("not_a_manager")),
   managerStatus: () => undefined,
   control: () => Promise.reject(new CreelError("not_a_manager")),
-  plan: () => Promise.reject(new CreelError("not_a_manager")),
   stuck: () => "",
-  monitor: () => Promise.reject(new CreelError("not_a_manager")),
-  testReceivers: () => Promise.reject(new CreelError("not_a_manager")),
   findImages: async () => ({ found: [], silent: [] }),
   // biome-ignore lint/correctness/useYield: it ends before the first node
   async *distributeImage() {
     throw new CreelError("not_a_manager");
   },
-  why: () => Promise.reject(new CreelError("not_a_manager")),
   attachNetwork: () => Promise.reject(new CreelError("not_in_swarm")),
-  // biome-ignore lint/correctness/useYield: it ends before the first byte
-  async *taskLogs() {
-    throw new CreelError("not_a_manager");
-  },
-  tryPaths: () => Promise.reject(new Error("no cluster")),
-  findPaths: async () => new Map(),
-  compareVolumes: async () => new Map(),
-  routes: () => Promise.reject(new Error("no cluster")),
-  connectToVolume: () => Promise.reject(new Error("no cluster")),
-  connectToTask: () => Promise.reject(new Error("no cluster")),
+  requireManager: () => Promise.reject(new CreelError("not_a_manager")),
+  feature: () => Promise.reject(new CreelError("not_a_manager")),
   onEvent: () => () => {},
 };
 

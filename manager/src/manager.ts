@@ -1,22 +1,17 @@
 import type { Duplex } from "node:stream";
-import { CreelError, messageOf, type NodeCheck, type Plan, Semaphore, type Why } from "@creel/shared";
+import { CreelError, messageOf, type Plan, Semaphore, type Why } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { Identity } from "@creel/shared/tls";
 import type { GrpcTransport, RaftServer, RaftStatus } from "node-raft-server";
-import { DirectAlerts } from "./alerts/direct.ts";
-import { createControllers } from "./all-controllers.ts";
-import { VolumeAdmin } from "./backups/admin.ts";
+import { FEATURES, RoutingTable, type Served, serveFeatures } from "./all-features.ts";
 import { CertificateAuthority } from "./ca/service.ts";
 import { stuckText, verdictOf } from "./causes/verdict.ts";
 import { Dispatcher } from "./dispatcher/dispatcher.ts";
 import { type ClusterEvent, eventsOf } from "./events.ts";
-import { findPaths } from "./grpc/find-paths.ts";
+import type { ManagerParts } from "./feature.ts";
 import { imageNodes } from "./grpc/image-nodes.ts";
-import { tryPaths } from "./grpc/node-paths.ts";
 import { addServices } from "./grpc/services.ts";
-import { compareVolumes } from "./grpc/stack-resources.ts";
 import { connectToApi, connectToTask } from "./grpc/task-connection.ts";
 import { taskLogs } from "./grpc/task-logs.ts";
 import { leaveRaftGroup, transferLeadership } from "./membership/leave.ts";
@@ -29,8 +24,7 @@ import { ChangePlan } from "./plan/plan.ts";
 import { Replica } from "./replica/replica.ts";
 import { withTimeout } from "./replica/with-timeout.ts";
 import { Control } from "./requests.ts";
-import { RouteQueries } from "./sites/queries.ts";
-import { dependenciesOf } from "./startup/dependencies.ts";
+import { dependenciesOf, type ManagerDependencies } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";
 import { newMember, readMember } from "./startup/raft-member.ts";
 import { openRaftServer } from "./startup/raft-server.ts";
@@ -74,9 +68,8 @@ export class Manager {
   readonly closed: Promise<CreelError | undefined>;
   /** Tells how the cluster is. */
   readonly monitor: Monitor;
-  /** Sends the alerts that need no leader. */
-  readonly alerts: DirectAlerts;
-  readonly volumeAdmin: VolumeAdmin;
+  /** What the features offer the REST API. */
+  readonly features: Served;
   readonly #options: ManagerOptions;
   readonly #raft: RaftServer;
   readonly #replica: Replica;
@@ -91,6 +84,7 @@ export class Manager {
   /** One plan at a time: each may take seconds. */
   readonly #plans = new Semaphore(1, MAX_QUEUED_PLANS);
   readonly #eventListeners = new Set<(event: ClusterEvent) => void>();
+  readonly #stopped = new AbortController();
   #close: (error?: CreelError) => void = () => {};
   #unsubscribe: () => void = () => {};
   #started = false;
@@ -112,21 +106,27 @@ export class Manager {
     const common = { replica, clock, random, logger, identityOf: server.identityOf.bind(server) };
     const membership = new Membership({ ...common, raft });
     this.#replica = replica;
-    this.monitor = new Monitor({ replica, peers, clock });
-    this.alerts = new DirectAlerts({ ...common, ...dependencies, raftFacts: () => this.monitor.raftFacts() });
+    this.monitor = new Monitor({ replica, peers, clock, sources: FEATURES });
     this.#control = new Control({ ...common, peers });
-    this.volumeAdmin = new VolumeAdmin({
-      nodeId: () => this.nodeId,
-      view: () => replica.linearizableView(),
+    const parts: ManagerParts & ManagerDependencies = {
+      ...common,
+      ...dependencies,
+      raft,
+      monitor: this.monitor,
+      identity: options.identity,
       control: (request) => this.control(request),
-      peers,
-      clock,
-    });
-    this.#dispatcher = new Dispatcher(common);
+      why: (view, kind, id) => this.#why(view, kind, id),
+      stopped: this.#stopped.signal,
+    };
+    this.features = serveFeatures(parts);
+    this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
     this.#orchestrator = new Orchestrator({
       ...common,
       control: this.#control,
-      createControllers: () => createControllers(dependencies, this.monitor, raft),
+      createControllers: () =>
+        FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(parts) ?? {})).map(
+          ([name, controller]) => ({ name, controller }),
+        ),
     });
     this.#membershipReconciler = new MembershipReconciler({ replica, raft, membership, clock, logger });
     this.#startup = new Startup(options, { raft, replica, membership, dispatcher: this.#dispatcher });
@@ -156,12 +156,10 @@ export class Manager {
     this.#unsubscribe = this.#raft.onStatus((status) => {
       this.#membershipReconciler.wake();
       this.monitor.raftChanged(status);
-      this.alerts.raftChanged(status);
       if (status.role !== "leader" && status.leader !== 0) this.#hadLeader = true;
       if (status.removed) this.#close();
     });
     this.monitor.raftChanged(this.#raft.status());
-    this.alerts.raftChanged(this.#raft.status());
     void this.#raft.closed.then((error) => this.#close(error));
     this.#replica.start((error) => {
       const message = messageOf(error);
@@ -207,12 +205,14 @@ export class Manager {
   }
 
   /** Applies `change` to a copy of the state and returns its consequences. */
-  plan(change: (plan: ChangePlan) => Promise<void>): Promise<Plan> {
+  plan(
+    change: (planned: { view(): Promise<StoreView>; control: Manager["control"] }) => Promise<void>,
+  ): Promise<Plan> {
     const { clock, random } = this.#options;
     return this.#plans.run(async () => {
       await this.#replica.linearizableView();
       const plan = new ChangePlan(this.#replica.fork(), this.#raft.status(), { clock, random });
-      await change(plan);
+      await change({ view: async () => plan.view(), control: async (request) => plan.control(request) });
       return await plan.finish();
     });
   }
@@ -229,16 +229,11 @@ export class Manager {
 
   /** Explains the state of a service, task or node. */
   async why(kind: Why["kind"], id: string): Promise<Why> {
-    return why(await this.#replica.linearizableView(), kind, id, this.#options.clock.now());
+    return this.#why(await this.#replica.linearizableView(), kind, id);
   }
 
-  /** Answers questions about HTTP routes. */
-  async routes(): Promise<RouteQueries> {
-    const { identity, clock } = this.#options;
-    const { web } = dependenciesOf(this.#options);
-    const view = await this.#replica.linearizableView();
-    const whyService = (id: string) => why(view, "service", id, clock.now());
-    return new RouteQueries(view, { identity, web, clock, whyService });
+  #why(view: StoreView, kind: Why["kind"], id: string): Why {
+    return why({ view, now: this.#options.clock.now(), sources: FEATURES }, kind, id);
   }
 
   /** Why a service cannot reach its desired state without intervention; empty while it can. */
@@ -289,21 +284,6 @@ export class Manager {
     return connectToTask(taskId, this.view(), this.#options.identity);
   }
 
-  /** Which of these paths each node that answers has, by its id. */
-  findPaths(paths: string[]): Promise<Map<string, string[]>> {
-    return findPaths(this.view(), dependenciesOf(this.#options).peers, paths);
-  }
-
-  /** How each node's volumes of these names differ from them, by the node's id. */
-  compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>> {
-    return compareVolumes(this.view(), dependenciesOf(this.#options).peers, volumes);
-  }
-
-  /** Has each node try its paths to the others. */
-  tryPaths(): Promise<NodeCheck[]> {
-    return tryPaths(this.view(), this.#options.identity, this.#options.clock);
-  }
-
   /** Calls `listener` for each change of a cluster object; returns a function that removes it. */
   onEvent(listener: (event: ClusterEvent) => void): () => void {
     this.#eventListeners.add(listener);
@@ -332,7 +312,7 @@ export class Manager {
     this.#startup.cancel();
     this.#removalCheck.stop();
     this.monitor.stop();
-    this.alerts.stop();
+    this.#stopped.abort();
     if (this.#replica.leading) {
       // Saves the others an election. If it fails, they hold one.
       const transfer = transferLeadership(this.#raft);

@@ -1,5 +1,4 @@
 export { announce, serveAnnouncements } from "./announcements.ts";
-export type { VolumeAdmin } from "./backups/admin.ts";
 export { backupStatus, describeVolumes } from "./backups/describe.ts";
 export { isValidAt } from "./ca/expired.ts";
 export {
@@ -13,7 +12,6 @@ export {
 export { parseUnlockKey } from "./ca/unlock-key.ts";
 export type { ClusterEvent } from "./events.ts";
 export { nodeAddress } from "./grpc/addresses.ts";
-export { describeJobs } from "./jobs/describe.ts";
 export { Manager, type ManagerStatus, startManager } from "./manager.ts";
 export { listRoutes } from "./sites/list.ts";
 export type { ManagerDependencies } from "./startup/dependencies.ts";

@@ -8,6 +8,7 @@ import {
   Semaphore,
   sleep,
 } from "@creel/shared";
+import { requireFeatures } from "@creel/shared/features";
 import {
   type ControlReply,
   type ControlRequest,
@@ -17,17 +18,16 @@ import {
 import { type Node, NodeRole, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { routeLabels } from "@creel/shared/route-labels";
 import { leaderOf, type NodeConnector } from "@creel/shared/tls";
+import { FEATURES } from "./all-features.ts";
 import { updateCluster } from "./control/cluster.ts";
 import { coreProposalFor } from "./control/core-requests.ts";
 import { checkFeatures } from "./control/features.ts";
-import type { Proposal, RequestContext } from "./control/proposal.ts";
+import type { Handler, Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
 import { unaryMethod } from "./grpc/unary-method.ts";
-import { pauseJob, runJob } from "./jobs/requests.ts";
 import type { Replica } from "./replica/replica.ts";
 import { isSameServiceSpec } from "./secrets-and-configs.ts";
-import { withRecord } from "./stacks/records.ts";
-import { deploy, forgetStack, storeStackValue } from "./stacks/requests.ts";
+import type { StoreView } from "./store/mod.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
 /** How long a request waits for a leader before it fails. */
@@ -101,7 +101,7 @@ export class Control {
     const leader = replica.leaderAddr();
     if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
     // an older leader would drop what it does not know
-    checkFeatures(request, replica.view());
+    checkLevels(request, replica.view());
     const role = NodeRole.NODE_ROLE_MANAGER;
     const peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
     try {
@@ -112,12 +112,10 @@ export class Control {
   }
 
   #carryOut(request: ControlRequest): Promise<ControlReply> {
-    const propose = () =>
-      ["updateNode", "updateService", "restartService", "runJob", "deploy"].includes(
-        request.kind?.$case ?? "",
-      )
-        ? this.#proposeUpdate(request)
-        : this.#propose(request);
+    const retries =
+      handlerOf(request)?.retries ??
+      ["updateNode", "updateService", "restartService"].includes(request.kind?.$case ?? "");
+    const propose = () => (retries ? this.#proposeUpdate(request) : this.#propose(request));
     return publishesPorts(request) ? this.#publishing.run(propose) : propose();
   }
 
@@ -151,7 +149,7 @@ export class Control {
   async #propose(request: ControlRequest): Promise<ControlReply> {
     const { replica, clock, random } = this.#options;
     replica.requireLeader();
-    const context: RequestContext = { view: replica.view(), raft: replica.status(), clock, random };
+    const context = { view: replica.view(), raft: replica.status(), clock, random, checks: FEATURES };
     const { kind } = request;
     if (kind?.$case === "updateCluster") checkFeatures(request, context.view);
     const {
@@ -170,23 +168,21 @@ export class Control {
 }
 
 /** Checks a request against the current state and returns the actions that carry it out. */
-export function proposalFor(request: ControlRequest, context: RequestContext): Proposal {
-  checkFeatures(request, context.view);
-  const { kind } = request;
-  switch (kind?.$case) {
-    case "deploy":
-      return withRecord(deploy(kind.value, context), kind.value, context.view);
-    case "storeStackValue":
-      return storeStackValue(kind.value);
-    case "forgetStack":
-      return forgetStack(kind.value, context);
-    case "pauseJob":
-      return pauseJob(kind.value, context);
-    case "runJob":
-      return runJob(kind.value, context);
-    default:
-      return coreProposalFor(request, context);
-  }
+export function proposalFor(request: ControlRequest, given: Omit<RequestContext, "checks">): Proposal {
+  const context = { ...given, checks: FEATURES };
+  checkLevels(request, context.view);
+  return handlerOf(request)?.propose(request.kind?.value, context) ?? coreProposalFor(request, context);
+}
+
+function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {
+  return kind && FEATURES.find(({ requests }) => requests?.[kind.$case])?.requests?.[kind.$case];
+}
+
+/** Refuses a request that some nodes do not know. */
+function checkLevels(request: ControlRequest, view: StoreView): void {
+  const needs = handlerOf(request)?.needs;
+  if (needs) requireFeatures([needs], view.nodes());
+  else checkFeatures(request, view);
 }
 
 /** Whether the request may publish ports or claim routes; a rollback may restore those of the previous spec. */

@@ -23,7 +23,7 @@ const readRestore = bodyOf(RestoreVolumeSchema);
 
 /** The volumes of all nodes, their backups, and the operations that back up, restore and move them. */
 export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext): void {
-  const admin = () => cluster.volumeAdmin();
+  const admin = () => cluster.feature("backups");
   const nodeId = async (name: string) =>
     findNode(await cluster.view({ linearizable: true }), name, cluster.nodeId()).id;
 

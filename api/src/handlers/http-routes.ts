@@ -21,16 +21,16 @@ export function httpRouteHandlers(rest: RestTable, { cluster }: ApiContext): voi
   const view = () => cluster.view({ linearizable: true });
 
   rest.add("GET /creel/routes", "read:route", async ({ query }) =>
-    (await cluster.routes()).list(flag(query, "check")),
+    (await cluster.feature("sites")).list(flag(query, "check")),
   );
 
-  rest.add("GET /creel/routes/proxies", "read:route", async () => (await cluster.routes()).proxies());
+  rest.add("GET /creel/routes/proxies", "read:route", async () => (await cluster.feature("sites")).proxies());
 
   rest.add("GET /creel/routes/log", "read:route", async ({ query }) => {
     const [asked, tail] = [text(query, "host"), integer(query, "tail", 100)];
     const host = asked === "" ? "" : (hostName(asked) ?? refuse(asked, "a host name"));
     if (tail < 1 || tail > MAX_TAIL) refuse(String(tail), `a number of requests from 1 to ${MAX_TAIL}`);
-    return (await cluster.routes()).log(host, tail);
+    return (await cluster.feature("sites")).log(host, tail);
   });
 
   rest.add("GET /creel/routes/ca", "read:route", async () => {

@@ -18,7 +18,7 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
   const currentView = () => cluster.view({ linearizable: true });
 
   rest.add("POST /creel/paths", { access: "admin:node", changes: false }, async () => ({
-    Nodes: await cluster.tryPaths(),
+    Nodes: await (await cluster.feature("paths")).tryPaths(),
   }));
 
   rest.add("GET /nodes", "read:node", async (request) => {

@@ -22,7 +22,7 @@ export function planHandlers(rest: RestTable, context: ApiContext, lookups: Rece
     if (Requests.length > MAX_REQUESTS) {
       throw invalid(`a plan can have at most ${MAX_REQUESTS} requests, but this one has ${Requests.length}`);
     }
-    const plan = await context.cluster.plan(async (cluster) => {
+    const plan = await (await context.cluster.requireManager()).plan(async (cluster) => {
       const api = new PlanningApi(context, callerOf(request), cluster, [
         jobHandlers,
         networkHandlers,

@@ -72,7 +72,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     external: string[],
   ): Promise<{ plan: Plan; changes: StackChange[]; warnings: string[]; volumeWarnings: string[] }> {
     let result: { id: string; before: ClusterView; view(): Promise<ClusterView> } | undefined;
-    const plan = await cluster.plan(async (planned) => {
+    const plan = await (await cluster.requireManager()).plan(async (planned) => {
       const before = await planned.view();
       result = { before, id: (await planned.control(requestOf(deploy))).id, view: () => planned.view() };
     });
@@ -141,7 +141,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const isLimited = caller.role !== "admin";
     if (isLimited) checkStack(new Scope(caller, view), stackOf(request));
     const nodes = view.nodes();
-    const found = Paths.length > 0 ? await cluster.findPaths(Paths) : undefined;
+    const found = Paths.length > 0 ? await (await cluster.feature("stacks")).findPaths(Paths) : undefined;
     return {
       Limited: isLimited || undefined,
       Nodes: nodes.map((node) => ({

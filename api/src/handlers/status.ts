@@ -12,10 +12,12 @@ const MAX_MINUTES = 360;
 
 /** How the cluster is, and what it uses. None of these needs a leader. */
 export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
-  rest.add("GET /creel/status", "read:cluster", async () => await (await cluster.monitor()).status());
+  const monitor = async () => (await cluster.requireManager()).monitor;
+
+  rest.add("GET /creel/status", "read:cluster", async () => await (await monitor()).status());
 
   rest.add("GET /creel/watch", "read:cluster", async (request, reply) => {
-    const monitor = await cluster.monitor();
+    const { monitor } = await cluster.requireManager();
     const { name, role, stacks } = callerOf(request);
     const response = openStream(reply, "application/json");
     let first: object | undefined = { Caller: { Name: name, Role: role, Stacks: stacks } };
@@ -33,7 +35,7 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
     const view = await cluster.view();
     const names = text(query, "services");
     const ids = names === "" ? [] : [...new Set(names.split(","))].map((name) => findService(view, name).id);
-    return await (await cluster.monitor()).stats([...new Set(ids)]);
+    return await (await monitor()).stats([...new Set(ids)]);
   });
 
   rest.add("GET /creel/stats/history", "read:cluster", async ({ query }) => {
@@ -42,7 +44,7 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
     const view = await cluster.view();
     const node = text(query, "node");
     const nodeId = node === "" ? "" : findNode(view, node, cluster.nodeId()).id;
-    return await (await cluster.monitor()).history({ series: seriesOf(view, query), nodeId, minutes });
+    return await (await monitor()).history({ series: seriesOf(view, query), nodeId, minutes });
   });
 }
 

@@ -21,7 +21,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
         state === TaskState.TASK_STATE_STARTING && task.spec?.container?.runOptions?.startedByClient;
       if (state !== TaskState.TASK_STATE_RUNNING && !awaitsClient)
         throw new CreelError("conflict", { message: `task ${id} is not running` });
-      return { raw: true, open: () => cluster.connectToTask(task.id) };
+      return { raw: true, open: async () => (await cluster.requireManager()).connectToTask(task.id) };
     }),
   );
 
@@ -35,7 +35,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
         cluster.nodeId(),
       );
       requireFeatures([VOLUME_COPIES], [node]);
-      return { raw: true, open: () => cluster.connectToVolume(node.id, name) };
+      return { raw: true, open: async () => (await cluster.requireManager()).connectToVolume(node.id, name) };
     }),
   );
 }

@@ -20,7 +20,7 @@ export function verdictHandlers(rest: RestTable, { cluster, clock }: ApiContext)
       ? { since, timeoutMs, isRollback: flag(query, "rollback") }
       : undefined;
     const request = { serviceIds: texts(query, "service"), stack, change };
-    const monitor = await cluster.monitor();
+    const { monitor } = await cluster.requireManager();
     await cluster.view({ linearizable: true });
     const response = openStream(reply, "application/json");
     let confirmedAt = clock.now();

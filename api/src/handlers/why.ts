@@ -27,7 +27,7 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
       return { ...explained, Now: fromMillis(clock.now()) };
     }
     const host = text(query, "route");
-    if (host !== "") return toWhy({ ...(await (await cluster.routes()).why(host)), kind: "route" });
+    if (host !== "") return toWhy({ ...(await (await cluster.feature("sites")).why(host)), kind: "route" });
     const kinds = (Object.keys(finders) as Why["kind"][]).filter((kind) => text(query, kind) !== "");
     const [kind] = kinds;
     if (kind === undefined || kinds.length > 1) {
@@ -36,7 +36,7 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
       );
     }
     const view = await cluster.view({ linearizable: true });
-    return toWhy(await cluster.why(kind, finders[kind](view, text(query, kind))));
+    return toWhy(await (await cluster.requireManager()).why(kind, finders[kind](view, text(query, kind))));
   });
 }
 

@@ -2,7 +2,7 @@ import { createBuilder } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { Guard } from "../access.ts";
-import type { ClusterBackend, PlannedCluster } from "../backend.ts";
+import type { ClusterBackend, FeatureBackends, ManagerBackend, PlannedCluster } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { EventHub } from "../events.ts";
 import { findService, findTask } from "../map/find.ts";
@@ -46,6 +46,7 @@ function limitedCluster(
   scopeOf: (cluster: PlannedCluster, linearizable?: boolean) => Promise<Scope>,
 ): ClusterBackend {
   const { cluster } = context;
+  const refuse = (call: string) => refusal(user, `do this with the cluster: ${call}`);
   let latest: Scope | undefined;
   const limited = (state: PlannedCluster): PlannedCluster => ({
     view: async (options) => {
@@ -68,45 +69,64 @@ function limitedCluster(
       // the route has just asked for the view
       stuck: (id) =>
         latest ? shownError(latest, latest.owns(latest.view.service(id)?.spec), cluster.stuck(id)) : "",
-      monitor: async () => limitedMonitor(await cluster.monitor(), () => scopeOf(cluster)),
-      jobs: async () => {
-        const [jobs, scope] = [await cluster.jobs(), await scopeOf(cluster)];
-        return jobs.map((job) => limitedJob(scope, job));
-      },
-      volumeAdmin: async () => limitedVolumes(await cluster.volumeAdmin(), await scopeOf(cluster)),
-      routes: async () => limitedRoutes(await cluster.routes(), await scopeOf(cluster)),
-      findPaths: async (paths) => {
-        const { granted } = await scopeOf(cluster);
-        return await cluster.findPaths(paths.filter((path) => granted.path(path, true)));
-      },
-      // only for the mounts of a deployment that has been allowed
-      compareVolumes: (volumes) => cluster.compareVolumes(volumes),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
-      plan: (change) => cluster.plan((planned) => change(limited(planned))),
-      why: async (kind, id) => {
-        const scope = await scopeOf(cluster);
-        if (kind === "service") checkLogs(scope, id);
-        if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);
-        return limitedWhy(scope, await cluster.why(kind, id));
+      async requireManager() {
+        const [manager, scope] = [await cluster.requireManager(), await scopeOf(cluster)];
+        const methods: Partial<ManagerBackend> = {
+          monitor: limitedMonitor(manager.monitor, () => scopeOf(cluster)),
+          plan: (change) => manager.plan((planned) => change(limited(planned))),
+          why: async (kind, id) => {
+            if (kind === "service") checkLogs(scope, id);
+            if (kind === "task") checkLogs(scope, scope.view.task(id)?.serviceId);
+            return limitedWhy(scope, await manager.why(kind, id));
+          },
+          taskLogs(request, signal) {
+            checkLogs(scope, scope.view.task(request.taskId)?.serviceId);
+            return manager.taskLogs(request, signal);
+          },
+          connectToTask(id) {
+            checkEnter(scope, id);
+            return manager.connectToTask(id);
+          },
+        };
+        return onlyMethods(methods, refuse);
       },
-      async *taskLogs(request, signal) {
-        const scope = await scopeOf(cluster);
-        checkLogs(scope, scope.view.task(request.taskId)?.serviceId);
-        yield* cluster.taskLogs(request, signal);
-      },
-      connectToTask: async (id) => {
-        checkEnter(await scopeOf(cluster), id);
-        return await cluster.connectToTask(id);
+      async feature(name) {
+        const limit = LIMITED_FEATURES[name];
+        if (!limit) throw refuse(name);
+        return limit(await cluster.feature(name), () => scopeOf(cluster));
       },
       async *distributeImage(request, signal) {
         await takeImageName(await scopeOf(cluster), context, request.image);
         yield* cluster.distributeImage(request, signal);
       },
     },
-    (call) => refusal(user, `do this with the cluster: ${call}`),
+    refuse,
   );
 }
+
+type Limit<T> = (whole: T, scope: () => Promise<Scope>) => T | Promise<T>;
+
+/** A feature that is not listed is for admins only. */
+const LIMITED_FEATURES: { [K in keyof FeatureBackends]?: Limit<FeatureBackends[K]> } = {
+  backups: async (backups, scope) => limitedVolumes(backups, await scope()),
+  sites: async (sites, scope) => limitedRoutes(sites, await scope()),
+  jobs: (jobs, scope) => ({
+    async list() {
+      const [all, current] = [await jobs.list(), await scope()];
+      return all.map((job) => limitedJob(current, job));
+    },
+  }),
+  stacks: (stacks, scope) => ({
+    async findPaths(paths) {
+      const { granted } = await scope();
+      return await stacks.findPaths(paths.filter((path) => granted.path(path, true)));
+    },
+    // only for the mounts of a deployment that has been allowed
+    compareVolumes: (volumes) => stacks.compareVolumes(volumes),
+  }),
+};
 
 /** Refuses streams before their response begins. The cluster would refuse them too, but too late for a status. */
 function streamGuard(currentScope: () => Promise<Scope>): Guard {

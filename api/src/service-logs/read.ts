@@ -45,7 +45,10 @@ export class TaskLogs {
       await source.push(lines, clock.now());
     };
     try {
-      for await (const { data, raw } of cluster.taskLogs({ taskId: task.id, options }, this.#signal)) {
+      for await (const { data, raw } of (await cluster.requireManager()).taskLogs(
+        { taskId: task.id, options },
+        this.#signal,
+      )) {
         await push([...reader.push(data, raw)]);
         this.#missing.delete(task.nodeId);
       }

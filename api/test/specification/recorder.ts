@@ -72,8 +72,9 @@ export class Recorder {
     ]),
   ) as unknown as EngineBackend;
 
-  readonly cluster = new Proxy({} as ClusterBackend, {
+  readonly cluster: ClusterBackend = new Proxy({} as ClusterBackend, {
     get: (_target, name) => {
+      if (name === "requireManager" || name === "feature") return async () => this.cluster;
       if (name === "taskLogs")
         return (...args: unknown[]) => {
           this.#calls.push([name, args]);

@@ -2,7 +2,9 @@ import type {
   AddressRequest,
   ClusterBackend,
   ClusterEvent,
+  ClusterView,
   DistributeImageRequest,
+  FeatureBackends,
   ImageDistributionProgress,
   InitRequest,
   JoinRequest,
@@ -11,16 +13,8 @@ import type {
   NodeImages,
   RestoreRequest,
 } from "@creel/api";
-import {
-  describeJobs,
-  joinCluster,
-  type Manager,
-  newCluster,
-  recertify,
-  restoreCluster,
-} from "@creel/manager";
+import { joinCluster, type Manager, newCluster, recertify, restoreCluster } from "@creel/manager";
 import { CreelError, isCreelError, messageOf, messageWithHint, type Timer } from "@creel/shared";
-import type { Job } from "@creel/shared/api/jobs";
 import type { Audit } from "@creel/shared/api/users";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
@@ -47,7 +41,6 @@ import { removeClusterResources } from "./cleanup.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { findOnThisNode } from "./image-exchange.ts";
 import { leaveGroup, leaveWarning } from "./leave.ts";
-import { ManagerCalls } from "./manager-calls.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type StoredIdentity } from "./membership-files.ts";
 import { clusterBackup } from "./volume-steps.ts";
@@ -74,7 +67,7 @@ const AVAILABILITIES = {
  * - `error`: an existing membership could not start. It is retried every few seconds, in state `pending`.
  * - `locked`: the manager's keys are encrypted. `unlock` leads to `pending`.
  */
-export class ClusterNode extends ManagerCalls implements ClusterBackend {
+export class ClusterNode implements ClusterBackend {
   readonly #dependencies: NodeDependencies;
   readonly #files: MembershipFiles;
   readonly #listeners = new Set<(event: ClusterEvent) => void>();
@@ -89,7 +82,6 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
   #transition: Promise<unknown> | undefined;
 
   constructor(dependencies: NodeDependencies, dataRoot: string) {
-    super();
     this.#dependencies = dependencies;
     this.#files = new MembershipFiles(dataRoot);
   }
@@ -330,11 +322,17 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     return await clusterBackup(await this.requireManager(), this.#dependencies.clock.now());
   }
 
-  async jobs(): Promise<Job[]> {
-    return describeJobs(
-      await (await this.requireManager()).linearizableView(),
-      this.#dependencies.clock.now(),
-    );
+  async view(options: { linearizable?: boolean } = {}): Promise<ClusterView> {
+    const manager = await this.requireManager();
+    return options.linearizable ? manager.linearizableView() : manager.view();
+  }
+
+  readonly control: ClusterBackend["control"] = async (request) =>
+    (await this.requireManager()).control(request);
+
+  async feature<K extends keyof FeatureBackends>(name: K): Promise<FeatureBackends[K]> {
+    const features: FeatureBackends = (await this.requireManager()).features;
+    return features[name];
   }
 
   restore(request: RestoreRequest): Promise<string> {
@@ -403,7 +401,7 @@ export class ClusterNode extends ManagerCalls implements ClusterBackend {
     return () => this.#listeners.delete(listener);
   }
 
-  protected async requireManager(): Promise<Manager> {
+  async requireManager(): Promise<Manager> {
     if (this.#state === "pending") await this.#transition;
     const manager = this.#member?.manager;
     if (manager) return manager;

@@ -16,8 +16,8 @@ import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository } from "@creel/shared/repository";
 import type { NodeConnector } from "@creel/shared/tls";
+import { createdOn, ended, isActive, notStartedText, operationsIn } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
-import { createdOn, ended, isActive, notStartedText, operationsIn } from "../volumes/mod.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
 import { recordedHoldings } from "./inventory.ts";
 import { MOMENTS } from "./moments.ts";

@@ -11,9 +11,9 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { shownRepository } from "@creel/shared/repository";
+import { concerns, isActive, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
-import { concerns, isActive, operationsIn } from "../volumes/mod.ts";
 import type { Holding } from "./holding.ts";
 import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
 import { placesOf } from "./places.ts";

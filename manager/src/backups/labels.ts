@@ -7,7 +7,7 @@ import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.
 import { Dump } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
-import { dataMounts, isTemplate } from "../volumes/mod.ts";
+import { dataMounts, isTemplate } from "../locations/mod.ts";
 
 const LABEL = "creel.backup";
 const [DUMP, RESTORE, PATH] = [`${LABEL}.dump`, `${LABEL}.restore`, `${LABEL}.path`];

@@ -1,7 +1,7 @@
 // Which volumes and folders are backed up and restored together.
 import { type Feature, levelOf, nodesWithout, requireFeatures } from "@creel/shared/features";
+import { Locations } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
-import { Locations } from "../volumes/mod.ts";
 import type { Holding } from "./holding.ts";
 import { includedHoldings } from "./inventory.ts";
 import { writersOf } from "./labels.ts";

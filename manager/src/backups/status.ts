@@ -1,15 +1,16 @@
 import { type Millis, minOf } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
-import type { ProblemKind } from "@creel/shared/api/status";
+import type { ProblemKind, Risk } from "@creel/shared/api/status";
 import type { Finding } from "../causes/finding.ts";
+import { isActive, operationsIn, replacementOf, replacesData } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
-import { isActive, operationsIn, replacementOf, replacesData } from "../volumes/mod.ts";
-import { allHoldings } from "./inventory.ts";
+import { allHoldings, allRecordedHoldings } from "./inventory.ts";
 import { placesOf } from "./places.ts";
 import { type BackupProblem, failures, gaps, twins } from "./problems.ts";
 import { configIn } from "./settings.ts";
 
 const MAX_CAUSES = 8;
+const NAMED_VOLUMES = 3;
 /** Backups that fail for one reason do so one after the other. */
 const ALERT_DELAY_MS = 10_000;
 
@@ -51,9 +52,25 @@ function findingOf(problems: BackupProblem[], ID: string, Kind: ProblemKind, Sum
 }
 
 /** The ids of the services that may stand still because a user moves or restores their volumes. */
-export function servicesOnHold(view: StoreView): Set<string> {
-  if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation)))
-    return new Set();
+export function servicesOnHold(view: StoreView): string[] {
+  if (!operationsIn(view).some((operation) => isActive(operation) && replacesData(operation))) return [];
   const held = allHoldings(view).filter(({ name }) => replacementOf(view, name));
-  return new Set(held.flatMap(({ services }) => services.map(({ id }) => id)));
+  return held.flatMap(({ services }) => services.map(({ id }) => id));
+}
+
+/** The risk that volumes have data, and backups are not set up. */
+export function dataWithoutBackups(view: StoreView): Risk[] {
+  if (configIn(view)?.repository) return [];
+  const holdings = allRecordedHoldings(view).filter(({ included }) => included);
+  const names = [...new Set(holdings.map(({ name }) => name))];
+  if (names.length === 0) return [];
+  const more = names.length > NAMED_VOLUMES ? ` and ${names.length - NAMED_VOLUMES} more` : "";
+  return [
+    {
+      Kind: "no-backups",
+      Subject: { Kind: "backups", ID: "", Name: "backups" },
+      Summary: `there are no backups of ${plural(names.length, "volume")}: ${names.slice(0, NAMED_VOLUMES).join(", ")}${more}`,
+      Advice: "choose where they go: creel backup init REPOSITORY",
+    },
+  ];
 }

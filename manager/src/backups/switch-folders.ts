@@ -5,8 +5,8 @@ import { write } from "@creel/shared/kind";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { isFolder } from "@creel/shared/volume-mounts";
+import { retieNodePath } from "../locations/node-paths.ts";
 import type { StoreView } from "../store/mod.ts";
-import { retieNodePath } from "../volumes/node-paths.ts";
 import { folderHoldings, folderSeries, homeOn } from "./folders.ts";
 
 /** The actions that record the node as the home of the operation's folders; none once it is. */

@@ -5,9 +5,9 @@ import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { joinedServices } from "@creel/shared/stack";
+import { isActive, Locations, operationsIn } from "../locations/mod.ts";
 import { explainTask } from "../scheduler/mod.ts";
 import { acceptsTasks, isLive, isReady, type StoreView } from "../store/mod.ts";
-import { isActive, Locations, operationsIn } from "../volumes/mod.ts";
 import type { Holding } from "./holding.ts";
 
 /** The feature level from which nodes do the steps of operations. */

@@ -1,8 +1,8 @@
 import { CreelError } from "@creel/shared";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { concerns, operationsIn } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
-import { concerns, operationsIn } from "../volumes/mod.ts";
 import { holdingText } from "./holding.ts";
 import { holdingsNamed } from "./inventory.ts";
 import { requireMoments } from "./moments.ts";

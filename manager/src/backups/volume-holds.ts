@@ -7,12 +7,7 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { isFailure } from "@creel/shared/verdict";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOf } from "../causes/verdict.ts";
-import { newCause, setDesiredState } from "../loops/actions.ts";
-import type { Loop } from "../loops/loop.ts";
-import { endedByItself } from "../loops/restart-policy.ts";
-import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { nodeName } from "../task-texts.ts";
-import { mountsFolder } from "../volumes/folder-homes.ts";
+import { mountsFolder } from "../locations/folder-homes.ts";
 import {
   createdOn,
   dataVolumes,
@@ -26,7 +21,12 @@ import {
   replacedCopies,
   replacementText,
   userName,
-} from "../volumes/mod.ts";
+} from "../locations/mod.ts";
+import { newCause, setDesiredState } from "../loops/actions.ts";
+import type { Loop } from "../loops/loop.ts";
+import { endedByItself } from "../loops/restart-policy.ts";
+import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
+import { nodeName } from "../task-texts.ts";
 import { allHoldings } from "./inventory.ts";
 import { switchFolders } from "./switch-folders.ts";
 

@@ -1,8 +1,8 @@
 import type { WhyCause } from "@creel/shared";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { newCause } from "../causes/format.ts";
+import { replacementOf, replacementText, restoreOffer } from "../locations/mod.ts";
 import type { StoreView } from "../store/mod.ts";
-import { replacementOf, replacementText, restoreOffer } from "../volumes/mod.ts";
 import { describeOperation } from "./describe.ts";
 import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";

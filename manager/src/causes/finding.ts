@@ -1,6 +1,7 @@
 import type { Millis, Why, WhyCause } from "@creel/shared";
 import type { Problem, Subject } from "@creel/shared/api/status";
-import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StoreView } from "../store/mod.ts";
 
 /** Of one problem. */
 const MAX_CAUSES = 4;
@@ -15,6 +16,19 @@ export interface Finding extends Omit<Problem, "Since" | "Causes"> {
   silencedWith?: string[];
   /** Computed on demand: explaining takes longer than finding. */
   causes(): string[];
+}
+
+/** What a feature adds to `creel why`. */
+export interface CauseSource {
+  serviceCauses?(view: StoreView, service: Service): WhyCause[];
+  nodeCauses?(view: StoreView, node: Node): WhyCause[];
+}
+
+/** What causes and problems are found in. */
+export interface Facts {
+  view: StoreView;
+  now: Millis;
+  sources: readonly CauseSource[];
 }
 
 export function serviceSubject({ id, spec }: Service): Subject {

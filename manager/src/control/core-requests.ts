@@ -1,7 +1,6 @@
 import { CreelError, invalid } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { CONFIGS, SECRETS } from "../secrets-and-configs.ts";
-import { renewCertificate } from "./certificates.ts";
 import { createNetwork, removeNetwork } from "./networks.ts";
 import { removeNode, updateNode } from "./nodes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
@@ -14,9 +13,8 @@ import {
   updateSecretOrConfig,
 } from "./secrets.ts";
 import { createService, removeService, updateService } from "./services.ts";
-import { adoptVolume } from "./volumes.ts";
 
-/** Checks a request about services, nodes, networks, secrets, configs, volumes or certificates, and returns the actions that carry it out. */
+/** Checks a request about services, nodes, networks, secrets or configs, and returns the actions that carry it out. */
 export function coreProposalFor(request: ControlRequest, context: RequestContext): Proposal {
   const { kind } = request;
   switch (kind?.$case) {
@@ -56,12 +54,8 @@ export function coreProposalFor(request: ControlRequest, context: RequestContext
       return removeSecretOrConfig(CONFIGS, kind.value, context);
     case "rotateConfig":
       return rotateSecretOrConfig(CONFIGS, kind.value, context);
-    case "adoptVolume":
-      return adoptVolume(kind.value, context);
     case "writeObjects":
       return { actions: [{ kind }], id: "", warnings: [] };
-    case "renewCertificate":
-      return renewCertificate(kind.value, context);
     case "rebalance":
       return startRebalance(kind.value, context);
     default:

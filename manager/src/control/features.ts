@@ -1,15 +1,11 @@
 import {
-  ACME_REQUESTS,
-  DEPLOYING,
   type Feature,
   featuresOfCluster,
   featuresOfNetwork,
   featuresOfService,
   RESTARTS,
   requireFeatures,
-  SCHEDULES,
   STORED_KINDS,
-  VOLUME_RECORDS,
 } from "@creel/shared/features";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -31,21 +27,12 @@ function featuresOfRequest({ kind }: ControlRequest, view: StoreView): Feature[]
       const spec = kind.value.rollback ? existing?.previousSpec : kind.value.spec;
       return added(featuresOfService(spec), featuresOfService(existing?.spec));
     }
-    case "deploy":
-    case "storeStackValue":
-      return [DEPLOYING];
-    case "renewCertificate":
-      return [ACME_REQUESTS];
     case "restartService":
       return [RESTARTS];
-    case "runJob":
-      return [SCHEDULES];
     case "createNetwork":
       return featuresOfNetwork(kind.value.spec);
     case "updateCluster":
       return added(featuresOfCluster(kind.value.spec), featuresOfCluster(view.cluster().spec));
-    case "adoptVolume":
-      return [VOLUME_RECORDS];
     case "writeObjects":
       return [STORED_KINDS];
     default:

@@ -2,9 +2,9 @@ import { CreelError, invalid } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { RemoveNode, UpdateNode } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, type Node, NodeRole, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { forgetVolumesOn } from "../locations/mod.ts";
 import { requireLevelOfManager } from "../membership/feature-level.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { forgetVolumesOn } from "./volumes.ts";
 
 /** Changes a node's labels, availability or role. */
 export function updateNode(request: UpdateNode, context: RequestContext): Proposal {

@@ -1,6 +1,8 @@
 import type { Clock, Random } from "@creel/shared";
+import type { Feature } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { Move } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Move, Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
 import type { StoreView } from "../store/mod.ts";
 
@@ -10,7 +12,31 @@ export interface RequestContext {
   raft: RaftStatus;
   clock: Clock;
   random: Random;
+  checks: readonly RequestChecks[];
 }
+
+/** What a feature demands of the core's requests. Each check throws to refuse. */
+export interface RequestChecks {
+  /** `spec` is as it will be stored. Returns warnings. */
+  checkService?(spec: ServiceSpec, existing: Service | undefined, context: RequestContext): string[];
+  checkSecretValue?(id: string, value: Uint8Array, view: StoreView): void;
+  checkSecretRemoval?(id: string, view: StoreView): void;
+}
+
+type Kind = NonNullable<ControlRequest["kind"]>;
+
+/** How the leader carries out one kind of request. */
+export interface Handler<T> {
+  /** Checks the request against the state, and returns the actions that carry it out. */
+  propose(request: T, context: RequestContext): Proposal;
+  /** What all nodes must know before it is accepted. */
+  needs?: Feature;
+  /** Whether it is checked again if the cluster has changed an object between the check and the change. */
+  retries?: boolean;
+}
+
+/** Handlers by the names of their requests in control.proto. */
+export type Handlers = { [K in Kind as K["$case"]]?: Handler<K["value"]> };
 
 /** The result of a checked request: actions to propose as one log entry, and the id of the object. */
 export interface Proposal {

@@ -12,7 +12,6 @@ import type {
 import { keepCompletedTasks, type SecretOrConfigKind, servicesUsing } from "../secrets-and-configs.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
-import { checkSecretRemoval, checkSecretValue } from "./routes.ts";
 import { checkTemplate } from "./templates.ts";
 
 const NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
@@ -101,10 +100,10 @@ function withoutVersion({ kind }: Action): Action {
 export function removeSecretOrConfig(
   kind: SecretOrConfigKind,
   id: string,
-  { view }: RequestContext,
+  { view, checks }: RequestContext,
 ): Proposal {
   findSecretOrConfig(kind, id, view);
-  checkSecretRemoval(id, view);
+  for (const each of checks) each.checkSecretRemoval?.(id, view);
   return { actions: [kind.remove(id)], id, warnings: [] };
 }
 
@@ -136,10 +135,10 @@ export function nextRevision(
   kind: SecretOrConfigKind,
   existing: Secret,
   data: Buffer,
-  { view, clock }: RequestContext,
+  { view, clock, checks }: RequestContext,
 ): { add: Revision; rotation: Rotation } {
   checkValue(kind, existing.spec!, data);
-  checkSecretValue(existing.id, data, view);
+  for (const each of checks) each.checkSecretValue?.(existing.id, data, view);
   if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
     throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec!.name });
   }

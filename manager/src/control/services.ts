@@ -8,7 +8,6 @@ import {
   UpdateStatus,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
-import { checkBackupLabels } from "../backups/labels.ts";
 import { restoredSpec } from "../loops/actions.ts";
 import {
   findPortClash,
@@ -19,25 +18,20 @@ import {
   withRequestedPorts,
 } from "../store/mod.ts";
 import { withAwaitedPorts } from "./awaited-ports.ts";
-import { checkVolumeOwners } from "./owners.ts";
 import { withOneModePerPort } from "./port-modes.ts";
 import type { Proposal, RequestContext } from "./proposal.ts";
 import { namesRevisions, pinReferences, withRevisionsOf } from "./references.ts";
-import { checkRoutes } from "./routes.ts";
-import { checkSchedule } from "./schedule.ts";
 import { checkServiceSpec } from "./service-spec.ts";
 import { checkInterfaces, checkStackReferences } from "./task-options.ts";
-import { volumeWarnings } from "./volumes.ts";
 
 /** Creates a service. */
-export function createService(spec: ServiceSpec, { view, random, clock }: RequestContext): Proposal {
+export function createService(spec: ServiceSpec, context: RequestContext): Proposal {
+  const { view, random, checks } = context;
   checkServiceSpec(spec);
-  checkSchedule(spec, undefined, clock.now());
-  checkBackupLabels(spec, undefined);
   if (view.serviceByName(spec.name)) throw new CreelError("service_name_taken", { name: spec.name });
   checkHostAccess(spec, undefined, view);
   const { spec: resolved, warnings } = withOneModePerPort(resolveSpec(spec, view));
-  const routeWarnings = checkRoutes("", resolved, view);
+  const more = checks.flatMap((each) => each.checkService?.(resolved, undefined, context) ?? []);
   checkPublishedPorts("", resolved, view);
   if (publishesOnInternal(resolved, view))
     throw invalid(
@@ -57,17 +51,13 @@ export function createService(spec: ServiceSpec, { view, random, clock }: Reques
   return {
     actions: [{ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus: undefined } } }],
     id: service.id,
-    warnings: [
-      ...warnings,
-      ...routeWarnings,
-      ...volumeWarnings(resolved, undefined, view),
-      ...labelWarnings(resolved),
-    ],
+    warnings: [...warnings, ...more, ...labelWarnings(resolved)],
   };
 }
 
 /** Changes the spec of a service, or rolls it back to the previous spec. */
-export function updateService(request: UpdateService, { view, clock }: RequestContext): Proposal {
+export function updateService(request: UpdateService, context: RequestContext): Proposal {
+  const { view, clock, checks } = context;
   const existing = view.service(request.id);
   if (!existing) throw new CreelError("no_such_service", { id: request.id });
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
@@ -77,8 +67,6 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       request.rollback ? `service ${request.id} does not have a previous spec` : "spec is missing",
     );
   checkServiceSpec(requested);
-  checkSchedule(requested, existing.spec, clock.now());
-  checkBackupLabels(requested, existing.spec);
   if (requested.name !== existing.spec?.name) {
     throw new CreelError("unsupported", { message: "renaming services is not supported" });
   }
@@ -90,7 +78,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
   const pinned = namesRevisions(requested) ? complete : withRevisionsOf(existing.spec, complete, view);
   const oneMode = withOneModePerPort(pinned, existing.spec);
   const { spec: resolved, warnings } = withAwaitedPorts(existing.id, oneMode.spec, view);
-  const routeWarnings = checkRoutes(existing.id, resolved, view);
+  const more = checks.flatMap((each) => each.checkService?.(resolved, existing, context) ?? []);
   checkPublishedPorts(existing.id, resolved, view);
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
   const rollback = request.rollback && !existing.jobStatus;
@@ -106,13 +94,7 @@ export function updateService(request: UpdateService, { view, clock }: RequestCo
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },
     ],
     id: existing.id,
-    warnings: [
-      ...oneMode.warnings,
-      ...warnings,
-      ...routeWarnings,
-      ...volumeWarnings(resolved, existing.spec, view),
-      ...labelWarnings(resolved),
-    ],
+    warnings: [...oneMode.warnings, ...warnings, ...more, ...labelWarnings(resolved)],
   };
 }
 
@@ -126,7 +108,6 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
 function resolveSpec(spec: ServiceSpec, view: StoreView): ServiceSpec {
   checkStackReferences(spec, view);
   checkInterfaces(spec);
-  checkVolumeOwners(spec, view);
   const networks = spec.task!.networks.map((network) => ({ ...network, target: networkId(network, view) }));
   const endpoint = spec.endpoint && { ...spec.endpoint, ports: spec.endpoint.ports.map(withDefaults) };
   return { ...spec, task: pinReferences({ ...spec.task!, networks }, view), endpoint };

@@ -1,10 +1,10 @@
 import type { AssignedNetwork, Assignments } from "@creel/shared/gen/cluster/v1/dispatcher.ts";
 import { type NodeAttachment, type TaskSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { type RoutingTable, RoutingTracker } from "../sites/table.ts";
+import { dataVolumes, isNeeded } from "../locations/mod.ts";
 import { isFinished, isLive, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { dataVolumes, isNeeded } from "../volumes/mod.ts";
 import type { Endpoints } from "./endpoints.ts";
+import { type Routing, RoutingTracker } from "./routing.ts";
 import { SecretTracker } from "./secrets.ts";
 
 /** The state of a task as last sent to the node, and what the task needs there. */
@@ -75,7 +75,7 @@ export class AssignmentTracker {
   }
 
   /** The changes for this node since the last call; undefined if there are none. */
-  next(view: StoreView, endpoints: Endpoints, routing?: RoutingTable): Assignments | undefined {
+  next(view: StoreView, endpoints: Endpoints, routing?: Routing): Assignments | undefined {
     const message: Assignments = {
       sequence: this.#sequence + 1,
       full: this.#full,

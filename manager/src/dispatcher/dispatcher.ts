@@ -23,7 +23,6 @@ import { errorStatus } from "../grpc/unary-method.ts";
 import { effectiveRole } from "../membership/roles.ts";
 import { Batcher } from "../replica/batcher.ts";
 import type { Replica } from "../replica/replica.ts";
-import { RoutingTable } from "../sites/table.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -36,6 +35,7 @@ import { checkAttachments } from "./attachments.ts";
 import { DrainingTasks, isDrained } from "./draining.ts";
 import { Endpoints } from "./endpoints.ts";
 import { Presence } from "./presence.ts";
+import type { Routing } from "./routing.ts";
 import { type AgentStream, Session, type SessionHandler } from "./session.ts";
 
 const DEFAULT_HEARTBEAT_MS = 5_000;
@@ -49,6 +49,7 @@ const MAX_SESSIONS_PER_TURN = 64;
 
 export interface DispatcherOptions {
   replica: Replica;
+  routing: Routing;
   /** Identifies the caller by its certificate. */
   identityOf: (call: AuthenticatedCall) => Caller;
   clock: Clock;
@@ -71,13 +72,14 @@ export class Dispatcher implements SessionHandler {
   readonly #pending = new Set<Session>();
   readonly #draining: DrainingTasks;
   #endpoints = new Endpoints();
-  readonly #routing = new RoutingTable();
+  readonly #routing: Routing;
   #serving = false;
   #flushTimer: Timer | undefined;
   #pauseUntil = 0;
 
   constructor(options: DispatcherOptions) {
     this.#replica = options.replica;
+    this.#routing = options.routing;
     this.#identityOf = options.identityOf;
     this.#clock = options.clock;
     this.#log = options.logger.child({ part: "dispatcher" });

@@ -10,10 +10,10 @@ import type {
 import type { NodeDescription, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ClusterPlugin } from "@creel/shared/gen/cluster/v1/plugins.ts";
 import type { ServerDuplexStream } from "@grpc/grpc-js";
-import type { RoutingTable } from "../sites/table.ts";
 import type { StoreView } from "../store/mod.ts";
 import { AssignmentTracker } from "./assignments.ts";
 import type { Endpoints } from "./endpoints.ts";
+import type { Routing } from "./routing.ts";
 
 export type AgentStream = ServerDuplexStream<AgentMessage, DispatcherMessage>;
 
@@ -97,7 +97,7 @@ export class Session {
   }
 
   /** Sends changed assignments, unless the last ones are not acknowledged yet; `onAcknowledged` is called then. */
-  flush(view: StoreView, endpoints: Endpoints, routing: RoutingTable): void {
+  flush(view: StoreView, endpoints: Endpoints, routing: Routing): void {
     if (!this.open || this.#unacknowledged !== 0) return;
     const assignments = this.tracker.next(view, endpoints, routing);
     if (!assignments) return;

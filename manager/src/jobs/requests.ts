@@ -1,10 +1,9 @@
 import { CreelError, invalid } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { validScheduleOf } from "../loops/jobs/schedule.ts";
 import { openRun, resultOfTasks, setJobStatus, withEndedRun, withNewRun } from "./runs.ts";
-import { JOB_PAUSES, withSchedule } from "./schedules.ts";
+import { withSchedule } from "./schedules.ts";
 
 /** Begins a run of a job. The id of the reply is the run's iteration. */
 export function runJob(id: string, { view, clock }: RequestContext): Proposal {
@@ -32,7 +31,6 @@ export function pauseJob(
   { id, paused }: { id: string; paused: boolean },
   { view, clock }: RequestContext,
 ): Proposal {
-  requireFeatures([JOB_PAUSES], view.nodes());
   const job = view.service(id);
   if (!job) throw new CreelError("no_such_service", { id });
   const schedule = job.jobStatus && validScheduleOf(job);

@@ -2,6 +2,7 @@ import type { Millis } from "@creel/shared";
 import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
+import { dataMounts } from "../locations/mod.ts";
 import {
   isFinished,
   isReplicated,
@@ -10,7 +11,6 @@ import {
   type StoreView,
   type TaskRecord,
 } from "../store/mod.ts";
-import { dataMounts } from "../volumes/mod.ts";
 import { byAge, type SlotFinder } from "./slots.ts";
 
 /** A task keeps running for at most this long while its replacement starts on another node. */

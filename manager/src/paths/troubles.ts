@@ -1,6 +1,6 @@
 import { type Millis, maxOf, minOf } from "@creel/shared";
 import { type NodeTrouble, type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { blame, type Fault } from "./faults.ts";
 
@@ -16,11 +16,6 @@ const DOWNS_WINDOW_MS = 3 * 60_000;
 
 interface TimedFault extends Fault {
   at: Millis;
-}
-
-/** Whether containers notice it. */
-export function isOnOverlay({ kind }: Pick<Symptom, "kind">): boolean {
-  return kind === SymptomKind.SYMPTOM_OVERLAY || kind === SymptomKind.SYMPTOM_LARGE_PACKETS;
 }
 
 /** Remembers the faults of the last minute, and tells from them which nodes are in trouble. */

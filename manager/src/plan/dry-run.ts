@@ -33,10 +33,7 @@ export class DryRun {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #random: Random;
-  /** The runs of jobs in the coming hours, and moves that are under way, are no consequences of a change. */
-  readonly #loops = allLoops({ planning: true }).filter(
-    ({ name }) => name !== "schedules" && name !== "volume holds",
-  );
+  readonly #loops = allLoops({ planning: true });
   #now: Millis;
   #index: number;
   #pending: ChangeSet;

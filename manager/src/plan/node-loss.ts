@@ -1,8 +1,8 @@
 import { type Clock, type Millis, type Plan, type Random, sleep, type Unplaced } from "@creel/shared";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
+import { Locations } from "../locations/mod.ts";
 import { isDown, isLive, type Store, type StoreView } from "../store/mod.ts";
-import { Locations } from "../volumes/mod.ts";
 import { unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
 

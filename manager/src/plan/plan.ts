@@ -2,9 +2,9 @@ import { append, type Clock, CreelError, isCreelError, type Plan, type Random } 
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../all-features.ts";
 import { maxWaitingTasks } from "../loops/fill-slots.ts";
 import { proposalFor } from "../requests.ts";
-import { routeChanges } from "../sites/claims.ts";
 import { isWanted, type Store, type StoreView } from "../store/mod.ts";
 import { differences, unplaced } from "./difference.ts";
 import { DryRun } from "./dry-run.ts";
@@ -75,7 +75,7 @@ export class ChangePlan {
       index: this.#before.index,
       at: this.#environment.clock.now(),
       services,
-      routes: routeChanges(this.#before, after),
+      routes: FEATURES.flatMap((feature) => feature.routeChanges?.(this.#before, after) ?? []),
       nodeNames: namesOf(this.#before),
       fits,
       withoutANode: { ...without, fits: fits && without.fits },

@@ -2,8 +2,8 @@ import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { StackPath } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { ANONYMOUS_LABEL } from "@creel/shared/volume-mounts";
+import { nodePathsOf, pathUser, runsAnywhere, usersOfPath } from "../locations/mod.ts";
 import { acceptsTasks, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
-import { nodePathsOf, pathUser, runsAnywhere, usersOfPath } from "../volumes/mod.ts";
 import { fitsSpec } from "./filters.ts";
 import type { DataNodes } from "./requirements.ts";
 

@@ -1,9 +1,9 @@
 import { BACKUP_CONFIG_ID, BACKUP_RECORDS, OPERATIONS, RECOVERIES } from "@creel/shared/kinds/backups";
 import { hostPathOf, isFolder } from "@creel/shared/volume-mounts";
+import { findHome, mountsFolder } from "../locations/folder-homes.ts";
+import { isHolding, replacementText } from "../locations/mod.ts";
+import { runsAnywhere } from "../locations/node-paths.ts";
 import { isPerNode, isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { findHome, mountsFolder } from "../volumes/folder-homes.ts";
-import { isHolding, replacementText } from "../volumes/mod.ts";
-import { runsAnywhere } from "../volumes/node-paths.ts";
 import { commonNodes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";
 

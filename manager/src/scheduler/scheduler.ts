@@ -5,6 +5,7 @@ import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { joinedServices } from "@creel/shared/stack";
+import { dataMounts, dataVolumes, isHolding } from "../locations/mod.ts";
 import {
   type ChangeSet,
   changesOf,
@@ -15,7 +16,6 @@ import {
   type TaskGroup,
   type TaskRecord,
 } from "../store/mod.ts";
-import { dataMounts, dataVolumes, isHolding } from "../volumes/mod.ts";
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { besideNeighbours } from "./neighbours.ts";

@@ -3,16 +3,6 @@ import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { joinedServices } from "@creel/shared/stack";
 import {
-  acceptsTasks,
-  isDown,
-  isLive,
-  isPerNode,
-  occupiesNode,
-  type StoreView,
-  stackOf,
-  type TaskRecord,
-} from "../store/mod.ts";
-import {
   createdOn,
   dataMounts,
   dataVolumes,
@@ -26,7 +16,17 @@ import {
   restoreOffer,
   stateOf,
   userName,
-} from "../volumes/mod.ts";
+} from "../locations/mod.ts";
+import {
+  acceptsTasks,
+  isDown,
+  isLive,
+  isPerNode,
+  occupiesNode,
+  type StoreView,
+  stackOf,
+  type TaskRecord,
+} from "../store/mod.ts";
 import { fitsSpec } from "./filters.ts";
 import { commonNodes, NodePathPlacement, nodeOfAnonymousVolumes } from "./node-paths.ts";
 import type { DataNodes } from "./requirements.ts";

@@ -1,11 +1,4 @@
-import {
-  type Clock,
-  createPromiseClient,
-  messageOf,
-  type PromiseClient,
-  Semaphore,
-  type Why,
-} from "@creel/shared";
+import { createPromiseClient, messageOf, type PromiseClient, Semaphore, type Why } from "@creel/shared";
 import type { AccessLogEntry, HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -15,9 +8,10 @@ import {
 } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { httpSettings } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
-import { connect, type IdentitySource } from "@creel/shared/tls";
+import { connect } from "@creel/shared/tls";
+import type { ManagerParts } from "../feature.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { isDown, type StoreView } from "../store/mod.ts";
+import { isDown } from "../store/mod.ts";
 import { canBeOrdered } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 import { listRoutes } from "./list.ts";
@@ -30,26 +24,18 @@ const AT_ONCE = 32;
 
 type Answer<T> = { node: Node; name: string; value?: T; error?: string };
 
-interface Outside extends Pick<Findings, "whyService"> {
-  identity: IdentitySource;
-  web: Web;
-  clock: Clock;
-}
-
-/** Answers users' questions about routes, for one view of the store. */
+/** Answers users' questions about routes. */
 export class RouteQueries {
-  readonly #view: StoreView;
-  readonly #outside: Outside;
+  readonly #parts: ManagerParts & { web: Web };
 
-  constructor(view: StoreView, outside: Outside) {
-    this.#view = view;
-    this.#outside = outside;
+  constructor(parts: ManagerParts & { web: Web }) {
+    this.#parts = parts;
   }
 
   /** With `check`, the proxies are asked for their problems. */
   async list(check: boolean): Promise<HttpRoute[]> {
     const problems = check ? await this.#problems() : [];
-    return listRoutes(this.#view).map((route) => {
+    return listRoutes(await this.#parts.replica.linearizableView()).map((route) => {
       const own = problems.find(({ serviceId }) => serviceId === route.ServiceID && !route.Redirect);
       return {
         ...route,
@@ -59,8 +45,9 @@ export class RouteQueries {
   }
 
   async why(asked: string): Promise<Omit<Why, "kind">> {
-    const view = this.#view;
-    const { web, clock, whyService } = this.#outside;
+    const { replica, web, clock, why } = this.#parts;
+    const view = await replica.linearizableView();
+    const whyService = (id: string) => why(view, "service", id);
     const host = routedHost(view, asked);
     const isTried = canBeOrdered(view, host) && !httpSettings(view).acmeSkipCheck;
     const [name, problems] = await Promise.all([
@@ -93,7 +80,7 @@ export class RouteQueries {
   }
 
   async #problems(): Promise<Findings["problems"]> {
-    const view = this.#view;
+    const view = this.#parts.replica.view();
     const answers = (await this.#ask((proxy) => proxy.report({}))).filter(({ node }) => !isDown(node));
     const nameOf = (id: string) => view.node(id)?.description?.hostname ?? id;
     return answers.flatMap(({ name, value, error }) =>
@@ -105,13 +92,13 @@ export class RouteQueries {
   }
 
   /** Asks no node while there are no routes. */
-  #ask<T>(call: (proxy: PromiseClient<NodeProxyServer>) => Promise<T>): Promise<Answer<T>[]> {
+  async #ask<T>(call: (proxy: PromiseClient<NodeProxyServer>) => Promise<T>): Promise<Answer<T>[]> {
     const turns = new Semaphore(AT_ONCE);
     const ask = async (node: Node): Promise<Pick<Answer<T>, "value" | "error">> => {
       const addr = nodeAddress(node);
       if (isDown(node) || addr === "") return { error: "it is down" };
       if (!node.description?.proxyKey) return { error: "its release has no proxy: upgrade it" };
-      const client = connect(NodeProxyClient, addr, this.#outside.identity, { nodeId: node.id });
+      const client = connect(NodeProxyClient, addr, this.#parts.identity, { nodeId: node.id });
       try {
         return { value: await call(createPromiseClient(client, NodeProxyService, addr, TIMEOUT_MS)) };
       } catch (error) {
@@ -120,7 +107,8 @@ export class RouteQueries {
         client.close();
       }
     };
-    const nodes = claimsOf(this.#view).served.size === 0 ? [] : this.#view.nodes();
+    const view = await this.#parts.replica.linearizableView();
+    const nodes = claimsOf(view).served.size === 0 ? [] : view.nodes();
     const named = nodes.map((node) => ({ node, name: hostnameOf(node) }));
     named.sort((a, b) => (a.name < b.name ? -1 : 1));
     return Promise.all(named.map(async (each) => ({ ...each, ...(await turns.run(() => ask(each.node))) })));

@@ -1,11 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type {
-  ProxyBackends,
-  ProxyRoute,
-  RoutingEntry,
-  RoutingUpdate,
-} from "@creel/shared/gen/cluster/v1/routes.ts";
+import type { ProxyBackends, ProxyRoute, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import {
   ACME_CERTIFICATES,
@@ -119,29 +114,6 @@ export class RoutingTable {
     if (isDeepStrictEqual(this.entries.get(key)?.kind, kind)) return;
     this.entries.set(key, { kind });
     this.version++;
-  }
-}
-
-/** What one node has been sent of the table. */
-export class RoutingTracker {
-  readonly #sent = new Map<string, RoutingEntry>();
-  #version = -1;
-
-  /** The changes since the last call; undefined if there are none. */
-  next({ entries, version }: RoutingTable): RoutingUpdate | undefined {
-    if (version === this.#version) return undefined;
-    const update: RoutingUpdate = { full: this.#version === -1, set: {}, remove: [] };
-    this.#version = version;
-    let changed = 0;
-    for (const [key, entry] of entries) {
-      if (this.#sent.get(key) === entry) continue;
-      this.#sent.set(key, entry);
-      update.set[key] = entry;
-      changed++;
-    }
-    update.remove = [...this.#sent.keys()].filter((key) => !entries.has(key));
-    for (const key of update.remove) this.#sent.delete(key);
-    return changed + update.remove.length > 0 ? update : undefined;
   }
 }
 

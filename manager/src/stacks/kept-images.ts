@@ -12,8 +12,8 @@ import { contentOf, DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { removeOldImages } from "../grpc/stack-resources.ts";
 import { changesOf, isReady, type StoreView } from "../store/mod.ts";
+import { removeOldImages } from "./node-resources.ts";
 
 /** On how many nodes each image is kept. */
 const COPIES = 3;

@@ -7,9 +7,9 @@ import type { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { isNodeData, recordOf, STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import type { Proposal } from "../control/proposal.ts";
+import { usersOfPath } from "../locations/mod.ts";
 import type { Loop } from "../loops/mod.ts";
 import { changesOf, type StoreView } from "../store/mod.ts";
-import { usersOfPath } from "../volumes/mod.ts";
 
 const MAX_PATHS = 4_000;
 

@@ -28,10 +28,10 @@ import {
   STACK_NAME,
   sentParts,
 } from "@creel/shared/stack";
-import { checkObjectOwners } from "../control/owners.ts";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
+import { checkObjectOwners } from "../users/checks.ts";
 import { filesOf, workOf } from "./changes.ts";
 import { unchangedLocked } from "./locked.ts";
 import { checkNetworks } from "./networks.ts";

@@ -1,16 +1,19 @@
 import { commitText, toCommit } from "@creel/shared/commit";
 import { hasEnded, latestDeployments } from "@creel/shared/kinds/deployment";
-import type { Finding } from "../causes/finding.ts";
-import { type StoreView, stackOf } from "../store/mod.ts";
+import type { Facts, Finding } from "../causes/finding.ts";
+import type { ServiceHealth } from "../status/services.ts";
+import { stackOf } from "../store/mod.ts";
 
 const MAX_LINES = 4;
 
 /**
- * The stacks whose last deployment has failed or is under way. The failed updates and jobs among `ofServices` that are part of such a
+ * The stacks whose last deployment has failed or is under way. The failed updates and jobs of `services` that are part of such a
  * deployment are marked as its consequences.
  */
-export function deploymentFindings(view: StoreView, ofServices: Finding[]): Finding[] {
-  const failures = ofServices.filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
+export function deploymentFindings({ view }: Facts, services: ServiceHealth[]): Finding[] {
+  const failures = services
+    .flatMap(({ findings }) => findings)
+    .filter(({ Kind }) => Kind === "update-failed" || Kind === "job-failed");
   return latestDeployments(view).flatMap((deployment): Finding[] => {
     const { stack, number, state, error, steps } = deployment;
     if (state === "completed") return [];

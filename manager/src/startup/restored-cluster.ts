@@ -8,8 +8,8 @@ import { HTTP_SETTINGS } from "@creel/shared/kinds/routes";
 import type { Identity } from "@creel/shared/tls";
 import { DEFAULT_CERT_LIFE_MS, issueCertificate, newCertificateRequest } from "../ca/certificates.ts";
 import { signerOf, trustedRoots } from "../ca/root-rotation.ts";
+import { ended, isActive } from "../locations/mod.ts";
 import { Store } from "../store/mod.ts";
-import { ended, isActive } from "../volumes/mod.ts";
 
 /** A cluster from a backup, and the identity of the only manager that it begins with. */
 export interface RestoredCluster {

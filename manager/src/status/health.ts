@@ -1,26 +1,20 @@
-import type { Millis } from "@creel/shared";
 import type { ClusterStatus, Severity } from "@creel/shared/api/status";
-import { backupFindings, servicesOnHold } from "../backups/status.ts";
 import { type Finding, toProblem } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import { routeFindings } from "../sites/status.ts";
-import { deploymentFindings } from "../stacks/status.ts";
-import { hasLeft, isJob, isReady, type StoreView } from "../store/mod.ts";
+import { hasLeft, isJob, isReady } from "../store/mod.ts";
 import { addressFindings } from "./addresses.ts";
 import { clusterName } from "./cluster-name.ts";
 import { managerFindings, managerTally, nodeFindings, type RaftFacts } from "./nodes.ts";
-import { halfThereFindings, withCommonCauses } from "./reach.ts";
+import { withCommonCauses } from "./reach.ts";
 import { risksOf } from "./risks.ts";
-import { type ServiceHealth, serviceHealth } from "./services.ts";
-import { siteFindings } from "./sites.ts";
+import { type ServiceHealth, type StatusFacts, serviceHealth } from "./services.ts";
 
 /** A status lists at most this many problems. */
 const MAX_PROBLEMS = 200;
 const RANKS: Record<Severity, number> = { critical: 0, warning: 1, pending: 2 };
 
 /** How the cluster is at one moment. */
-export interface Health {
-  view: StoreView;
+export interface Health extends StatusFacts {
   raft: RaftFacts;
   services: ServiceHealth[];
   /** Causes before their consequences, and then the most severe first. */
@@ -28,32 +22,27 @@ export interface Health {
 }
 
 /** Runs all checks. */
-export function healthOf(view: StoreView, raft: RaftFacts, now: Millis): Health {
-  const onHold = servicesOnHold(view);
-  const services = view
-    .services()
-    .map((service) => serviceHealth(view, service, now, onHold.has(service.id)));
-  const ofServices = services.flatMap((each) => each.findings);
+export function healthOf(facts: StatusFacts, raft: RaftFacts): Health {
+  const { view, now, sources } = facts;
+  const onHold = new Set(sources.flatMap((source) => source.servicesOnHold?.(view) ?? []));
+  const services = view.services().map((service) => serviceHealth(facts, service, onHold.has(service.id)));
   const findings = withCommonCauses(view, raft.leaderId, [
     ...managerFindings(view, raft, now),
-    ...nodeFindings(view, now),
+    ...nodeFindings(facts),
     ...addressFindings(view),
-    ...halfThereFindings(view),
-    ...deploymentFindings(view, ofServices),
-    ...ofServices,
-    ...siteFindings(view, services, now),
-    ...routeFindings(view, now),
-    ...backupFindings(view, now),
+    ...sources.flatMap((source) => source.firstFindings?.(facts, services) ?? []),
+    ...services.flatMap((each) => each.findings),
+    ...sources.flatMap((source) => source.findings?.(facts, services) ?? []),
   ]);
   // a node that was drained before it went down is no problem itself
   const ids = new Set(findings.map(({ ID }) => ID));
   for (const finding of findings) if (finding.CausedBy && !ids.has(finding.CausedBy)) delete finding.CausedBy;
   const rank = ({ Severity, CausedBy }: Finding) =>
     CausedBy && Severity !== "pending" ? RANKS.warning + 0.5 : RANKS[Severity];
-  return { view, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
+  return { ...facts, raft, services, findings: findings.sort((a, b) => rank(a) - rank(b)) };
 }
 
-export function statusOf({ view, raft, services, findings }: Health): ClusterStatus {
+export function statusOf({ view, sources, raft, services, findings }: Health): ClusterStatus {
   const nodes = view.nodes().filter((node) => !hasLeft(node));
   const { Well, Total } = managerTally(view, raft);
   const lasting = services.filter(({ service }) => !isJob(service));
@@ -73,6 +62,6 @@ export function statusOf({ view, raft, services, findings }: Health): ClusterSta
       Total: sum(({ replicas }) => replicas.desired - replicas.completed),
     },
     Problems: findings.slice(0, MAX_PROBLEMS).map(toProblem),
-    Risks: risksOf(view),
+    Risks: risksOf(view, sources),
   };
 }

@@ -14,6 +14,7 @@ import { LiveUsage } from "../usage/live-usage.ts";
 import { ActivityLog } from "./activity.ts";
 import { type Health, healthOf, statusOf } from "./health.ts";
 import type { RaftFacts } from "./nodes.ts";
+import type { StatusSource } from "./services.ts";
 import { fullLogFinding, missingReports, namingSilent, silentManagers, withReports } from "./standstill.ts";
 import { summariesOf } from "./summaries.ts";
 import { followVerdicts, type VerdictRequest } from "./verdicts.ts";
@@ -34,6 +35,7 @@ interface Answers {
 
 export interface MonitorOptions {
   replica: Replica;
+  sources: readonly StatusSource[];
   peers: NodeConnector;
   clock: Clock;
 }
@@ -101,7 +103,8 @@ export class Monitor {
   }
 
   health(): Health {
-    return healthOf(this.#options.replica.view(), this.raftFacts(), this.#options.clock.now());
+    const { replica, sources, clock } = this.#options;
+    return healthOf({ view: replica.view(), now: clock.now(), sources }, this.raftFacts());
   }
 
   /** With all changes that were acknowledged before the call, if there is a leader. */
@@ -172,13 +175,13 @@ export class Monitor {
   }
 
   #observedHealth(): Health {
-    const { replica, clock } = this.#options;
+    const { replica, sources, clock } = this.#options;
     const answers = this.#answers;
     if (!this.#standsStill || answers?.index !== replica.view().index) return this.health();
     const [raft, now] = [this.raftFacts(), clock.now()];
     const view =
       answers.reports.length > 0 ? withReports(replica.fork(), answers.reports, now) : replica.view();
-    const health = healthOf(view, raft, now);
+    const health = healthOf({ view, now, sources }, raft);
     const full = this.#fullSince === undefined ? [] : [fullLogFinding(view, raft.selfId, this.#fullSince)];
     const findings = [...full, ...health.findings.map((each) => namingSilent(each, view, answers.silent))];
     return { ...health, findings };

@@ -3,7 +3,7 @@ import { plural } from "@creel/shared/amounts";
 import type { Subject, Tally } from "@creel/shared/api/status";
 import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { causeLines, type Finding } from "../causes/finding.ts";
+import { causeLines, type Facts, type Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
 import { hasLeft, isDown, isDrained, isReady, type StoreView } from "../store/mod.ts";
 import { fullDiskText, whyNode } from "../why/node.ts";
@@ -38,7 +38,8 @@ export function clusterSubject(view: StoreView): Subject {
 }
 
 /** Nodes that are down or whose disk is nearly full. One that has left, or was drained, may be switched off. */
-export function nodeFindings(view: StoreView, now: Millis): Finding[] {
+export function nodeFindings(facts: Facts): Finding[] {
+  const { view, now } = facts;
   return view.nodes().flatMap((node): Finding[] => {
     if (hasLeft(node) || (isDrained(node) && !isReady(node))) return [];
     const Subject = nodeSubject(node);
@@ -53,7 +54,7 @@ export function nodeFindings(view: StoreView, now: Millis): Finding[] {
         since: node.status?.since || (node.meta?.createdAt ?? now),
         alertDelay: ALERT_DELAY_MS,
         causes() {
-          const why = whyNode(view, node, now);
+          const why = whyNode(facts, node);
           // apart, so that many tasks do not push out the cause
           return [
             ...causeLines(why, ({ code }) => code === "node-state" || code === "half-there").reverse(),

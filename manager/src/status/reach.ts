@@ -1,15 +1,12 @@
-// Problems of nodes that do not reach each other, and the problems that follow from those of nodes.
+// The problems that follow from those of nodes.
 import { type Millis, minOf } from "@creel/shared";
 import type { ProblemKind } from "@creel/shared/api/status";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
 import { hostnameOf } from "@creel/shared/node-name";
 import type { Finding } from "../causes/finding.ts";
 import { shortList } from "../causes/placement.ts";
-import { troubleCauses } from "../paths/describe.ts";
-import { isOnOverlay } from "../paths/troubles.ts";
 import { isDown, isLive, isReady, type StoreView } from "../store/mod.ts";
-import { lostAddressId } from "./addresses.ts";
 import { nodeDownId, nodeSubject } from "./nodes.ts";
 
 const MOST_LOST_ID = "most-nodes";
@@ -18,31 +15,6 @@ const EARLIER_MS = 30_000;
 const LATER_MS = 120_000;
 /** These do not come from a dependency that is out of reach. */
 const OWN_KINDS: ReadonlySet<ProblemKind> = new Set(["update-failed", "route-failed", "certificate-failed"]);
-
-/** Nodes that are ready, but only half there. The id is that of a node that is down: one turning into the other is no new alert. */
-export function halfThereFindings(view: StoreView): Finding[] {
-  return view
-    .of(NODE_TROUBLES)
-    .list()
-    .flatMap(({ id, since, confirmed, symptoms }): Finding[] => {
-      const node = view.node(id);
-      if (!node || !isReady(node)) return [];
-      const severity = symptoms.some(isOnOverlay) ? "critical" : "warning";
-      return [
-        {
-          ID: nodeDownId(id),
-          Kind: "node-unreachable",
-          Severity: confirmed ? severity : "pending",
-          Subject: nodeSubject(node),
-          Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
-          since,
-          alertDelay: 0,
-          ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
-          causes: () => troubleCauses(view, node).map(({ text }) => text),
-        },
-      ];
-    });
-}
 
 /** The findings with each consequence tied to its cause, so that one fault makes one alert. */
 export function withCommonCauses(view: StoreView, leaderId: string, found: Finding[]): Finding[] {

@@ -1,39 +1,17 @@
 // Risks: nothing is wrong yet, but one ordinary event would stop the cluster or lose data. They are no problems, and begin no alert.
-import { plural } from "@creel/shared/amounts";
+
 import type { Risk } from "@creel/shared/api/status";
-import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { allRecordedHoldings } from "../backups/inventory.ts";
-import { configIn } from "../backups/settings.ts";
 import { hasLeft, type StoreView } from "../store/mod.ts";
 import { clusterSubject, nodeSubject } from "./nodes.ts";
+import type { StatusSource } from "./services.ts";
 
 const MAX_RISKS = 50;
-const NAMED_VOLUMES = 3;
-
-const CHECKS: ((view: StoreView) => Risk[])[] = [
-  twoManagers,
-  sharedHostnames,
-  dataWithoutBackups,
-  refusedAlerts,
-];
 
 /** Runs all checks for risks. */
-export function risksOf(view: StoreView): Risk[] {
-  return CHECKS.flatMap((check) => check(view)).slice(0, MAX_RISKS);
-}
-
-function refusedAlerts(view: StoreView): Risk[] {
-  const refusing = view
-    .of(ALERT_RECEIVERS)
-    .list()
-    .filter(({ refused }) => refused);
-  return refusing.map(({ id, error }) => ({
-    Kind: "alerts-refused",
-    Subject: clusterSubject(view),
-    Summary: `the receiver ${id} has refused the last alert: ${error}`,
-    Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
-  }));
+export function risksOf(view: StoreView, sources: readonly StatusSource[]): Risk[] {
+  const ofFeatures = sources.flatMap((source) => source.risks?.(view) ?? []);
+  return [...twoManagers(view), ...sharedHostnames(view), ...ofFeatures].slice(0, MAX_RISKS);
 }
 
 function twoManagers(view: StoreView): Risk[] {
@@ -66,20 +44,4 @@ function sharedHostnames(view: StoreView): Risk[] {
       },
     ];
   });
-}
-
-function dataWithoutBackups(view: StoreView): Risk[] {
-  if (configIn(view)?.repository) return [];
-  const holdings = allRecordedHoldings(view).filter(({ included }) => included);
-  const names = [...new Set(holdings.map(({ name }) => name))];
-  if (names.length === 0) return [];
-  const more = names.length > NAMED_VOLUMES ? ` and ${names.length - NAMED_VOLUMES} more` : "";
-  return [
-    {
-      Kind: "no-backups",
-      Subject: { Kind: "backups", ID: "", Name: "backups" },
-      Summary: `there are no backups of ${plural(names.length, "volume")}: ${names.slice(0, NAMED_VOLUMES).join(", ")}${more}`,
-      Advice: "choose where they go: creel backup init REPOSITORY",
-    },
-  ];
 }

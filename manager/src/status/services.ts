@@ -1,14 +1,14 @@
-import type { Millis, WhyCause } from "@creel/shared";
+import type { WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
+import type { Risk } from "@creel/shared/api/status";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
+import { type CauseSource, causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import type { Replicas } from "../causes/replicas.ts";
 import { type Verdict, verdictOf } from "../causes/verdict.ts";
-import { isJob, isUpdating, type StoreView, stackOf } from "../store/mod.ts";
+import { isUpdating, type StoreView, stackOf } from "../store/mod.ts";
 import { whyService } from "../why/service.ts";
-import { jobFinding, jobState } from "./jobs.ts";
 import { nodeDownId } from "./nodes.ts";
 
 /** A replica that is back within this time is worth no alert. */
@@ -22,26 +22,40 @@ export interface ServiceHealth {
   state: ServiceState;
 }
 
+/** What a feature adds to `creel status`, and so to alerts. */
+export interface StatusSource extends CauseSource {
+  /** Problems that are listed before those of the services, as these may follow from them. */
+  firstFindings?(facts: Facts, services: ServiceHealth[]): Finding[];
+  findings?(facts: Facts, services: ServiceHealth[]): Finding[];
+  risks?(view: StoreView): Risk[];
+  /** The ids of services whose tasks may be stopped on purpose. */
+  servicesOnHold?(view: StoreView): string[];
+  /** For a service that is not judged by its running replicas. */
+  judge?(facts: Facts, service: Service, verdict: Verdict): Judgement | undefined;
+}
+
+/** A service's own problem, and its state with that problem. */
+export interface Judgement {
+  finding: Finding | undefined;
+  state(service: Service, replicas: Replicas, finding?: Finding): ServiceState;
+}
+
+/** Facts for a status. */
+export interface StatusFacts extends Facts {
+  sources: readonly StatusSource[];
+}
+
 /** `isOnHold`: its tasks may be stopped on purpose. */
-export function serviceHealth(
-  view: StoreView,
-  service: Service,
-  now: Millis,
-  isOnHold: boolean,
-): ServiceHealth {
-  const verdict = verdictOf(view, service, now);
+export function serviceHealth(facts: StatusFacts, service: Service, isOnHold: boolean): ServiceHealth {
+  const verdict = verdictOf(facts.view, service, facts.now);
   const { replicas } = verdict;
-  const own = (isJob(service) ? jobFinding : replicaFinding)(view, service, verdict, now);
+  const [judged] = facts.sources.flatMap((source) => source.judge?.(facts, service, verdict) ?? []);
+  const own = judged ? judged.finding : replicaFinding(facts, service, verdict);
   if (isOnHold && own?.Kind === "replicas-missing") own.Severity = "pending";
-  const findings = [own, updateFinding(view, service, verdict, now)].filter((each) => each !== undefined);
+  const findings = [own, updateFinding(facts, service, verdict)].filter((each) => each !== undefined);
   const stack = stackOf(service);
   if (stack !== undefined) for (const finding of findings) finding.silencedWith = [stack];
-  return {
-    service,
-    replicas,
-    findings,
-    state: (isJob(service) ? jobState : stateOf)(service, replicas, own),
-  };
+  return { service, replicas, findings, state: (judged?.state ?? stateOf)(service, replicas, own) };
 }
 
 function stateOf(service: Service, { running }: Replicas, own?: Finding): ServiceState {
@@ -55,10 +69,9 @@ const isUpdateCause = ({ code }: WhyCause) => code === "update" || code === "upd
 
 /** Missing replicas and a crash loop are one problem, so that one turning into the other is no new alert. */
 function replicaFinding(
-  view: StoreView,
+  facts: Facts,
   service: Service,
   { replicas: { desired, running }, shortfall }: Verdict,
-  now: Millis,
 ): Finding | undefined {
   if (!shortfall) return undefined;
   const Subject = serviceSubject(service);
@@ -67,7 +80,7 @@ function replicaFinding(
     ID: `service/${service.id}`,
     Subject,
     since: shortfall.since,
-    causes: () => causeLines(whyService(view, service, now), (cause) => !isUpdateCause(cause)),
+    causes: () => causeLines(whyService(facts, service), (cause) => !isUpdateCause(cause)),
   };
   const Severity = running === 0 ? "critical" : "warning";
   if (shortfall.code === "failing") {
@@ -76,7 +89,7 @@ function replicaFinding(
     const failure = shortfall.task;
     const causes = () => {
       const lines = common.causes();
-      return lines.length > 0 ? lines : [`${taskName(view, failure)}: ${endText(view, failure)}`];
+      return lines.length > 0 ? lines : [`${taskName(facts.view, failure)}: ${endText(facts.view, failure)}`];
     };
     return { ...common, causes, Kind: "crash-loop", Severity, Summary, alertDelay: 0 };
   }
@@ -92,12 +105,7 @@ function replicaFinding(
 }
 
 /** A failed update is a problem until the service is updated again. */
-function updateFinding(
-  view: StoreView,
-  service: Service,
-  { state }: Verdict,
-  now: Millis,
-): Finding | undefined {
+function updateFinding(facts: Facts, service: Service, { state }: Verdict): Finding | undefined {
   const status = service.updateStatus;
   if (!status) return undefined;
   const isPaused = state === "paused";
@@ -114,6 +122,6 @@ function updateFinding(
     Summary: `the ${what} of ${Subject.Name} ${hasFailed ? failure : "is in progress"}`,
     since: status.startedAt,
     alertDelay: 0,
-    causes: () => (hasFailed ? causeLines(whyService(view, service, now), isUpdateCause) : []),
+    causes: () => (hasFailed ? causeLines(whyService(facts, service), isUpdateCause) : []),
   };
 }

@@ -2,29 +2,26 @@ import type { Millis, Why, WhyCause } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import { Availability, type FullDisk, type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
-import { volumeCauses } from "../backups/why.ts";
+import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, stopText, taskName } from "../causes/format.ts";
 import { unavailableText } from "../causes/placement.ts";
 import { SlotFinder } from "../loops/slots.ts";
-import { troubleCauses } from "../paths/describe.ts";
 import { amountText, FAILURE_LIMIT, FAILURE_WINDOW, failureWeight } from "../scheduler/mod.ts";
 import { hasFailed, isLive, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 
 const TASKS_NAMED = 3;
 
 /** Explains a node: its state and availability, the tasks that left it or failed on it, its reserved resources. */
-export function whyNode(view: StoreView, node: Node, now: Millis): Why {
+export function whyNode({ view, now, sources }: Facts, node: Node): Why {
   const tasks = view.recordsOnNode(node.id);
   const live = tasks.filter(isLive);
   const causes = [
     ...stateCauses(node),
-    ...troubleCauses(view, node),
     ...diskCauses(node),
     ...availabilityCauses(view, node, live),
     ...movedTasks(view, node),
     ...failures(view, tasks, now),
-    // the backups of the cluster's state are the managers' work
-    ...volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
+    ...sources.flatMap((source) => source.nodeCauses?.(view, node) ?? []),
     ...reservations(node, tasks.filter(occupiesNode)),
   ];
   causes.sort((a, b) => b.at - a.at);

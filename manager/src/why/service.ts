@@ -4,13 +4,11 @@ import { CauseKind, type Service, TaskState } from "@creel/shared/gen/cluster/v1
 import { encryptionObstacle, isEncryptionRequested } from "@creel/shared/network-encryption";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
 import { restartConditionOf } from "@creel/shared/stack";
-import { volumeCauses } from "../backups/why.ts";
+import type { Facts } from "../causes/finding.ts";
 import { failureText, newCause, nodeName, taskName } from "../causes/format.ts";
 import { awaitedPortText } from "../causes/stuck.ts";
 import { movesTasks, pastCauses, presentCauses, WhyCache } from "../causes/task.ts";
 import { stuckText, type Verdict, verdictOf } from "../causes/verdict.ts";
-import { scheduleCauses } from "../jobs/describe.ts";
-import { deploymentCauses } from "../stacks/why.ts";
 import {
   failedTaskIdOf,
   hasFailed,
@@ -30,7 +28,7 @@ const MAX_CAUSES = 50;
 const RUNNING = TaskState.TASK_STATE_RUNNING;
 
 /** Explains a service: the state of its update, and the tasks that wait, failed, were restarted or moved. */
-export function whyService(view: StoreView, service: Service, now: Millis): Why {
+export function whyService({ view, now, sources }: Facts, service: Service): Why {
   const tasks = view.recordsOfService(service.id);
   const live = tasks.filter(isLive);
   const cache = new WhyCache(view);
@@ -42,10 +40,8 @@ export function whyService(view: StoreView, service: Service, now: Millis): Why 
   );
   causes.push(
     ...(hasSchedule(service.spec) || isResting(service) ? [] : emptySlots(view, service, tasks)),
-    ...scheduleCauses(service),
-    ...volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
     ...updateCauses(view, service),
-    ...deploymentCauses(view, service),
+    ...sources.flatMap((source) => source.serviceCauses?.(view, service) ?? []),
     ...takenPorts(view, service),
     ...networksInClear(view, service),
   );

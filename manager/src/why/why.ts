@@ -1,14 +1,14 @@
-import { CreelError, loopFailureText, type Millis, type Why, type WhyCause } from "@creel/shared";
+import { CreelError, loopFailureText, type Why, type WhyCause } from "@creel/shared";
+import type { Facts } from "../causes/finding.ts";
 import { whyTask } from "../causes/task.ts";
-import type { StoreView } from "../store/mod.ts";
 import { whyNode } from "./node.ts";
 import { whyService } from "./service.ts";
 
 /** Explains the state of a service, task or node from what the store holds. */
-export function why(view: StoreView, kind: Why["kind"], id: string, now: Millis): Why {
-  const explained = explain(view, kind, id, now);
+export function why(facts: Facts, kind: Why["kind"], id: string): Why {
+  const explained = explain(facts, kind, id);
   // any object may be waiting for a loop that fails
-  const failures = view.cluster().failingLoops.map(
+  const failures = facts.view.cluster().failingLoops.map(
     (failure): WhyCause => ({
       code: "loop-failed",
       at: failure.since,
@@ -21,11 +21,12 @@ export function why(view: StoreView, kind: Why["kind"], id: string, now: Millis)
   return { ...explained, causes: [...failures, ...explained.causes] };
 }
 
-function explain(view: StoreView, kind: Why["kind"], id: string, now: Millis): Why {
+function explain(facts: Facts, kind: Why["kind"], id: string): Why {
+  const { view, now } = facts;
   if (kind === "service") {
     const service = view.service(id);
     if (!service) throw new CreelError("no_such_service", { id });
-    return whyService(view, service, now);
+    return whyService(facts, service);
   }
   if (kind === "task") {
     const task = view.record(id);
@@ -34,5 +35,5 @@ function explain(view: StoreView, kind: Why["kind"], id: string, now: Millis): W
   }
   const node = view.node(id);
   if (!node) throw new CreelError("no_such_node", { id });
-  return whyNode(view, node, now);
+  return whyNode(facts, node);
 }

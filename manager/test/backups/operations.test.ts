@@ -6,8 +6,8 @@ import { OPERATIONS } from "@creel/shared/kinds/backups";
 import { describeVolumes } from "../../src/backups/describe.ts";
 import { backupsOf, moveOf, numbered } from "../../src/backups/requests.ts";
 import { restoreOf } from "../../src/backups/restore.ts";
+import { createdOn } from "../../src/locations/mod.ts";
 import { occupiesNode } from "../../src/store/mod.ts";
-import { createdOn } from "../../src/volumes/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec, aTaskSpec } from "../support/specs.ts";
 

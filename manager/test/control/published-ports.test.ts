@@ -4,6 +4,7 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import { stuckText, verdictOf } from "../../src/causes/verdict.ts";
 import { createService, updateService } from "../../src/control/services.ts";
 import type { Replica } from "../../src/replica/replica.ts";
@@ -27,6 +28,7 @@ describe("published ports of two services created at the same time", () => {
 
   it("are refused by the store with the same error as by the check of the request", () => {
     const context = {
+      checks: FEATURES,
       view: store.view(),
       raft: {} as RaftStatus,
       clock: systemClock,
@@ -95,6 +97,7 @@ describe("published ports of two services created at the same time", () => {
       apply([putNode({ ...node, id: `n${port}`, description: { ...node.description!, listeners } })]);
     };
     const context = () => ({
+      checks: FEATURES,
       view: store.view(),
       raft: {} as RaftStatus,
       clock: systemClock,
@@ -127,7 +130,7 @@ describe("published ports of services of one stack", () => {
     const update = (id: string, port: number) => {
       const { view, random } = sim;
       const version = view.service(id)!.meta!.version;
-      const context = { view, random, raft: {} as RaftStatus, clock: systemClock };
+      const context = { checks: FEATURES, view, random, raft: {} as RaftStatus, clock: systemClock };
       const request = { id, version, spec: spec(id, port), rollback: false };
       const { actions, warnings } = updateService(request, context);
       sim.apply(...actions);

@@ -10,6 +10,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Healthcheck } from "@creel/shared/gen/engine/v1/container.ts";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import { newNode } from "../../src/ca/service.ts";
 import { checkClusterSpec } from "../../src/control/cluster.ts";
 import { createNetwork, removeNetwork } from "../../src/control/networks.ts";
@@ -51,6 +52,7 @@ describe("control", () => {
     removed: false,
   };
   const context = (): RequestContext => ({
+    checks: FEATURES,
     view: store.view(),
     raft,
     clock: systemClock,

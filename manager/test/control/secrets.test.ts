@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { type ErrorCode, isCreelError, seededRandom, systemClock } from "@creel/shared";
 import type { SecretReference, SecretSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import type { Proposal, RequestContext } from "../../src/control/proposal.ts";
 import {
   createSecretOrConfig,
@@ -31,6 +32,7 @@ describe("secrets and configs", () => {
   });
 
   const context = (): RequestContext => ({
+    checks: FEATURES,
     view: store.view(),
     raft: {} as RaftStatus,
     clock: systemClock,

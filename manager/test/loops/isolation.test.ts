@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { createLogger } from "@creel/shared";
+import { FEATURES } from "../../src/all-features.ts";
 import { allLoops } from "../../src/all-loops.ts";
 import { Failures, isolateLoops } from "../../src/loops/isolation.ts";
 import type { NamedLoop } from "../../src/loops/mod.ts";
@@ -38,7 +39,7 @@ describe("a loop that throws", () => {
 
   it("is named by why, and catches up when it works again", () => {
     const { sim, bug } = withBugIn("scheduler");
-    const [cause] = why(sim.view, "service", "web", sim.now).causes;
+    const [cause] = why({ view: sim.view, now: sim.now, sources: FEATURES }, "service", "web").causes;
     assert.equal(cause?.code, "loop-failed");
     assert.match(cause.text, /scheduler loop fails.*: a bug/);
     assert.equal(sim.live("web").length, 0);

@@ -6,7 +6,7 @@ import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { CONTAINER_NAME_LABEL, STACK_LABEL } from "@creel/shared/stack";
-import { checkVolumeOwners } from "../../src/control/owners.ts";
+import { checkVolumeOwners } from "../../src/users/checks.ts";
 import { Sim } from "../support/sim.ts";
 import { aSecret, aServiceSpec, aTaskSpec, putSecret } from "../support/specs.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { seededRandom } from "@creel/shared";
 import { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { checkSchedule } from "../../src/control/schedule.ts";
+import { checkSchedule } from "../../src/jobs/checks.ts";
 import { describeJob } from "../../src/jobs/describe.ts";
 import { pauseJob, runJob } from "../../src/jobs/requests.ts";
 import { isLive, occupiesNode } from "../../src/store/mod.ts";

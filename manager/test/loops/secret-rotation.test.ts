@@ -3,6 +3,7 @@ import { seededRandom } from "@creel/shared";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import { rotateSecretOrConfig } from "../../src/control/secrets.ts";
 import { proposalFor } from "../../src/requests.ts";
 import { SECRETS } from "../../src/secrets-and-configs.ts";
@@ -36,7 +37,13 @@ function pins(sim: Sim): string[] {
 
 function rotate(sim: Sim, value = "new"): void {
   const clock = { now: () => sim.now, after: () => assert.fail("nothing waits") };
-  const context = { view: sim.view, raft: {} as RaftStatus, clock, random: seededRandom(1) };
+  const context = {
+    checks: FEATURES,
+    view: sim.view,
+    raft: {} as RaftStatus,
+    clock,
+    random: seededRandom(1),
+  };
   sim.apply(...rotateSecretOrConfig(SECRETS, { id: "key", data: Buffer.from(value) }, context).actions);
 }
 

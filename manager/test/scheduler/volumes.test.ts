@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Availability, NodeState, TaskState, UpdateConfig } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RaftStatus } from "node-raft-server";
+import { FEATURES } from "../../src/all-features.ts";
 import { proposalFor } from "../../src/requests.ts";
 import { LEFT } from "../../src/store/mod.ts";
 import { why } from "../../src/why/why.ts";
@@ -245,7 +246,7 @@ describe("services with local volumes", () => {
     const expected = `no suitable node (volume is on another node on 2 nodes; 1 node not available for new tasks): the data of volume data is on host-${home}, which is down: start it, or remove it with docker node rm --force to start with an empty volume`;
     assert.deepEqual(errors(sim), [expected]);
     assert.match(
-      why(sim.view, "service", "db", sim.now).causes[0]!.text,
+      why({ view: sim.view, now: sim.now, sources: FEATURES }, "service", "db").causes[0]!.text,
       /the data of volume data is on host-/,
     );
     sim.revive(home!);

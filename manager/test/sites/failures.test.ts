@@ -5,6 +5,7 @@ import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import type { NodeConnector } from "@creel/shared/tls";
 import { Decider } from "../../src/alerts/decide.ts";
+import { FEATURES } from "../../src/all-features.ts";
 import type { RequestContext } from "../../src/control/proposal.ts";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
 import { proposalFor } from "../../src/requests.ts";
@@ -103,7 +104,11 @@ class Site extends Cluster {
   }
 
   why(): string[] {
-    const findings = { name: "", problems: [], whyService: () => whyService(this.view, this.web, this.now) };
+    const findings = {
+      name: "",
+      problems: [],
+      whyService: () => whyService({ view: this.view, now: this.now, sources: FEATURES }, this.web),
+    };
     return whyRoute(this.view, "shop.internal", findings, this.now).causes.map(({ text }) => text);
   }
 

@@ -1,3 +1,4 @@
+import { FEATURES } from "../../src/all-features.ts";
 import { healthOf, statusOf } from "../../src/status/health.ts";
 import { Sim } from "../support/sim.ts";
 import { aNode, putNode } from "../support/specs.ts";
@@ -24,7 +25,7 @@ export class Cluster extends Sim {
   }
 
   health() {
-    return healthOf(this.view, this.raftFacts(), this.now);
+    return healthOf({ view: this.view, now: this.now, sources: FEATURES }, this.raftFacts());
   }
 
   status() {

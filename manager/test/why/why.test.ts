@@ -6,6 +6,7 @@ import {
   TaskState,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { FEATURES } from "../../src/all-features.ts";
 import { why } from "../../src/why/why.ts";
 import { Sim } from "../support/sim.ts";
 import { aNetwork, aNode, aServiceSpec, aTaskSpec, putNetwork, putNode } from "../support/specs.ts";
@@ -20,7 +21,8 @@ function threeNodes(): Sim {
 
 const withTask = (name: string, replicas: number, change: Parameters<typeof aTaskSpec>[0]): ServiceSpec =>
   aServiceSpec(name, replicas, { task: aTaskSpec(change) });
-const explain = (sim: Sim, kind: Why["kind"], id: string) => why(sim.view, kind, id, sim.now);
+const explain = (sim: Sim, kind: Why["kind"], id: string) =>
+  why({ view: sim.view, now: sim.now, sources: FEATURES }, kind, id);
 const causeLines = ({ causes }: Why) => causes.map(({ code, text }) => `${code}: ${text}`);
 
 describe("why", () => {

@@ -1,7 +1,9 @@
 // tools/tidy: checks the conventions of this repository.
+
 import { checkCycles } from "./cycles.ts";
 import { checkPathsInDocs } from "./doc-paths.ts";
 import { checkDocs } from "./docs.ts";
+import { checkFeatures } from "./features.ts";
 import { sources } from "./files.ts";
 import { checkImports } from "./imports.ts";
 import { checkPurity } from "./purity.ts";
@@ -14,6 +16,7 @@ const files = sources();
 const complaints = [
   checkImports,
   checkCycles,
+  checkFeatures,
   checkSizes,
   checkPurity,
   checkRemovals,

@@ -4,7 +4,7 @@ import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { ended } from "../../volumes/mod.ts";
+import { ended } from "../../locations/mod.ts";
 import { homeOn } from "../folders.ts";
 import { type Holding, holdingText } from "../holding.ts";
 import { holdingsNamed } from "../inventory.ts";

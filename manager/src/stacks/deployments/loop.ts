@@ -3,6 +3,7 @@ import { append, CreelError, type Millis, messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
+import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
 import { begin, prepare, spreadValues } from "./prepare.ts";
 import { abortProbations, passProbations, removeEndedProbations, skipProbations } from "./probation.ts";
@@ -14,7 +15,7 @@ import { undo } from "./undo.ts";
 const MAX_WARNINGS = 100;
 
 /** Carries the deployments of each stack through, one after the other. */
-export function deployments(planning: boolean): Loop {
+export function deployments({ planning, checks }: LoopOptions): Loop {
   let leadsSince: Millis | undefined;
   return (view, _changed, context) => {
     leadsSince ??= context.now;
@@ -25,10 +26,8 @@ export function deployments(planning: boolean): Loop {
       .list()
       .filter((each) => !hasEnded(each))
       .sort((a, b) => a.number - b.number);
-    const actions: Action[] = [
-      ...removeEndedProbations(view),
-      ...restoreDisplaced(requestContext(view, context)),
-    ];
+    const requests = requestContext(view, context, checks);
+    const actions: Action[] = [...removeEndedProbations(view), ...restoreDisplaced(requests)];
     let wakeAt = Number.POSITIVE_INFINITY;
     for (const [stored, next] of Map.groupBy(open, ({ stack }) => stack).values()) {
       const round: Round = {
@@ -36,7 +35,7 @@ export function deployments(planning: boolean): Loop {
         now: context.now,
         deployment: structuredClone(stored!),
         content: contentOf(view, stored!.content),
-        requests: requestContext(view, context),
+        requests,
         planning,
         isAwaited: next !== undefined,
         actions: [],

@@ -3,9 +3,9 @@ import { Overlap } from "@creel/shared/gen/cluster/v1/probation.ts";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
 import { validRoutesOf } from "@creel/shared/route-labels";
 import { joinedServices } from "@creel/shared/stack";
+import { isTemplate } from "../../locations/mod.ts";
 import { ORDER_LABEL } from "../../loops/handover.ts";
 import { isJob, type StoreView } from "../../store/mod.ts";
-import { isTemplate } from "../../volumes/mod.ts";
 
 /** Whether the tasks of a service's next spec may run beside those of its current one. */
 export function overlapOf(view: StoreView, current: ServiceSpec, next: ServiceSpec): Overlap {

@@ -27,10 +27,14 @@ export interface Round {
 }
 
 /** What requests need of a loop's context: the time, and bytes for ids. None of a deployment's requests looks at Raft's status. */
-export function requestContext(view: StoreView, { now, newSecret }: LoopContext): RequestContext {
+export function requestContext(
+  view: StoreView,
+  { now, newSecret }: LoopContext,
+  checks: RequestContext["checks"],
+): RequestContext {
   const clock: Pick<Clock, "now"> = { now: () => now };
   const random: Pick<Random, "bytes"> = { bytes: (count) => newSecret().subarray(0, count) };
-  return { view, clock, random } as RequestContext;
+  return { view, clock, random, checks } as RequestContext;
 }
 
 /** Adds the actions of a request; throws if the managers refuse it. Returns the id of its object. */

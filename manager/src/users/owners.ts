@@ -5,8 +5,8 @@ import { DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
 import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
-import { type ChangeSet, changesOf } from "../../store/mod.ts";
-import type { Loop } from "../loop.ts";
+import type { Loop } from "../loops/loop.ts";
+import { type ChangeSet, changesOf } from "../store/mod.ts";
 
 /** How long a record waits for what a deployer is about to make. */
 const UNUSED_MS = 10 * 60_000;

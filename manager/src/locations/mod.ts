@@ -15,4 +15,4 @@ export {
   replacementText,
   replacesData,
 } from "./operations.ts";
-export { canRecordVolumes, putVolume } from "./records.ts";
+export { canRecordVolumes, forgetVolumesOn, putVolume } from "./records.ts";

@@ -7,8 +7,8 @@ import {
   type WantedVolume,
 } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
-import { nodeAddress } from "./addresses.ts";
 
 const COMPARE_TIMEOUT_MS = 10_000;
 const REMOVE_TIMEOUT_MS = 10 * 60_000;

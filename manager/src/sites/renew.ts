@@ -2,9 +2,9 @@ import { CreelError, invalid } from "@creel/shared";
 import { AcmeCertificate, type RenewCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { wantsAcme } from "../sites/certificates.ts";
-import { claimsOf } from "../sites/claims.ts";
-import type { Proposal, RequestContext } from "./proposal.ts";
+import type { Proposal, RequestContext } from "../control/proposal.ts";
+import { wantsAcme } from "./certificates.ts";
+import { claimsOf } from "./claims.ts";
 
 /** Has the leader order a host's certificate now, whatever it is waiting for. */
 export function renewCertificate(

@@ -1,9 +1,9 @@
 import type { Millis } from "@creel/shared";
 import type { Finding } from "../causes/finding.ts";
-import { claimsOf } from "../sites/claims.ts";
-import { changeBefore, routeFailure } from "../sites/failures.ts";
+import type { ServiceHealth } from "../status/services.ts";
 import { type StoreView, stackOf } from "../store/mod.ts";
-import type { ServiceHealth } from "./services.ts";
+import { claimsOf } from "./claims.ts";
+import { changeBefore, routeFailure } from "./failures.ts";
 
 /** For a site without tasks. The proxies' findings have waited already. */
 const ALERT_DELAY_MS = 30_000;

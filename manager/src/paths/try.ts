@@ -17,8 +17,8 @@ import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
 import { status } from "@grpc/grpc-js";
+import { nodeAddress } from "../grpc/addresses.ts";
 import type { StoreView } from "../store/mod.ts";
-import { nodeAddress } from "./addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
 const TIMEOUT_MS = 15_000;

@@ -14,3 +14,12 @@ export function putVolume(name: string, copies: VolumeCopy[], ifVersion = 0): Ac
     kind: { $case: "putVolume", value: { volume: { id: name, meta: undefined, copies }, ifVersion } },
   };
 }
+
+/** The actions that give up the data on a node. */
+export function forgetVolumesOn(nodeId: string, view: StoreView): Action[] {
+  if (!canRecordVolumes(view)) return [];
+  return view.volumes().flatMap(({ id, copies }) => {
+    const others = copies.filter((copy) => copy.nodeId !== nodeId);
+    return others.length < copies.length ? [putVolume(id, others)] : [];
+  });
+}

@@ -1,8 +1,8 @@
 import { DEPLOYING, levelOf } from "@creel/shared/features";
 import { type NodeStacksServer, NodeStacksService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import type { NodeConnector } from "@creel/shared/tls";
+import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown, type StoreView } from "../store/mod.ts";
-import { nodeAddress } from "./addresses.ts";
 
 const TIMEOUT_MS = 10_000;
 

@@ -11,7 +11,8 @@ import {
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
-import { wildcardText } from "../sites/certificates.ts";
+import { listenersOn, type StoreView } from "../store/mod.ts";
+import { wildcardText } from "./certificates.ts";
 import {
   type Claim,
   claimsOf,
@@ -21,9 +22,8 @@ import {
   publisherOf,
   publishes,
   routesOfService,
-} from "../sites/claims.ts";
-import { currentValue, readSecrets, secretNamed } from "../sites/secrets.ts";
-import { listenersOn, type StoreView } from "../store/mod.ts";
+} from "./claims.ts";
+import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
 
 const MAX_ROUTES = 5_000;
 const PROGRAM = "creel-proxy";

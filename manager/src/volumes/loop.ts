@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ChangeSet, StoreView } from "../../store/mod.ts";
-import { canRecordVolumes, dataVolumes, Locations, putVolume } from "../../volumes/mod.ts";
-import type { Loop } from "../loop.ts";
+import { canRecordVolumes, dataVolumes, Locations, putVolume } from "../locations/mod.ts";
+import type { Loop } from "../loops/loop.ts";
+import type { ChangeSet, StoreView } from "../store/mod.ts";
 
 /** Records on which nodes the data of volumes is, so that it is known without their tasks and without these nodes. */
-export const volumes: Loop = (view, changed) => {
+export const volumeRecords: Loop = (view, changed) => {
   const names = changedVolumes(view, changed);
   if (names.size === 0 || !canRecordVolumes(view)) return { actions: [] };
   const actions: Action[] = [];

@@ -1,12 +1,10 @@
 import { CreelError } from "@creel/shared";
-import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { AdoptVolume } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { Node, ServiceSpec, VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { requireIdle } from "../backups/requests.ts";
-import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
+import type { Proposal, RequestContext } from "../control/proposal.ts";
 import {
-  canRecordVolumes,
   createdOn,
   dataMounts,
   hasUnreportedVolumes,
@@ -15,8 +13,8 @@ import {
   newCopy,
   putVolume,
   stateOf,
-} from "../volumes/mod.ts";
-import type { Proposal, RequestContext } from "./proposal.ts";
+} from "../locations/mod.ts";
+import { isDown, occupiesNode, type StoreView } from "../store/mod.ts";
 
 /**
  * Takes the user's word that a node's volume has the data, or that it may be empty. It replaces the copies that are missing or
@@ -58,15 +56,6 @@ export function adoptVolume({ name, nodeId }: AdoptVolume, { view }: RequestCont
     id: name,
     warnings: [],
   };
-}
-
-/** The actions that give up the data on a node. */
-export function forgetVolumesOn(nodeId: string, view: StoreView): Action[] {
-  if (!canRecordVolumes(view)) return [];
-  return view.volumes().flatMap(({ id, copies }) => {
-    const others = copies.filter((copy) => copy.nodeId !== nodeId);
-    return others.length < copies.length ? [putVolume(id, others)] : [];
-  });
 }
 
 /** What a user should know about the volumes of a spec, without what applied to the service's `existing` spec already. */

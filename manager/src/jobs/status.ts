@@ -3,24 +3,23 @@ import { plural } from "@creel/shared/amounts";
 import type { ServiceState } from "@creel/shared/api/overview";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
-import { causeLines, type Finding, serviceSubject } from "../causes/finding.ts";
+import { causeLines, type Facts, type Finding, serviceSubject } from "../causes/finding.ts";
 import { endText, taskName } from "../causes/format.ts";
 import type { Replicas } from "../causes/replicas.ts";
 import { START_MS } from "../causes/shortfall.ts";
 import type { Verdict } from "../causes/verdict.ts";
-import { scheduleCauses } from "../jobs/describe.ts";
-import { openRun } from "../jobs/runs.ts";
-import type { StoreView } from "../store/mod.ts";
+import { nodeDownId } from "../status/nodes.ts";
 import { whyService } from "../why/service.ts";
-import { nodeDownId } from "./nodes.ts";
+import { scheduleCauses } from "./describe.ts";
+import { openRun } from "./runs.ts";
 
 /** A failure lasts until a run succeeds. */
 export function jobFinding(
-  view: StoreView,
+  facts: Facts,
   job: Service,
   { replicas, shortfall }: Verdict,
-  now: Millis,
 ): Finding | undefined {
+  const { view, now } = facts;
   const Subject = serviceSubject(job);
   const finding = (what: string, since: Millis, causes: () => string[]): Finding => ({
     ID: `service/${job.id}`,
@@ -47,7 +46,7 @@ export function jobFinding(
   }
   // a job's task may wait for its turn, or for its next attempt
   if (shortfall && now - shortfall.since >= START_MS) {
-    const causes = () => causeLines(whyService(view, job, now));
+    const causes = () => causeLines(whyService(facts, job));
     const { since } = shortfall;
     const lostNodeId = shortfall.code === "missing" ? shortfall.lostNodeId : "";
     if (!lostNodeId) return finding(" does not start", since, causes);

@@ -1,0 +1,37 @@
+import type { Risk } from "@creel/shared/api/status";
+import { ALERT_RECEIVERS } from "@creel/shared/kinds/alerts";
+import type { ManagerFeature } from "../feature.ts";
+import { clusterSubject } from "../status/nodes.ts";
+import type { StoreView } from "../store/mod.ts";
+import { Alerts } from "./alerts.ts";
+import { DirectAlerts } from "./direct.ts";
+import type { CallWebhook } from "./webhook.ts";
+
+/** Tells receivers when problems begin and end. */
+export const alerts = {
+  controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
+  risks: refusedAlerts,
+  serve(parts) {
+    const direct = new DirectAlerts({ ...parts, raftFacts: () => parts.monitor.raftFacts() });
+    const unsubscribe = parts.raft.onStatus((status) => direct.raftChanged(status));
+    direct.raftChanged(parts.raft.status());
+    parts.stopped.addEventListener("abort", () => {
+      unsubscribe();
+      direct.stop();
+    });
+    return direct;
+  },
+} satisfies ManagerFeature<{ callWebhook: CallWebhook }>;
+
+function refusedAlerts(view: StoreView): Risk[] {
+  const refusing = view
+    .of(ALERT_RECEIVERS)
+    .list()
+    .filter(({ refused }) => refused);
+  return refusing.map(({ id, error }) => ({
+    Kind: "alerts-refused",
+    Subject: clusterSubject(view),
+    Summary: `the receiver ${id} has refused the last alert: ${error}`,
+    Advice: `replace it: creel alert rm ${id}, then creel alert add URL`,
+  }));
+}

@@ -1,0 +1,29 @@
+import { alerts } from "./alerts/feature.ts";
+import { backups } from "./backups/feature.ts";
+import type { ManagerFeature, ManagerParts } from "./feature.ts";
+import { jobs } from "./jobs/feature.ts";
+import { paths } from "./paths/feature.ts";
+import { sites } from "./sites/feature.ts";
+import { stacks } from "./stacks/feature.ts";
+import type { ManagerDependencies } from "./startup/dependencies.ts";
+import { users } from "./users/feature.ts";
+import { volumes } from "./volumes/feature.ts";
+
+export { RoutingTable } from "./sites/table.ts";
+
+/** Their loops, problems and warnings come in this order. */
+const BY_NAME = { paths, stacks, jobs, users, sites, volumes, backups, alerts };
+
+/** All features. */
+export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);
+
+/** What the features offer the REST API, by their names. */
+export type Served = {
+  [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T } ? T : undefined;
+};
+
+/** Starts the features on a manager. */
+export function serveFeatures(parts: ManagerParts & ManagerDependencies): Served {
+  const all = Object.entries<ManagerFeature<ManagerDependencies>>(BY_NAME);
+  return Object.fromEntries(all.map(([name, feature]) => [name, feature.serve?.(parts)])) as Served;
+}

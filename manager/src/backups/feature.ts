@@ -1,0 +1,33 @@
+import type { ManagerFeature } from "../feature.ts";
+import { VolumeAdmin } from "./admin.ts";
+import { checkBackupLabels } from "./labels.ts";
+import { VolumeController } from "./operations/volumes.ts";
+import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
+import { volumeHolds } from "./volume-holds.ts";
+import { volumeCauses } from "./why.ts";
+
+/** Backups, restores and moves of volumes. */
+export const backups = {
+  checkService(spec, existing) {
+    checkBackupLabels(spec, existing?.spec);
+    return [];
+  },
+  loops: ({ planning }) => (planning ? [] : [{ name: "volume holds", run: volumeHolds }]),
+  controllers: ({ peers }) => ({ "volume operations": new VolumeController(peers) }),
+  serviceCauses: (view, service) =>
+    volumeCauses(view, (holding) => holding?.services.includes(service) ?? false),
+  // the backups of the cluster's state are the managers' work
+  nodeCauses: (view, node) =>
+    volumeCauses(view, (holding) => (holding ? holding.nodeId === node.id : node.manager !== undefined)),
+  findings: ({ view, now }) => backupFindings(view, now),
+  risks: dataWithoutBackups,
+  servicesOnHold,
+  serve: ({ identity, replica, control, peers, clock }) =>
+    new VolumeAdmin({
+      nodeId: () => identity.current().nodeId,
+      view: () => replica.linearizableView(),
+      control,
+      peers,
+      clock,
+    }),
+} satisfies ManagerFeature;

@@ -1,0 +1,48 @@
+import type { Clock, Logger, Plan, Random, Why } from "@creel/shared";
+import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { IdentitySource, NodeConnector } from "@creel/shared/tls";
+import type { RaftServer } from "node-raft-server";
+import type { Handlers, RequestChecks } from "./control/proposal.ts";
+import type { Controller } from "./controllers/controller.ts";
+import type { NamedLoop } from "./loops/mod.ts";
+import type { Replica } from "./replica/replica.ts";
+import type { Monitor } from "./status/monitor.ts";
+import type { StatusSource } from "./status/services.ts";
+import type { StoreView } from "./store/mod.ts";
+
+/** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
+export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
+  requests?: Handlers;
+  /** Loops that come before the core's, so that in a round they change a service before those can. */
+  firstLoops?(options: LoopOptions): NamedLoop[];
+  loops?(options: LoopOptions): NamedLoop[];
+  /** By their names. Each term of leadership starts with new ones. */
+  controllers?(parts: ManagerParts & Needs): Record<string, Controller>;
+  /** For a plan. */
+  routeChanges?(before: StoreView, after: StoreView): Plan["routes"];
+  /** Makes the object that answers the REST API on each manager. */
+  serve?(parts: ManagerParts & Needs): object;
+}
+
+/** What loops are made with. */
+export interface LoopOptions {
+  /** In a plan, loops are left out whose work is no consequence of a change. */
+  planning: boolean;
+  checks: readonly RequestChecks[];
+}
+
+/** What a manager gives its features. */
+export interface ManagerParts {
+  replica: Replica;
+  raft: RaftServer;
+  monitor: Monitor;
+  identity: IdentitySource;
+  peers: NodeConnector;
+  control(request: ControlRequest): Promise<ControlReply>;
+  why(view: StoreView, kind: Why["kind"], id: string): Why;
+  /** Aborts when the manager stops. */
+  stopped: AbortSignal;
+  clock: Clock;
+  random: Random;
+  logger: Logger;
+}

@@ -1,0 +1,27 @@
+import { SCHEDULES } from "@creel/shared/features";
+import type { ManagerFeature } from "../feature.ts";
+import { isJob } from "../store/mod.ts";
+import { checkSchedule } from "./checks.ts";
+import { describeJobs, scheduleCauses } from "./describe.ts";
+import { pauseJob, runJob } from "./requests.ts";
+import { JOB_PAUSES, schedules } from "./schedules.ts";
+import { jobFinding, jobState } from "./status.ts";
+
+/** Runs of jobs, by a schedule or a command. */
+export const jobs = {
+  requests: {
+    runJob: { propose: runJob, needs: SCHEDULES, retries: true },
+    pauseJob: { propose: pauseJob, needs: JOB_PAUSES },
+  },
+  checkService(spec, existing, { clock }) {
+    checkSchedule(spec, existing?.spec, clock.now());
+    return [];
+  },
+  loops: ({ planning }) => (planning ? [] : [{ name: "schedules", run: schedules() }]),
+  serviceCauses: (_, service) => scheduleCauses(service),
+  judge: (facts, service, verdict) =>
+    isJob(service) ? { finding: jobFinding(facts, service, verdict), state: jobState } : undefined,
+  serve: ({ replica, clock }) => ({
+    list: async () => describeJobs(await replica.linearizableView(), clock.now()),
+  }),
+} satisfies ManagerFeature;

@@ -1,0 +1,43 @@
+import { isOnOverlay, NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { hostnameOf } from "@creel/shared/node-name";
+import type { Facts, Finding } from "../causes/finding.ts";
+import type { ManagerFeature } from "../feature.ts";
+import { lostAddressId } from "../status/addresses.ts";
+import { nodeDownId, nodeSubject } from "../status/nodes.ts";
+import { isReady } from "../store/mod.ts";
+import { PathController } from "./controller.ts";
+import { troubleCauses } from "./describe.ts";
+import { tryPaths } from "./try.ts";
+
+/** The network paths between the nodes. */
+export const paths = {
+  controllers: ({ peers, raft }) => ({ paths: new PathController(peers, raft) }),
+  nodeCauses: troubleCauses,
+  firstFindings: halfThereFindings,
+  serve: ({ replica, identity, clock }) => ({ tryPaths: () => tryPaths(replica.view(), identity, clock) }),
+} satisfies ManagerFeature;
+
+/** Nodes that are ready, but only half there. The id is that of a node that is down: one turning into the other is no new alert. */
+function halfThereFindings({ view }: Facts): Finding[] {
+  return view
+    .of(NODE_TROUBLES)
+    .list()
+    .flatMap(({ id, since, confirmed, symptoms }): Finding[] => {
+      const node = view.node(id);
+      if (!node || !isReady(node)) return [];
+      const severity = symptoms.some(isOnOverlay) ? "critical" : "warning";
+      return [
+        {
+          ID: nodeDownId(id),
+          Kind: "node-unreachable",
+          Severity: confirmed ? severity : "pending",
+          Subject: nodeSubject(node),
+          Summary: `${hostnameOf(node)} ${confirmed ? "is" : "may be"} only partly reachable`,
+          since,
+          alertDelay: 0,
+          ...(node.description?.lostAddress && { CausedBy: lostAddressId(id) }),
+          causes: () => troubleCauses(view, node).map(({ text }) => text),
+        },
+      ];
+    });
+}

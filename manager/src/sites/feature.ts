@@ -1,0 +1,28 @@
+import { ACME_REQUESTS } from "@creel/shared/features";
+import type { ManagerFeature } from "../feature.ts";
+import { AcmeController } from "./acme/controller.ts";
+import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
+import { routeChanges } from "./claims.ts";
+import { clusterCertificates } from "./cluster-certificates.ts";
+import { siteFindings } from "./failing.ts";
+import { FailureWatch } from "./failure-watch.ts";
+import { RouteQueries } from "./queries.ts";
+import { renewCertificate } from "./renew.ts";
+import { routeFindings } from "./status.ts";
+import type { Web } from "./web.ts";
+
+/** HTTP routes and their certificates. */
+export const sites = {
+  requests: { renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS } },
+  checkService: (spec, existing, { view }) => checkRoutes(existing?.id ?? "", spec, view),
+  checkSecretValue,
+  checkSecretRemoval,
+  controllers: ({ peers, web }) => ({
+    "cluster certificates": clusterCertificates(),
+    "site failures": new FailureWatch(peers),
+    acme: new AcmeController(web),
+  }),
+  findings: ({ view, now }, services) => [...siteFindings(view, services, now), ...routeFindings(view, now)],
+  routeChanges,
+  serve: (parts) => new RouteQueries(parts),
+} satisfies ManagerFeature<{ web: Web }>;

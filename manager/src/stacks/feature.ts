@@ -1,0 +1,38 @@
+import { DEPLOYING } from "@creel/shared/features";
+import type { WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
+import type { ManagerFeature } from "../feature.ts";
+import { cleanup } from "./deployments/cleanup.ts";
+import { deployments } from "./deployments/loop.ts";
+import { findPaths } from "./find-paths.ts";
+import { keptImages } from "./kept-images.ts";
+import { compareVolumes } from "./node-resources.ts";
+import { probations } from "./probation/controller.ts";
+import { stackRecords, withRecord } from "./records.ts";
+import { deploy, forgetStack, storeStackValue } from "./requests.ts";
+import { deploymentFindings } from "./status.ts";
+import { deploymentCauses } from "./why.ts";
+
+/** Stacks and their deployments. */
+export const stacks = {
+  requests: {
+    deploy: {
+      propose: (request, context) => withRecord(deploy(request, context), request, context.view),
+      needs: DEPLOYING,
+      retries: true,
+    },
+    storeStackValue: { propose: storeStackValue, needs: DEPLOYING },
+    forgetStack: { propose: forgetStack },
+  },
+  firstLoops: (options) => [
+    { name: "deployments", run: deployments(options) },
+    ...(options.planning ? [] : [{ name: "deployment history", run: cleanup() }]),
+  ],
+  loops: () => [{ name: "stack records", run: stackRecords }],
+  controllers: ({ peers }) => ({ "kept images": keptImages(peers), probations: probations(peers) }),
+  serviceCauses: deploymentCauses,
+  firstFindings: deploymentFindings,
+  serve: ({ replica, peers }) => ({
+    findPaths: (paths: string[]) => findPaths(replica.view(), peers, paths),
+    compareVolumes: (volumes: WantedVolume[]) => compareVolumes(replica.view(), peers, volumes),
+  }),
+} satisfies ManagerFeature;

@@ -1,0 +1,23 @@
+import { posix } from "node:path";
+import type { Source } from "./files.ts";
+
+const MANAGER = "manager/src/";
+/** The files that put a manager together. */
+const WIRING = ["all-features.ts", "mod.ts", "startup/dependencies.ts"];
+
+/** Checks that the manager's core imports no feature. A feature is a folder with a file feature.ts. */
+export function checkFeatures(files: Source[]): string[] {
+  const own = files.flatMap(({ path, text }) =>
+    path.startsWith(MANAGER) && path.endsWith(".ts") ? { path: path.slice(MANAGER.length), text } : [],
+  );
+  const features = own.flatMap(({ path }) => /^([^/]+\/)feature\.ts$/.exec(path)?.[1] ?? []);
+  const isInFeature = (path: string) => features.some((folder) => path.startsWith(folder));
+  return own
+    .filter(({ path }) => !isInFeature(path) && !WIRING.includes(path))
+    .flatMap(({ path, text }) =>
+      [...text.matchAll(/(?:from |import\()"(\.[^"]+)"/g)]
+        .map(([, specifier = ""]) => posix.join(posix.dirname(path), specifier))
+        .filter(isInFeature)
+        .map((target) => `${MANAGER}${path}: the core imports ${target}; use a hook of ${MANAGER}feature.ts`),
+    );
+}
