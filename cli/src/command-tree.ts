@@ -573,6 +573,11 @@ export const groups: CommandGroup[] = [
         "list",
       ),
       command(
+        "maintenance",
+        "answer a site's visitors with status 503, or end that",
+        async () => (await import("./commands/route/maintenance.ts")).maintenance,
+      ),
+      command(
         "renew",
         "order a host's certificate now, with a new key",
         async () => (await import("./commands/route/renew.ts")).renew,

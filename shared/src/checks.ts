@@ -9,7 +9,7 @@ export const CHECK_LABEL = "creel.check";
 const MAX_CHECKS = 8;
 const LABEL_VALUE = /^(none|\/[!-~]{0,1000})$/;
 
-type Route = Pick<LabelledRoute, "host" | "path" | "port" | "stripPath" | "redirect" | "h2c"> & {
+type Route = Pick<LabelledRoute, "host" | "path" | "port" | "stripPath" | "redirect" | "h2c" | "tls"> & {
   https: string;
 };
 
@@ -28,13 +28,14 @@ export function checksOf(spec: LabelledSpec, routes: Route[], published: PortCon
   const ofRoutes = routes
     .filter(({ redirect }) => redirect === "")
     .sort((a, b) => a.path.length - b.path.length)
-    .map(({ host, path, port, stripPath, h2c, https }) => ({
+    .map(({ host, path, port, stripPath, h2c, tls, https }) => ({
       name: host + path,
       port,
       host: host.replace("*", "check"),
       path: pathFor(stripPath ? "/" : path),
       isRoute: true,
       h2c,
+      tls,
       https: https !== "off",
     }));
   const ofPorts = published

@@ -8,7 +8,7 @@ import type {
 } from "./gen/creel/cluster/v1/objects.ts";
 import { LINK_LOCAL_ADDRESSES, MAC_ADDRESS } from "./interface-options.ts";
 import { hostnameOf } from "./node-name.ts";
-import { routeLabels } from "./route-labels.ts";
+import { needsRules, routeLabels, validRoutesOf } from "./route-labels.ts";
 import { hasSchedule } from "./schedule.ts";
 import { VERSION } from "./version.ts";
 
@@ -59,6 +59,11 @@ export const STACK_RESOURCES: Feature = { what: "comparing volumes", level: 3, e
 
 /** Renewals on request, and accounts that are bound to the user's. */
 export const ACME_REQUESTS: Feature = { what: "this request about certificates", level: 3 };
+
+/** Routes whose visitors get status 503 on purpose. */
+export const ROUTE_MAINTENANCE: Feature = { what: "the maintenance of a route", level: 3, everywhere: true };
+/** Nodes that tell load balancers to stay away. */
+export const TRAFFIC_PAUSES: Feature = { what: "pausing a node's traffic", level: 3 };
 
 /** Secrets whose value comes from a plugin. */
 export const SECRET_DRIVERS: Feature = {
@@ -114,6 +119,12 @@ const FEATURES: readonly Feature[] = [
     service: ({ task }) => task?.reservations?.named.length,
   },
   { what: "a route", level: 2, everywhere: true, service: (spec) => Object.keys(routeLabels(spec)).length },
+  {
+    what: "a route with rules, timeouts, HTTPS to its tasks or the host *",
+    level: 3,
+    everywhere: true,
+    service: (spec) => validRoutesOf(spec).some(needsRules),
+  },
   { what: "apparmor=unconfined", level: 1, service: ({ task }) => task?.container?.apparmorDisabled },
 ];
 

@@ -1,10 +1,24 @@
 import ipaddr from "ipaddr.js";
 import { type CreelError, invalid } from "./errors/error.ts";
+import {
+  type Field,
+  fieldName,
+  fieldValue,
+  HSTS,
+  type RouteRules,
+  redirectRule,
+  serviceUrl,
+  statusRange,
+  timeoutSeconds,
+} from "./route-rules.ts";
 import { nearest } from "./text/nearest.ts";
 import { sizeInBytes } from "./text/size.ts";
 
 /** The start of all labels that describe routes. */
 export const ROUTE_LABEL = "creel.http.";
+
+/** The host of the routes that get the requests which no other route has. */
+export const ANY_HOST = "*";
 
 /** How the requests of a route are treated. */
 export interface RouteOptions {
@@ -18,6 +32,8 @@ export interface RouteOptions {
   https: "redirect" | "optional" | "off";
   /** Whether tasks are asked by HTTP/2 without TLS. */
   h2c: boolean;
+  /** Whether tasks are asked by HTTPS. */
+  tls: boolean;
   sticky: boolean;
   /** The name of a secret with users and passwords; empty: none. */
   basicAuth: string;
@@ -30,13 +46,19 @@ export interface RouteOptions {
   /** For each client and node. */
   rate: { requests: number; seconds: number } | undefined;
   log: boolean;
+  /** For a task's answer to begin; 0: the default. */
+  timeoutSeconds: number;
+  /** For a client to send or read more of a body; 0: the default. */
+  clientTimeoutSeconds: number;
+  /** Undefined if the route has none of their labels. */
+  rules: RouteRules | undefined;
 }
 
 /** A host and path that a service claims. */
 export interface LabelledRoute extends RouteOptions {
   /** `HOST/PATH` */
   id: string;
-  /** Lower case ASCII; may begin with `*.`. */
+  /** Lower case ASCII; may begin with `*.`, or be {@link ANY_HOST}. */
   host: string;
   /** `/`, or a path without a slash at its end. */
   path: string;
@@ -53,9 +75,26 @@ export interface LabelledSpec {
 const MAX_ROUTES = 1_000;
 const MAX_LIST_LENGTH = 1_000;
 const MAX_PATH_LENGTH = 256;
+const MAX_FIELDS = 50;
+const MAX_REDIRECTS = 20;
+/** Their keys go on with the name of a field. */
+const FIELD_KEYS = ["request-header.", "response-header."];
+const RULE_KEYS = [
+  ...[
+    "hsts",
+    "redirects",
+    "compress",
+    "forward-auth",
+    "forward-auth-headers",
+    "error-page",
+    "error-statuses",
+  ],
+  ...FIELD_KEYS.map((key) => `${key}NAME`),
+];
 const KEYS = [
   ...["hosts", "paths", "port", "strip-path", "redirect", "https", "protocol", "sticky"],
-  ...["basic-auth", "certificate", "allow", "max-body", "rate", "log"],
+  ...["basic-auth", "certificate", "allow", "max-body", "rate", "log", "timeout", "client-timeout"],
+  ...RULE_KEYS,
 ];
 
 /** The labels of a service and of its containers that describe routes; the service's win. */
@@ -67,10 +106,11 @@ export function routeLabels(spec: LabelledSpec | undefined): Record<string, stri
 /** The routes that a service's labels describe. Throws `invalid_parameter`, naming the label that is wrong. */
 export function routesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   const groups = new Map<string, Map<string, string>>();
-  for (const [label, value] of Object.entries(routeLabels(spec))) {
-    const prefix = label.slice(0, label.lastIndexOf(".") + 1);
+  const labels = routeLabels(spec);
+  for (const [label, value] of Object.entries(labels)) {
+    const prefix = prefixOf(label, labels);
     const key = label.slice(prefix.length);
-    if (!KEYS.includes(key)) {
+    if (!KEYS.includes(key) && !isFieldKey(key)) {
       const meant = nearest(key, KEYS);
       throw wrong(label, meant ? `did you mean ${prefix}${meant}?` : `routes have only ${KEYS.join(", ")}`);
     }
@@ -92,6 +132,27 @@ export function routesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   return [...routes.values()];
 }
 
+/** What all labels of the same routes begin with. */
+function prefixOf(label: string, labels: Labels): string {
+  const prefix = label.slice(0, label.lastIndexOf(".") + 1);
+  const fieldKey = FIELD_KEYS.find((key) => prefix.endsWith(`.${key}`));
+  // a route may have such a name
+  return fieldKey && !(`${prefix}hosts` in labels) ? prefix.slice(0, -fieldKey.length) : prefix;
+}
+
+const isFieldKey = (key: string): boolean => FIELD_KEYS.some((start) => key.startsWith(start));
+
+/** Whether a route has something that proxies before feature level 3 ignore. */
+export function needsRules({
+  host,
+  tls,
+  timeoutSeconds,
+  clientTimeoutSeconds,
+  rules,
+}: LabelledRoute): boolean {
+  return host === ANY_HOST || tls || timeoutSeconds + clientTimeoutSeconds > 0 || rules !== undefined;
+}
+
 /** Like {@link routesOf}, but none for wrong labels, which releases without routes have accepted. */
 export function validRoutesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   try {
@@ -106,8 +167,8 @@ export function secretsOfRoute({ basicAuth, certificate }: RouteOptions): string
   return basicAuth === "" ? certificate : [basicAuth, ...certificate];
 }
 
-/** The secrets that a name in a label may mean, the first that exists: that of the service's stack, then the one of this name. */
-export function secretCandidates(spec: LabelledSpec | undefined, name: string): string[] {
+/** The secrets or services that a name in a label may mean, the first that exists: that of the service's stack, then the one of this name. */
+export function nameCandidates(spec: LabelledSpec | undefined, name: string): string[] {
   const stack = spec?.labels["com.docker.stack.namespace"];
   return stack ? [`${stack}_${name}`, name] : [name];
 }
@@ -121,11 +182,7 @@ function readGroup(
     if (text === undefined) return undefined;
     return parse(text) ?? fail(key, text, expected);
   }
-  function list(
-    key: string,
-    expected: string,
-    parse: (text: string) => string | undefined,
-  ): string[] | undefined {
+  function list<T>(key: string, expected: string, parse: (text: string) => T | undefined): T[] | undefined {
     const items = values
       .get(key)
       ?.split(/[\s,]+/)
@@ -139,7 +196,31 @@ function readGroup(
   }
   const choice = <T extends string>(key: string, ...choices: T[]) =>
     read(key, `one of ${choices.join(", ")}`, (text) => choices.find((each) => each === text.toLowerCase()));
-  const hosts = list("hosts", "a host name such as shop.example or *.shop.example", hostName);
+  function readRules(): RouteRules {
+    for (const [key, needed] of [
+      ["forward-auth-headers", "forward-auth"],
+      ["error-statuses", "error-page"],
+    ] as const)
+      if (values.has(key) && !values.has(needed)) throw wrong(prefix + key, `it needs ${prefix}${needed}`);
+    const service = "the URL of a service of the cluster, such as http://SERVICE:8080/path";
+    const copied = (text: string) => (text.toLowerCase() === "host" ? undefined : fieldName(text));
+    return {
+      requestHeaders: readFields(prefix, "request-header.", values),
+      responseHeaders: readFields(prefix, "response-header.", values),
+      hsts: HSTS[choice("hsts", ...Object.keys(HSTS)) ?? ""] ?? "",
+      redirects: readRedirects(`${prefix}redirects`, values.get("redirects")),
+      compress: choice("compress", "true", "false") === "true",
+      forwardAuth: read("forward-auth", service, serviceUrl),
+      forwardAuthHeaders: list("forward-auth-headers", "a field that a route may set", copied) ?? [],
+      errorPage: read("error-page", service, serviceUrl),
+      errorStatuses: list("error-statuses", "an error's status or a range such as 500-599", statusRange) ?? [
+        { from: 502, to: 504 },
+      ],
+    };
+  }
+  const protocol = choice("protocol", "http", "h2c", "https");
+  const duration = "a duration such as 90s or 10m, or none";
+  const hosts = list("hosts", "a host name such as shop.example, *.shop.example or *", routeHost);
   if (!hosts) throw wrong(prefix + [...values.keys()][0], `the route needs ${prefix}hosts`);
   return {
     hosts,
@@ -148,7 +229,8 @@ function readGroup(
     stripPath: choice("strip-path", "true", "false") === "true",
     redirect: read("redirect", "a URL such as https://shop.example, without a query", redirectTarget) ?? "",
     https: choice("https", "redirect", "optional", "off") ?? "redirect",
-    h2c: choice("protocol", "http", "h2c") === "h2c",
+    h2c: protocol === "h2c",
+    tls: protocol === "https",
     sticky: choice("sticky", "true", "false") === "true",
     basicAuth: read("basic-auth", "the name of a secret", secretName) ?? "",
     certificate: list("certificate", "the name of a secret", secretName) ?? [],
@@ -156,7 +238,39 @@ function readGroup(
     maxBody: read("max-body", "a size such as 10m", bodySize) ?? 0,
     rate: read("rate", "a rate such as 100/s, 600/m or 1000/h", rate),
     log: choice("log", "true", "false") !== "false",
+    timeoutSeconds: read("timeout", duration, timeoutSeconds) ?? 0,
+    clientTimeoutSeconds: read("client-timeout", duration, timeoutSeconds) ?? 0,
+    rules: [...values.keys()].some((key) => RULE_KEYS.includes(key) || isFieldKey(key))
+      ? readRules()
+      : undefined,
   };
+}
+
+function readFields(prefix: string, start: string, values: Map<string, string>): Field[] {
+  const fields = new Map<string, Field>();
+  for (const [key, text] of values) {
+    if (!key.startsWith(start)) continue;
+    const [name, value] = [fieldName(key.slice(start.length)), fieldValue(text)];
+    if (name === undefined) throw wrong(prefix + key, "this is not a field that a route may change");
+    if (value === undefined)
+      throw wrong(prefix + key, "its value must be one line of ASCII, of at most 8,000 characters");
+    if (name === "host" && !/^[\w.-]+(:\d{1,5})?$/.test(value))
+      throw wrong(prefix + key, "its value must be a host");
+    if (fields.has(name)) throw wrong(prefix + key, "another label has the same field");
+    if (fields.set(name, { name, value }).size > MAX_FIELDS)
+      throw wrong(prefix + key, `a route changes at most ${MAX_FIELDS} fields of a header`);
+  }
+  return [...fields.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function readRedirects(label: string, text: string | undefined): RouteRules["redirects"] {
+  const lines = text?.split("\n").filter((line, i) => i === 0 || line.trim() !== "") ?? [];
+  if (lines.length > MAX_REDIRECTS) throw wrong(label, `a route has at most ${MAX_REDIRECTS} rules`);
+  return lines.map((line, i) => {
+    const rule = redirectRule(line);
+    if (typeof rule === "string") throw wrong(label, lines.length > 1 ? `rule ${i + 1}: ${rule}` : rule);
+    return rule;
+  });
 }
 
 function wrong(label: string, why: string): CreelError {
@@ -172,6 +286,11 @@ export function hostName(text: string): string | undefined {
   const isLabel = (part: string) => /^(?!-)[a-z0-9_-]{1,63}(?<!-)$/.test(part);
   const isValid = ascii.length <= 253 && ascii.split(".").every(isLabel) && !ipaddr.IPv4.isValid(ascii);
   return isValid ? wildcard + ascii : undefined;
+}
+
+/** Like {@link hostName}, with {@link ANY_HOST}. */
+export function routeHost(text: string): string | undefined {
+  return text === ANY_HOST ? text : hostName(text);
 }
 
 function pathPrefix(text: string): string | undefined {

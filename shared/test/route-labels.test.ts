@@ -36,6 +36,41 @@ describe("the labels of routes", () => {
     assert.deepEqual([routes[4]!.redirect, routes[4]!.allow], ["https://shop.example", []]);
   });
 
+  it("have rules only if they ask for some", () => {
+    const [plain, ruled, named] = routesOf(
+      spec({
+        hosts: "*",
+        "a.hosts": "a.example",
+        "a.response-header.Server": "",
+        "a.response-header.allow": "GET",
+        "a.redirects": "(?i)^/old/(?P<rest>[\\w.-]{1,9})$ /$1x/$ 302\n\n^http:(.*) https://b.example\n",
+        "a.forward-auth": "https://sso_Auth:9091/verify?rd=https://auth.example/",
+        "request-header.hosts": "named.example",
+      }),
+    );
+    assert.deepEqual(
+      [plain?.id, plain?.rules, named?.id, named?.rules],
+      ["*/", undefined, "named.example/", undefined],
+    );
+    assert.deepEqual(ruled?.rules?.responseHeaders, [
+      { name: "allow", value: "GET" },
+      { name: "server", value: "" },
+    ]);
+    assert.deepEqual(
+      ruled?.rules?.redirects.map(({ target, status }) => [target, status]),
+      [
+        [`/\${1}x/$$`, 302],
+        ["https://b.example", 308],
+      ],
+    );
+    assert.deepEqual(ruled?.rules?.forwardAuth, {
+      service: "sso_Auth",
+      port: 9091,
+      tls: true,
+      path: "/verify?rd=https://auth.example/",
+    });
+  });
+
   it("may be labels of the containers", () => {
     const container = spec({ hosts: "a.example", port: "1" });
     assert.equal(routesOf({ ...spec({ port: "2" }), task: { container } })[0]!.port, 2);
@@ -48,7 +83,7 @@ describe("the labels of routes", () => {
         "https://a.example",
         "a.example:80",
         "a.*.example",
-        "*",
+        "**",
         "10.0.0.1",
         "0x7f.1",
         "-a.example",
@@ -61,6 +96,18 @@ describe("the labels of routes", () => {
       sticky: ["yes"],
       "max-body": ["0", "much"],
       rate: ["10", "0/s"],
+      timeout: ["0", "10", "long"],
+      hsts: ["1y"],
+      "forward-auth": ["auth", "http://10.0.0.1/", "https://auth.example/", "http://auth:0/", "http://a/b c"],
+      "forward-auth-headers": ["Remote-User"],
+      "response-header.Content-Length": ["1"],
+      "request-header.Creel-Route": ["a.example/"],
+      "request-header.Host": [""],
+      "response-header.X-A": ["a\r\nSet-Cookie: b=c"],
+      redirects: [
+        ...["", "^/a", "^/a /b 200", "^/a b.example", "^/(a /b", "^/a /$1", "^/(?=a) /b", "^/(a)\\1 /b"],
+        ...["^/a{ /b", "^/[\\w-.] /b", "^/[[:alpha:]] /b", "^/((a{99}){99}) /b", "^/a** /b", "^/ä /b"],
+      ],
     };
     for (const [key, values] of Object.entries(wrong)) {
       for (const value of values) {

@@ -1,23 +1,32 @@
 import { X509Certificate } from "node:crypto";
 import { CreelError, invalid } from "@creel/shared";
-import { type HttpSettings, HttpSettingsSchema, RenewalSchema } from "@creel/shared/api/http-routes";
-import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
+import {
+  type HttpSettings,
+  HttpSettingsSchema,
+  MaintenanceSchema,
+  PauseSchema,
+  RenewalSchema,
+} from "@creel/shared/api/http-routes";
+import { ACME_REQUESTS, requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { HTTP_SETTINGS, httpSettings, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
-import { hostName, subnet } from "@creel/shared/route-labels";
+import { HTTP_SETTINGS, httpSettings, NODE_PAUSES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { hostName, routeHost, subnet } from "@creel/shared/route-labels";
 import type { ApiContext } from "../context.ts";
 import { flag, integer, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
+import { findNode } from "../map/find.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const MAX_TAIL = 1_000;
-const MAX_TRUSTED_PROXIES = 1_000;
+const MAX_SUBNETS = 1_000;
 const readRenewal = bodyOf(RenewalSchema);
+const readMaintenance = bodyOf(MaintenanceSchema);
+const readPause = bodyOf(PauseSchema);
 const readSettings = bodyOf(HttpSettingsSchema);
 
 /** The cluster's HTTP routes, their proxies, and their settings. */
-export function httpRouteHandlers(rest: RestTable, { cluster }: ApiContext): void {
+export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContext): void {
   const view = () => cluster.view({ linearizable: true });
 
   rest.add("GET /creel/routes", "read:route", async ({ query }) =>
@@ -48,6 +57,36 @@ export function httpRouteHandlers(rest: RestTable, { cluster }: ApiContext): voi
     return reply.code(204).send();
   });
 
+  rest.add("POST /creel/routes/maintenance", "deploy:route", async ({ body }) => {
+    const { Route, On, Allow } = readMaintenance(body);
+    const [, name = "", path] = /^(?:https?:\/\/)?([^/]*)(\/.*)?$/s.exec(Route) ?? [];
+    const host = routeHost(name) ?? refuse(name, "a host name");
+    if (Allow && Allow.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
+    const allow = Allow?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ?? [];
+    const named = (await (await cluster.feature("sites")).list(false)).filter(
+      ({ Host, Path }) => Host === host && (path === undefined || Path === path || `${Path}/` === path),
+    );
+    const ids = [...new Set(named.map(({ ID }) => ID))];
+    if (ids.length === 0) throw new CreelError("no_such_route", { host: host + (path ?? ""), more: "" });
+    await cluster.control({ kind: { $case: "setMaintenance", value: { routes: ids, on: On, allow } } });
+    return { Routes: ids };
+  });
+
+  rest.add("POST /creel/routes/pause", "admin:route", async ({ body }, reply) => {
+    const { NodeID, Seconds } = readPause(body);
+    const current = await view();
+    const { id } = findNode(current, NodeID, cluster.nodeId());
+    requireFeatures([TRAFFIC_PAUSES], current.nodes());
+    const until = Math.round(clock.now()) + Seconds * 1000;
+    const ofRemoved = current
+      .of(NODE_PAUSES)
+      .list()
+      .filter((each) => !current.node(each.id));
+    const own = Seconds === 0 ? NODE_PAUSES.remove(id) : NODE_PAUSES.put({ id, meta: undefined, until });
+    await cluster.control(write([own, ...ofRemoved.map((each) => NODE_PAUSES.remove(each.id))]));
+    return reply.code(204).send();
+  });
+
   rest.add("GET /creel/routes/settings", "read:route", async () => toSettings(httpSettings(await view())));
 
   rest.add("POST /creel/routes/settings", "admin:route", async ({ body }) => {
@@ -56,8 +95,8 @@ export function httpRouteHandlers(rest: RestTable, { cluster }: ApiContext): voi
     if (AcmeEmail && !/^[\w.+'=-]+@[\w.-]+$/.test(AcmeEmail)) refuse(AcmeEmail, "an email address");
     if (AcmeDirectory && URL.parse(AcmeDirectory)?.protocol !== "https:")
       refuse(AcmeDirectory, "an https:// URL");
-    if (TrustedProxies && TrustedProxies.length > MAX_TRUSTED_PROXIES)
-      refuse("…", `a list of at most ${MAX_TRUSTED_PROXIES} subnets`);
+    if (TrustedProxies && TrustedProxies.length > MAX_SUBNETS)
+      refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
       throw invalid("an external account needs both its id and its key");
     if (AcmeEabKey && !/^[\w+/-]{16,}={0,2}$/.test(AcmeEabKey))

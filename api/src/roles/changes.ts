@@ -1,6 +1,7 @@
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ImageContext } from "../image-digest.ts";
 import { checkDeployment, checkStack } from "./deployments.ts";
+import { checkOwnsRoutes } from "./http-routes.ts";
 import { checkFileChange, checkNetwork, checkNewFile, checkService, checkUpdate } from "./objects.ts";
 import type { Scope } from "./scope.ts";
 import { checkVolume } from "./volumes.ts";
@@ -32,6 +33,8 @@ export async function checkChange(
       return scope.checkOwns("run the job", view.service(kind.value)?.spec);
     case "pauseJob":
       return scope.checkOwns("pause the job", view.service(kind.value.id)?.spec);
+    case "setMaintenance":
+      return checkOwnsRoutes(scope, kind.value.routes);
     case "createNetwork":
       return checkNetwork(scope, kind.value.spec!);
     case "removeNetwork":

@@ -1,9 +1,10 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { directoryOf } from "@creel/shared/kinds/users";
 import {
+  ANY_HOST,
+  nameCandidates,
   routeLabels,
   routesOf,
-  secretCandidates,
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
@@ -34,8 +35,11 @@ export function unlistedInRoutes(
   const routes = routesOf(spec);
   const named = [...new Set(routes.flatMap(secretsOfRoute))].filter((name) => !secrets.has(name));
   return [
+    ...(routes.some(({ id, host }) => !ids.has(id) && host === ANY_HOST)
+      ? ["the host *, which stands for all hosts"]
+      : []),
     ...routes
-      .filter(({ id, host }) => !ids.has(id) && isTaken(host))
+      .filter(({ id, host }) => !ids.has(id) && host !== ANY_HOST && isTaken(host))
       .map(({ host }) => `the host ${host} of another stack${scope.granted.hint("hostname", host)}`),
     ...named.filter((name) => !mayMean(scope, spec, name)).map((name) => `the secret ${name}`),
   ];
@@ -47,11 +51,18 @@ function wildcardOf(host: string): string {
 
 /** Each secret that the name can stand for counts: the user could remove their own, which comes first. */
 function mayMean(scope: Scope, spec: ServiceSpec, name: string): boolean {
-  return secretCandidates(spec, name).every((candidate) => {
+  return nameCandidates(spec, name).every((candidate) => {
     const secret = scope.view.secrets().find((each) => each.spec?.name === candidate);
     if (secret) return scope.mayUse(secret.spec);
     return scope.stackOfName(candidate) === undefined || scope.ownsName(candidate);
   });
+}
+
+/** Refuses routes that a service of another stack claims. */
+export function checkOwnsRoutes(scope: Scope, ids: string[]): void {
+  for (const { spec } of scope.view.services())
+    if (validRoutesOf(spec).some(({ id }) => ids.includes(id)))
+      scope.checkOwns("change a route of the service", spec);
 }
 
 /** Whether another stack has a host name, whose requests come to the ports 80 and 443. */

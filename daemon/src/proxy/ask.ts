@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { request as httpRequest } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 import { type Answer, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
 
 const silence = (outcome: Outcome): Answer => ({ outcome, status: 0 });
@@ -27,7 +28,8 @@ async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: 
   const exchange = async (): Promise<Answer> => {
     await once(socket, "connect");
     outcome = Outcome.OUTCOME_CLOSED;
-    return check.path === "" ? answered(0) : await protocol(socket, check);
+    if (check.path === "") return answered(0);
+    return await protocol(check.tls ? secured(socket, check, protocol) : socket, check);
   };
   const timeout = Promise.withResolvers<Answer>();
   const timer = setTimeout(
@@ -40,6 +42,16 @@ async function askBy(protocol: Protocol, host: string, check: Check, timeoutMs: 
   if (answer.status === 0) socket.destroy();
   else setTimeout(() => socket.destroy(), FINISH_MS).unref();
   return answer;
+}
+
+/** Any certificate will do, as for the proxy: the connection does not leave the node. */
+function secured(socket: Socket, { host }: Check, protocol: Protocol): Socket {
+  const ALPNProtocols = [protocol === byHttp2 ? "h2" : "http/1.1"];
+  // errors show in the outcome
+  return connectTls({ socket, servername: host, ALPNProtocols, rejectUnauthorized: false }).on(
+    "error",
+    () => {},
+  );
 }
 
 /** For the body of an answer. */

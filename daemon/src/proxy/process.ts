@@ -39,6 +39,8 @@ export type Ports = Record<"http" | "https" | "peers", number>;
 /** See `status` in runtime-native/proxy/src/control.rs. */
 export interface ProcessStatus {
   retired: boolean;
+  /** Absent in earlier releases. */
+  hasBalancer?: boolean;
   ports: { port: number; error: string }[];
   routes: RouteMetrics[];
   /** Tasks and nodes that accept no connections. */

@@ -171,6 +171,7 @@ export class ProxySupervisor implements HttpProxy {
     return {
       problems: [...problems, ...this.checks.problems],
       metrics: JSON.stringify(status?.routes ?? []),
+      hasBalancer: status?.hasBalancer ?? false,
     };
   }
 

@@ -2,6 +2,7 @@
 import type { HostCertificate } from "@creel/shared/api/http-routes";
 import type { SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ACME_CERTIFICATES, CLUSTER_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
+import { ANY_HOST } from "@creel/shared/route-labels";
 import type { StoreView } from "../store/mod.ts";
 import { isOwnAuthority } from "./authorities.ts";
 import { type Claim, claimsOf } from "./claims.ts";
@@ -15,10 +16,10 @@ export interface ServedCertificate {
   signed: SignedCertificate;
 }
 
-/** The user's own, else the authority's, else the cluster's. */
+/** The user's own, else the authority's, else the cluster's. That of {@link ANY_HOST} is also for handshakes without a name. */
 export function certificateOf(view: StoreView, host: string): ServedCertificate | undefined {
   const claims = claimsOf(view).byHost.get(host) ?? [];
-  if (!claims.some(hasHttps)) return undefined;
+  if (!claims.some(hasHttps) && host !== ANY_HOST) return undefined;
   const own = claims
     .map(({ service, route }) => secretsOf(view, service.spec, route).certificate)
     .find(Boolean);
@@ -44,7 +45,7 @@ export function isPublicName(host: string): boolean {
 
 /** Whether the cluster's authority can sign the name after a check by HTTP. */
 export function canBeOrdered(view: StoreView, host: string): boolean {
-  if (host.startsWith("*.") || /(^|\.)localhost$/.test(host)) return false;
+  if (host.startsWith("*") || /(^|\.)localhost$/.test(host)) return false;
   return isPublicName(host) || isOwnAuthority(httpSettings(view));
 }
 

@@ -11,7 +11,8 @@ import {
   secretsOfRoute,
   validRoutesOf,
 } from "@creel/shared/route-labels";
-import { listenersOn, type StoreView } from "../store/mod.ts";
+import { listenersOn, type StoreView, stackOf } from "../store/mod.ts";
+import { calleeProblems } from "./callees.ts";
 import { wildcardText } from "./certificates.ts";
 import {
   type Claim,
@@ -23,6 +24,7 @@ import {
   publishes,
   routesOfService,
 } from "./claims.ts";
+import { loopOf } from "./redirect-loops.ts";
 import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
 
 const MAX_ROUTES = 5_000;
@@ -49,8 +51,49 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
     const { error } = readSecrets(view, spec, route, currentValue);
     if (error !== "") throw invalid(error);
   }
-  return [...portWarnings(id, spec, view), ...wildcardWarnings(routes, view)];
+  checkCallees(spec, routes, view);
+  return [
+    ...checkLoops(id, spec, routes, view),
+    ...portWarnings(id, spec, view),
+    ...wildcardWarnings(routes, view),
+  ];
 }
+
+/** A stack's services are created one by one, so its own service of a short name may be yet to come. */
+function checkCallees(spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): void {
+  for (const { state, name, error } of routes.flatMap((route) => calleeProblems(view, spec, route, [spec])))
+    if (stackOf({ spec }) === undefined || (state === "forbidden" && name.includes("_")))
+      throw invalid(error);
+}
+
+/** Refuses a deployment whose routes name a service that they cannot ask. */
+export function checkStackCallees(specs: ServiceSpec[], view: StoreView): void {
+  for (const spec of specs) {
+    const [problem] = validRoutesOf(spec).flatMap((route) => calleeProblems(view, spec, route, specs));
+    if (problem) throw invalid(`service ${spec.name}: ${problem.error}`);
+  }
+}
+
+/** Refuses a new redirect that leads back to itself. Returns warnings where a further service of the stack may yet take its target. */
+function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view: StoreView): string[] {
+  const redirecting = routes.filter(({ redirect }) => redirect !== "");
+  if (redirecting.length === 0) return [];
+  const others = [...claimsOf(view).served.values()].flatMap(({ route, service }) =>
+    service.id === id ? [] : [route],
+  );
+  const byHost = Map.groupBy([...routes, ...others], ({ host }) => host);
+  const [own, before] = [new Set(routes), new Set(routesOfService(view.service(id)).map(redirectOf))];
+  return redirecting.flatMap((route) => {
+    const loop = loopOf(route, own, byHost);
+    if (!loop) return [];
+    const text = `route ${route.id} redirects to itself by ${route.redirect}: name a host or path of another route, or use creel.http.redirects`;
+    if (before.has(redirectOf(route)) || (loop === "longer" && stackOf({ spec }) !== undefined))
+      return [text];
+    throw invalid(text);
+  });
+}
+
+const redirectOf = ({ id, redirect }: LabelledRoute): string => `${id} ${redirect}`;
 
 function obstacleOf({ mode, task }: ServiceSpec, routes: LabelledRoute[], view: StoreView): string {
   if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";

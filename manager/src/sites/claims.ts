@@ -2,6 +2,8 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Plan } from "@creel/shared";
 import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Maintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { type LabelledRoute, validRoutesOf } from "@creel/shared/route-labels";
 import { type ChangeSet, isJob, type StoreView } from "../store/mod.ts";
 
@@ -51,6 +53,12 @@ function collect(view: StoreView): Claims {
     }
   }
   return { served, shadowed, byHost: Map.groupBy(served.values(), ({ route }) => route.host) };
+}
+
+/** Undefined unless the route is in maintenance. */
+export function maintenanceOf(view: StoreView, { route, service }: Claim): Maintenance | undefined {
+  const record = view.of(MAINTENANCES).get(route.id);
+  return record?.serviceId === service.id ? record : undefined;
 }
 
 /** Whether the spec of a service has changed that has or had routes. */

@@ -3,6 +3,7 @@ import { minOf } from "@creel/shared";
 import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
+import { ANY_HOST } from "@creel/shared/route-labels";
 import { BACKDATE_MS, serialNumber } from "../ca/certificates.ts";
 import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
@@ -15,6 +16,8 @@ const LIFE_MS = 90 * DAY_MS;
 const AUTHORITY_LIFE_MS = 20 * 365 * DAY_MS;
 /** Certificates in one Raft entry. */
 const BATCH = 50;
+/** In the certificate for clients that ask for no name, or for an unknown one. */
+const NO_NAME = "default.invalid";
 
 /** Keeps a certificate of the cluster's own CA for each host, which is served while there is no better one. */
 export function clusterCertificates(): Controller {
@@ -23,6 +26,7 @@ export function clusterCertificates(): Controller {
     async run(context) {
       const { clock, random } = context;
       const hosts = new Set(hostsWithHttps(context.view()));
+      if (hosts.size > 0) hosts.add(ANY_HOST);
       const stored = context.view().of(CLUSTER_CERTIFICATES);
       const due = [...hosts].filter((host) => (stored.get(host)?.signed?.renewAt ?? 0) <= clock.now());
       const unused = stored.list().filter(({ id }) => !hosts.has(id));
@@ -84,7 +88,7 @@ async function sign(
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host }]),
+      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? NO_NAME : host }]),
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });

@@ -5,7 +5,7 @@ import { type StoreView, stackOf } from "../store/mod.ts";
 import { claimsOf } from "./claims.ts";
 import { changeBefore, routeFailure } from "./failures.ts";
 
-/** For a site without tasks. The proxies' findings have waited already. */
+/** For a site without tasks, or without the service of its authentication. The proxies' findings have waited already. */
 const ALERT_DELAY_MS = 30_000;
 
 /**
@@ -40,7 +40,7 @@ export function siteFindings(view: StoreView, services: ServiceHealth[], now: Mi
         Subject: { Kind: "route", ID: service.id, Name: route.host },
         Summary: `${route.id.replace(/\/$/, "")} ${summary}`,
         since,
-        alertDelay: code === "no-task" ? ALERT_DELAY_MS : 0,
+        alertDelay: code === "no-task" || code === "no-auth" ? ALERT_DELAY_MS : 0,
         silencedWith: [name, stackOf(service) ?? name],
         causes: () => (own ? [] : [detail, advice()].flat().filter(Boolean)),
         ...(own && { CausedBy: own.CausedBy ?? own.ID }),

@@ -5,13 +5,14 @@ import type { Node } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type NodeProxyServer, NodeProxyService } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { type SiteFailure, SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { write } from "@creel/shared/kind";
+import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import { SITE_FAILURES } from "@creel/shared/kinds/site-failures";
 import type { NodeConnection, NodeConnector } from "@creel/shared/tls";
 import { taskName } from "../causes/format.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
-import { acceptsTraffic, type ChangeSet, isDown, type StoreView } from "../store/mod.ts";
-import { type Claim, claimsOf } from "./claims.ts";
+import { acceptsTraffic, type ChangeSet, changesOf, isDown, type StoreView } from "../store/mod.ts";
+import { type Claim, claimsOf, maintenanceOf } from "./claims.ts";
 import { type Counts, ErrorStreak } from "./error-streak.ts";
 
 const INTERVAL_MS = 10_000;
@@ -51,7 +52,7 @@ export class FailureWatch implements Controller {
   }
 
   concerns(changes: ChangeSet): boolean {
-    return this.#watched.size === 0 && changes.services.size > 0;
+    return this.#watched.size === 0 && changes.services.size + changesOf(MAINTENANCES, changes).length > 0;
   }
 
   async run(context: ControllerContext): Promise<Millis | undefined> {
@@ -151,7 +152,7 @@ export function currentFailure(view: StoreView, { route, service }: Claim): Site
 }
 
 const watchedClaims = (view: StoreView): Claim[] =>
-  [...claimsOf(view).served.values()].filter(({ route }) => !route.redirect);
+  [...claimsOf(view).served.values()].filter((claim) => !claim.route.redirect && !maintenanceOf(view, claim));
 
 const keyOf = (node: Node): string => `${node.id} ${nodeAddress(node)}`;
 

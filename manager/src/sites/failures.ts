@@ -5,12 +5,13 @@ import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { deploymentsOf, previousDeployment } from "@creel/shared/kinds/deployment";
 import { verdictOf } from "../causes/verdict.ts";
 import { acceptsTraffic, type StoreView, stackOf } from "../store/mod.ts";
-import type { Claim } from "./claims.ts";
+import { calleeOf } from "./callees.ts";
+import { type Claim, maintenanceOf } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
 
 /** Why the visitors of a route get errors. */
 export interface RouteFailure {
-  code: "no-task" | "unreachable" | "errors";
+  code: "no-task" | "no-auth" | "unreachable" | "errors";
   since: Millis;
   /** Follows the route's name. */
   summary: string;
@@ -22,7 +23,13 @@ export interface RouteFailure {
 export function routeFailure(view: StoreView, claim: Claim, now: Millis): RouteFailure | undefined {
   const { route, service } = claim;
   const name = service.spec?.name ?? service.id;
-  if (route.redirect) return undefined;
+  if (route.redirect || maintenanceOf(view, claim)) return undefined;
+  const auth =
+    service.spec && route.rules?.forwardAuth && calleeOf(view, service.spec, route.rules.forwardAuth);
+  if (auth && auth.state !== "found") {
+    const since = service.meta?.updatedAt ?? now;
+    return { code: "no-auth", since, summary: "is down: it cannot ask its forward-auth", detail: auth.error };
+  }
   if (!view.recordsOfService(service.id).some(acceptsTraffic)) {
     const { shortfall, replicas } = verdictOf(view, service, now);
     if (replicas.desired === 0 || shortfall?.code === "starting") return undefined;

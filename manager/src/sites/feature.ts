@@ -1,4 +1,4 @@
-import { ACME_REQUESTS } from "@creel/shared/features";
+import { ACME_REQUESTS, ROUTE_MAINTENANCE } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
 import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
@@ -6,6 +6,7 @@ import { routeChanges } from "./claims.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
 import { siteFindings } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
+import { setMaintenance } from "./maintenance.ts";
 import { RouteQueries } from "./queries.ts";
 import { renewCertificate } from "./renew.ts";
 import { routeFindings } from "./status.ts";
@@ -13,7 +14,10 @@ import type { Web } from "./web.ts";
 
 /** HTTP routes and their certificates. */
 export const sites = {
-  requests: { renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS } },
+  requests: {
+    renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS },
+    setMaintenance: { propose: setMaintenance, needs: ROUTE_MAINTENANCE },
+  },
   checkService: (spec, existing, { view }) => checkRoutes(existing?.id ?? "", spec, view),
   checkSecretValue,
   checkSecretRemoval,

@@ -2,8 +2,17 @@ import type { HostCertificate, HttpRoute } from "@creel/shared/api/http-routes";
 import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { acceptsTraffic, isWanted, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
+import { calleeProblems } from "./callees.ts";
 import { certificateOf, wantsAcme } from "./certificates.ts";
-import { type Claim, claimsOf, HTTP_PORT, HTTPS_PORT, publishedText, publisherOf } from "./claims.ts";
+import {
+  type Claim,
+  claimsOf,
+  HTTP_PORT,
+  HTTPS_PORT,
+  maintenanceOf,
+  publishedText,
+  publisherOf,
+} from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
 import { secretsOf } from "./secrets.ts";
 
@@ -23,7 +32,10 @@ export function listRoutes(view: StoreView): HttpRoute[] {
     return publisher ? publishedText(port, publisher.spec!.name) : "";
   });
   const errorOf = ({ route, service }: Claim) =>
-    secretsOf(view, service.spec, route).error || (route.https !== "off" && https) || http!;
+    secretsOf(view, service.spec, route).error ||
+    (service.spec && calleeProblems(view, service.spec, route)[0]?.error) ||
+    (route.https !== "off" && https) ||
+    http!;
   const ownerText = ({ route }: Claim) =>
     `service ${served.get(route.id)!.service.spec!.name} has this host and path too, and gets the requests`;
   return [
@@ -38,6 +50,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
   const tasks = view.recordsOfService(service.id);
   const mode = service.spec?.mode;
   const fault = currentFailure(view, { route, service })?.fault;
+  const maintenance = maintenanceOf(view, { route, service });
   return {
     ID: route.id,
     Host: route.host,
@@ -46,6 +59,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     ServiceName: service.spec!.name,
     Stack: stackOf(service),
     Redirect: route.redirect || undefined,
+    Maintenance: maintenance && { Since: time(maintenance.meta?.createdAt ?? 0), Allow: maintenance.allow },
     Tasks: {
       // during an update, two tasks of a replica may serve
       Serving:

@@ -63,6 +63,7 @@ export class RouteQueries {
       Hostname: name,
       Error: error,
       Problems: value?.problems.map(({ text }) => text) ?? [],
+      HasBalancer: value?.hasBalancer,
       Routes: JSON.parse(value?.metrics || "[]"),
     }));
   }

@@ -3,7 +3,7 @@ import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "n
 import { invalid, messageOf } from "@creel/shared";
 import type { Secret, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ProxyUser, SignedCertificate } from "@creel/shared/gen/cluster/v1/routes.ts";
-import { type LabelledRoute, secretCandidates } from "@creel/shared/route-labels";
+import { ANY_HOST, type LabelledRoute, nameCandidates } from "@creel/shared/route-labels";
 import { decodeText } from "@creel/shared/text";
 import type { StoreView } from "../store/mod.ts";
 
@@ -27,7 +27,7 @@ export function secretNamed(
   spec: ServiceSpec | undefined,
   name: string,
 ): Secret | undefined {
-  return secretCandidates(spec, name)
+  return nameCandidates(spec, name)
     .map((candidate) => view.secretByName(candidate))
     .find(Boolean);
 }
@@ -114,7 +114,7 @@ export function parseCertificate(text: string, host: string): SignedCertificate 
   const covers = host.startsWith("*.")
     ? leaf.subjectAltName?.toLowerCase().split(", ").includes(`dns:${host}`)
     : leaf.checkHost(host, { subject: "never", partialWildcards: false });
-  if (!covers)
+  if (!covers && host !== ANY_HOST)
     throw invalid(`its certificate is not for ${host}, but for ${leaf.subjectAltName ?? "no name"}`);
   const [notBefore, notAfter] = [leaf.validFromDate.getTime(), leaf.validToDate.getTime()];
   return {

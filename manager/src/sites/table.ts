@@ -1,15 +1,17 @@
 import { isDeepStrictEqual } from "node:util";
-import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ProxyBackends, ProxyRoute, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { Availability, type Node, type Service } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ProxyBackends, RoutingEntry } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { PROBATIONS } from "@creel/shared/kinds/probation";
 import {
   ACME_CERTIFICATES,
   CLUSTER_CERTIFICATES,
   HTTP_SETTINGS,
   httpSettings,
+  MAINTENANCES,
+  NODE_PAUSES,
   proxyPort,
 } from "@creel/shared/kinds/routes";
-import { validRoutesOf } from "@creel/shared/route-labels";
+import { ANY_HOST, validRoutesOf } from "@creel/shared/route-labels";
 import { nodeAddress } from "../grpc/addresses.ts";
 import {
   type ChangeSet,
@@ -21,23 +23,18 @@ import {
   type TaskRecord,
 } from "../store/mod.ts";
 import { certificateOf } from "./certificates.ts";
-import {
-  type Claim,
-  claimsOf,
-  HTTP_PORT,
-  HTTPS_PORT,
-  publisherOf,
-  routesChanged,
-  routesOfService,
-} from "./claims.ts";
+import { claimsOf, HTTP_PORT, HTTPS_PORT, publisherOf, routesChanged, routesOfService } from "./claims.ts";
 import { probeOf } from "./name-check.ts";
+import { routeOf, rulesOf } from "./proxy-route.ts";
 import { secretsOf } from "./secrets.ts";
 
 type Kind = NonNullable<RoutingEntry["kind"]>;
 const START_SECONDS = 10;
 const MIN_HOLD_SECONDS = 30;
 const MAX_HOLD_SECONDS = 300;
-const KINDS = [HTTP_SETTINGS.name, CLUSTER_CERTIFICATES.name, ACME_CERTIFICATES.name];
+const KINDS = [HTTP_SETTINGS, CLUSTER_CERTIFICATES, ACME_CERTIFICATES, MAINTENANCES, NODE_PAUSES].map(
+  ({ name }) => name,
+);
 
 /** What all proxies are to know, kept up with the store. It is empty while there is no route. */
 export class RoutingTable {
@@ -77,13 +74,18 @@ export class RoutingTable {
     for (const [id, claim] of served) {
       const { route, service } = claim;
       const { users } = secretsOf(view, service.spec, route);
-      put(`route/${id}`, [route, users], () => ({ $case: "route", value: { ...routeOf(claim), users } }));
-      put(`backends/${service.id}`, [service], () => ({
-        $case: "backends",
-        value: backendsOf(service, view),
+      const rules = rulesOf(view, claim);
+      put(`route/${id}`, [route, users, rules], () => ({
+        $case: "route",
+        value: routeOf(claim, users, rules),
       }));
+      const callees = [rules?.forwardAuth, rules?.errorPage].flatMap(
+        (call) => (call && view.service(call.serviceId)) ?? [],
+      );
+      for (const each of [service, ...callees])
+        put(`backends/${each.id}`, [each], () => ({ $case: "backends", value: backendsOf(each, view) }));
     }
-    for (const host of byHost.keys()) {
+    for (const host of new Set([...byHost.keys(), ANY_HOST])) {
       const { chain, key } = certificateOf(view, host)?.signed ?? {};
       if (chain && key)
         put(`certificate/${host}`, [chain], () => ({ $case: "certificate", value: { host, chain, key } }));
@@ -101,7 +103,10 @@ export class RoutingTable {
         value: { httpPort: httpPort!, httpsPort: httpsPort!, trustedProxies },
       }));
       put("probe", [view.cluster().id], () => ({ $case: "challenge", value: probeOf(view.cluster().id) }));
-      for (const node of view.nodes()) put(`peer/${node.id}`, [node], () => peerOf(node));
+      for (const node of view.nodes()) {
+        const pausedUntil = view.of(NODE_PAUSES).get(node.id)?.until ?? 0;
+        put(`peer/${node.id}`, [node, pausedUntil], () => peerOf(node, pausedUntil));
+      }
     }
     for (const key of unused) {
       this.entries.delete(key);
@@ -120,17 +125,6 @@ export class RoutingTable {
 function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boolean {
   if (services.size + secrets.size + nodes.size > 0) return true;
   return objects.values().some(({ before, after }) => KINDS.includes((after ?? before)!.kind));
-}
-
-function routeOf({ route, service }: Claim): Omit<ProxyRoute, "users"> {
-  const { id: _, certificate: __, basicAuth, rate, ...options } = route;
-  return {
-    ...options,
-    serviceId: service.id,
-    basicAuth: basicAuth !== "",
-    rateRequests: rate?.requests ?? 0,
-    rateSeconds: rate?.seconds ?? 0,
-  };
 }
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {
@@ -172,7 +166,9 @@ function holdSeconds({ spec }: Service): number {
   return Math.min(Math.max(Math.round(2 * grace) + START_SECONDS, MIN_HOLD_SECONDS), MAX_HOLD_SECONDS);
 }
 
-function peerOf(node: Node): Kind {
+function peerOf(node: Node, pausedUntil: number): Kind {
   const addr = nodeAddress(node).replace(/\d+$/, (port) => String(proxyPort(Number(port))));
-  return { $case: "peer", value: { nodeId: node.id, addr, key: node.description?.proxyKey ?? "" } };
+  const key = node.description?.proxyKey ?? "";
+  const isDrained = node.spec?.availability === Availability.AVAILABILITY_DRAIN;
+  return { $case: "peer", value: { nodeId: node.id, addr, key, isDrained, pausedUntil } };
 }

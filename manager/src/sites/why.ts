@@ -3,7 +3,7 @@ import { CreelError } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { HttpRoute } from "@creel/shared/api/http-routes";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
-import { hostName } from "@creel/shared/route-labels";
+import { ANY_HOST, hostName } from "@creel/shared/route-labels";
 import { nearest } from "@creel/shared/text";
 import { newCause } from "../causes/format.ts";
 import type { StoreView } from "../store/mod.ts";
@@ -28,7 +28,7 @@ export interface Findings {
 export function routedHost(view: StoreView, asked: string): string {
   const name = hostName(asked.replace(/^https?:\/\//, "").split(/[/:]/)[0]!) ?? asked.slice(0, 253);
   const { byHost } = claimsOf(view);
-  const host = [name, name.replace(/^[^.]+/, "*")].find((candidate) => byHost.has(candidate));
+  const host = [name, name.replace(/^[^.]+/, "*"), ANY_HOST].find((candidate) => byHost.has(candidate));
   if (host !== undefined) return host;
   const meant = nearest(name, byHost.keys());
   throw new CreelError("no_such_route", { host: name, more: meant ? `; did you mean ${meant}?` : "" });
@@ -59,7 +59,8 @@ export function whyRoute(view: StoreView, host: string, findings: Findings, now:
   };
 }
 
-function routeText({ ID, Redirect, ServiceName, Tasks }: HttpRoute): string {
+function routeText({ ID, Redirect, Maintenance, ServiceName, Tasks }: HttpRoute): string {
+  if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
   if (Redirect) return `${ID} redirects to ${Redirect}`;
   return `${ID} leads to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}`;
 }

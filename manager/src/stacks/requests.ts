@@ -30,6 +30,7 @@ import {
 } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
+import { checkStackCallees } from "../sites/checks.ts";
 import { findPortClash, isJob, type StoreView, stackOf } from "../store/mod.ts";
 import { checkObjectOwners } from "../users/checks.ts";
 import { filesOf, workOf } from "./changes.ts";
@@ -62,6 +63,11 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   const used = valuesOf(content);
   used.forEach(readValue);
   checkPorts(view, content, scope);
+  const deployed = content.services.filter((each) => !scope.untouched.includes(nameOf(each)));
+  checkStackCallees(
+    deployed.flatMap(({ spec }) => spec ?? []),
+    view,
+  );
 
   const last = history.at(-1);
   const number = (last?.number ?? 0) + 1;

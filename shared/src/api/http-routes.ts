@@ -4,7 +4,7 @@ import { maybe, type Static, Type } from "./schema.ts";
 export interface HttpRoute {
   /** `HOST/PATH`, such as `shop.example/` or `shop.example/api`. */
   ID: string;
-  /** May begin with `*.`. */
+  /** May begin with `*.`; `*` stands for all hosts. */
   Host: string;
   Path: string;
   ServiceID: string;
@@ -13,6 +13,8 @@ export interface HttpRoute {
   Stack?: string;
   /** Where it redirects to, instead of asking tasks. */
   Redirect?: string;
+  /** Present while its visitors get status 503, except those from the subnets in `Allow`. `Since` is RFC 3339. */
+  Maintenance?: { Since: string; Allow: string[] };
   /** The tasks that get requests, and the number that the service should have. */
   Tasks: { Serving: number; Desired: number };
   /** Absent if the host has no HTTPS, and in the first moments of a route. */
@@ -68,6 +70,8 @@ export interface ProxyStatus {
   Error?: string;
   /** What the proxy cannot do, such as opening port 80. */
   Problems: string[];
+  /** Whether a balancer has asked it within the last two minutes if it is ready. */
+  HasBalancer?: boolean;
   Routes: RouteMetrics[];
 }
 
@@ -86,7 +90,16 @@ export interface AccessLogEntry {
   Milliseconds: number;
   Route: string;
   /** Why the proxy itself has answered with 502, 503 or 504; absent for the answers of tasks. */
-  Cause?: "no-task" | "refused" | "node-unreachable" | "unanswered" | "timeout" | "overloaded";
+  Cause?:
+    | "no-task"
+    | "refused"
+    | "node-unreachable"
+    | "unanswered"
+    | "invalid-answer"
+    | "timeout"
+    | "overloaded"
+    | "forward-auth"
+    | "maintenance";
   /** The id of the task that the cause is about. */
   Task?: string;
 }
@@ -125,6 +138,22 @@ export const RenewalSchema = Type.Object({
   Revoke: maybe(Type.Boolean()),
 });
 
+/** The body of POST /creel/routes/maintenance. */
+export const MaintenanceSchema = Type.Object({
+  /** `HOST` for all its routes, or `HOST/PATH` for one. */
+  Route: Type.String({ maxLength: 600 }),
+  On: Type.Boolean(),
+  /** Addresses and subnets of the clients that still reach the tasks. */
+  Allow: maybe(Type.Array(Type.String())),
+});
+
+/** The body of POST /creel/routes/pause. */
+export const PauseSchema = Type.Object({
+  NodeID: Type.String({ maxLength: 100 }),
+  /** 0 ends the pause. */
+  Seconds: Type.Integer({ minimum: 0, maximum: 86_400 }),
+});
+
 /** The REST routes about HTTP routes. */
 export interface HttpRouteApi {
   /** Lists the routes, by host and path. With `check`, the nodes' proxies are asked for their errors too. */
@@ -140,6 +169,13 @@ export interface HttpRouteApi {
   "GET /creel/routes/ca": { response: { Certificate: string } };
   /** Orders a host's certificate now, with a new key. */
   "POST /creel/routes/renew": { body: Static<typeof RenewalSchema>; status: 204 };
+  /** Begins or ends the maintenance of routes, and returns their ids. */
+  "POST /creel/routes/maintenance": {
+    body: Static<typeof MaintenanceSchema>;
+    response: { Routes: string[] };
+  };
+  /** For a while, the node answers load balancers that it is not ready. It still serves all requests. */
+  "POST /creel/routes/pause": { body: Static<typeof PauseSchema>; status: 204 };
   /** The settings for all routes. */
   "GET /creel/routes/settings": { response: HttpSettings };
   /** Changes the settings for all routes. */

@@ -3,6 +3,8 @@ import {
   AcmeCertificate,
   ClusterCertificate,
   HttpSettings,
+  Maintenance,
+  NodePause,
   SiteAuthority,
 } from "../gen/creel/cluster/v1/routes.ts";
 import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
@@ -18,6 +20,8 @@ export const CLUSTER_CERTIFICATES: Kind<ClusterCertificate> = defineKind(
 );
 export const ACME_ACCOUNTS: Kind<AcmeAccount> = defineKind("acme-account", AcmeAccount);
 export const ACME_CERTIFICATES: Kind<AcmeCertificate> = defineKind("acme-certificate", AcmeCertificate);
+export const MAINTENANCES: Kind<Maintenance> = defineKind("route-maintenance", Maintenance);
+export const NODE_PAUSES: Kind<NodePause> = defineKind("node-pause", NodePause);
 
 const DEFAULTS = Object.freeze(HttpSettings.fromPartial({ id: ONLY }));
 

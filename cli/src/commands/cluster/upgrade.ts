@@ -5,6 +5,13 @@ import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import {
+  type BalancerOptions,
+  balancerOption,
+  balancerWaitMs,
+  canBePaused,
+  pauseTraffic,
+} from "../../machines/balancers.ts";
 import { type Facts, factsOf } from "../../machines/facts.ts";
 import { install, prepareSystem } from "../../machines/install.ts";
 import { type Machine, onAll, throwAll, withMachines } from "../../machines/machine.ts";
@@ -24,10 +31,14 @@ import { parseTarget, type SshTarget } from "../../ssh/target.ts";
 const SETTLE_MS = 3000;
 const DEFAULT_TIMEOUT_MS = 5 * 60_000;
 
-interface UpgradeOptions {
+interface UpgradeOptions extends BalancerOptions {
   package?: string[];
   /** In nanoseconds. */
   timeout?: number;
+}
+interface Waits {
+  timeoutMs: number;
+  balancerMs: number;
 }
 interface Step {
   machine: Machine;
@@ -40,7 +51,10 @@ interface Step {
 /** `creel cluster upgrade` */
 export function upgrade(command: Command, bind: Bind): void {
   packageOption(
-    command.argument("[machine...]", "[USER@]HOST[:PORT] (default: all nodes, as they were added)"),
+    balancerOption(command).argument(
+      "[machine...]",
+      "[USER@]HOST[:PORT] (default: all nodes, as they were added)",
+    ),
   )
     .option(
       "--timeout <duration>",
@@ -52,7 +66,9 @@ export function upgrade(command: Command, bind: Bind): void {
         const packages = await loadPackages(o.package);
         const targets = named.length > 0 ? named.map(parseTarget) : await targetsOfNodes(context.client);
         const timeoutMs = o.timeout === undefined ? DEFAULT_TIMEOUT_MS : o.timeout / 1e6;
-        await withMachines(targets, (machines) => upgradeAll(context, machines, packages, timeoutMs));
+        await withMachines(targets, (machines) =>
+          upgradeAll(context, machines, packages, { timeoutMs, balancerMs: balancerWaitMs(o) }),
+        );
       }),
     );
   examples(
@@ -76,7 +92,7 @@ async function upgradeAll(
   context: Context,
   machines: Machine[],
   packages: Package[],
-  timeoutMs: number,
+  waits: Waits,
 ): Promise<void> {
   const lines = new MachineLines(machines.map((machine) => machine.name));
   const steps = await onAll(machines, (machine) =>
@@ -104,7 +120,10 @@ async function upgradeAll(
   const warnings: string[] = [];
   for (const step of due)
     await lines.on(step.machine.name, async (report) => {
-      await upgradeNode(clusterFor(step), step, timeoutMs, report);
+      const cluster = clusterFor(step);
+      await withoutTraffic(cluster, step, waits, report, () =>
+        upgradeNode(cluster, step, waits.timeoutMs, report),
+      );
       warnings.push(...(await prepareSystem(step.machine, step.facts)));
       report(`runs ${step.package.version}`);
     });
@@ -132,6 +151,26 @@ async function examine(machine: Machine, packages: Package[], report: Report): P
       `${machine.name} runs ${info.ServerVersion}, and ${pack.source} has the older ${pack.version}: give a newer package`,
     );
   return { machine, facts, info, package: pack };
+}
+
+/** Keeps a load balancer away from the node during `work`. After a failure the pause runs out by itself. */
+async function withoutTraffic(
+  cluster: Client,
+  { info }: Step,
+  { timeoutMs, balancerMs }: Waits,
+  report: Report,
+  work: () => Promise<void>,
+): Promise<void> {
+  const id = info?.Swarm.NodeID;
+  if (!id || !(await canBePaused(cluster, id))) return await work();
+  report("waiting for the load balancer");
+  await pauseTraffic(cluster, id, balancerMs + 2 * timeoutMs);
+  await delay(balancerMs);
+  await work();
+  await pauseTraffic(cluster, id, 0);
+  // it must have taken this node back before the next one turns it away
+  report("waiting for the load balancer");
+  await delay(balancerMs);
 }
 
 async function upgradeNode(cluster: Client, step: Step, timeoutMs: number, report: Report): Promise<void> {

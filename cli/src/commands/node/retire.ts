@@ -1,8 +1,15 @@
+import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import {
+  type BalancerOptions,
+  balancedNodes,
+  balancerOption,
+  balancerWaitMs,
+} from "../../machines/balancers.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
@@ -14,7 +21,7 @@ import { confirm } from "../prune.ts";
 import { moveVolumesOff, volumesOn } from "./move-volumes.ts";
 import { planRetirement, type Retirement } from "./retire-plan.ts";
 
-interface RetireOptions {
+interface RetireOptions extends BalancerOptions {
   yes?: boolean;
   dryRun?: boolean;
   /** In nanoseconds. */
@@ -26,7 +33,7 @@ const LIVE = ["assigned", "accepted", "preparing", "ready", "starting", "running
 
 /** `creel node retire` */
 export function retire(command: Command, bind: Bind): void {
-  command
+  balancerOption(command)
     .argument("<node>")
     .option("-y, --yes", "do not ask for confirmation")
     .option("--dry-run", "only show the plan")
@@ -42,21 +49,31 @@ export function retire(command: Command, bind: Bind): void {
         if (o.dryRun) return;
         if (!o.yes && !(await confirm(`This takes ${plan.name} out of the cluster.`, "--yes")))
           throw new Exit(1);
-        await carryOut(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+        await carryOut(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6, balancerWaitMs(o));
       }),
     );
   examples(command, "creel node retire node2", "creel node retire --dry-run node2");
 }
 
 /** Each step can be repeated, and the node leaves only when nothing of the cluster's depends on it. */
-async function carryOut(context: Context, plan: Retirement, timeoutMs: number): Promise<void> {
+async function carryOut(
+  context: Context,
+  plan: Retirement,
+  timeoutMs: number,
+  balancerMs: number,
+): Promise<void> {
   const { node, name, successor } = plan;
   const { client, print, warn } = context;
   const id = node.ID;
   // The node takes tasks until then: after a move that fails, the service starts there again.
   await moveVolumesOff(context, id);
   print(`Moving the tasks off ${name}`);
+  const hasBalancer = node.Status.State === "ready" && (await balancedNodes(client)).includes(id);
   await drain(client, node, timeoutMs);
+  if (hasBalancer) {
+    print(`Waiting for the load balancer to notice that ${name} is not ready`);
+    await delay(balancerMs);
+  }
   // A deployment may have put data there meanwhile.
   if ((await volumesOn(context, id)).moving.length > 0) await moveVolumesOff(context, id);
   if (successor) {

@@ -11,7 +11,8 @@ const view: ListView<HttpRoute> = {
     Host: (route) => route.Host,
     Path: (route) => route.Path,
     Service: (route) => route.ServiceName,
-    Tasks: ({ Redirect, Tasks }) => (Redirect ? "redirect" : `${Tasks.Serving}/${Tasks.Desired}`),
+    Tasks: ({ Redirect, Maintenance, Tasks }) =>
+      `${Redirect ? "redirect" : `${Tasks.Serving}/${Tasks.Desired}`}${Maintenance ? ", in maintenance" : ""}`,
     Redirect: (route) => route.Redirect ?? "",
     Certificate: (route) => certificateText(route.Certificate),
     Error: (route) => errorOf(route) ?? "",

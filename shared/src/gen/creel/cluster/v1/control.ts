@@ -25,7 +25,7 @@ import {
 import { LogsRequest } from "../../engine/v1/container.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
-import { RenewCertificate } from "./routes.ts";
+import { RenewCertificate, SetMaintenance } from "./routes.ts";
 import { Deploy, StackValue } from "./stacks.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -73,6 +73,7 @@ export interface ControlRequest {
     { $case: "removeConfig"; value: string }
     | { $case: "rotateConfig"; value: Rotate }
     | { $case: "renewCertificate"; value: RenewCertificate }
+    | { $case: "setMaintenance"; value: SetMaintenance }
     | { $case: "rebalance"; value: StartRebalance }
     | { $case: "adoptVolume"; value: AdoptVolume }
     | { $case: "writeObjects"; value: WriteObjects }
@@ -319,6 +320,9 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "renewCertificate":
         RenewCertificate.encode(message.kind.value, writer.uint32(698).fork()).join();
         break;
+      case "setMaintenance":
+        SetMaintenance.encode(message.kind.value, writer.uint32(1226).fork()).join();
+        break;
       case "rebalance":
         StartRebalance.encode(message.kind.value, writer.uint32(138).fork()).join();
         break;
@@ -529,6 +533,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             message.kind = { $case: "renewCertificate", value: RenewCertificate.decode(reader, reader.uint32()) };
             continue;
           }
+          case 153: {
+            if (tag !== 1226) {
+              break;
+            }
+
+            message.kind = { $case: "setMaintenance", value: SetMaintenance.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 17: {
             if (tag !== 138) {
               break;
@@ -657,6 +669,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renewCertificate) }
         : isSet(object.renew_certificate)
         ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renew_certificate) }
+        : isSet(object.setMaintenance)
+        ? { $case: "setMaintenance", value: SetMaintenance.fromJSON(object.setMaintenance) }
+        : isSet(object.set_maintenance)
+        ? { $case: "setMaintenance", value: SetMaintenance.fromJSON(object.set_maintenance) }
         : isSet(object.rebalance)
         ? { $case: "rebalance", value: StartRebalance.fromJSON(object.rebalance) }
         : isSet(object.adoptVolume)
@@ -719,6 +735,8 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.rotateConfig = Rotate.toJSON(message.kind.value);
     } else if (message.kind?.$case === "renewCertificate") {
       obj.renewCertificate = RenewCertificate.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "setMaintenance") {
+      obj.setMaintenance = SetMaintenance.toJSON(message.kind.value);
     } else if (message.kind?.$case === "rebalance") {
       obj.rebalance = StartRebalance.toJSON(message.kind.value);
     } else if (message.kind?.$case === "adoptVolume") {
@@ -870,6 +888,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "renewCertificate": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "renewCertificate", value: RenewCertificate.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "setMaintenance": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "setMaintenance", value: SetMaintenance.fromPartial(object.kind.value) };
         }
         break;
       }

@@ -213,6 +213,8 @@ export interface Check {
   h2c: boolean;
   /** what the task is told about the client */
   https: boolean;
+  /** the task speaks HTTPS */
+  tls: boolean;
 }
 
 export interface Answers {
@@ -1014,7 +1016,7 @@ export const AskRequest: MessageFns<AskRequest> = {
 };
 
 function createBaseCheck(): Check {
-  return { name: "", port: 0, host: "", path: "", isRoute: false, h2c: false, https: false };
+  return { name: "", port: 0, host: "", path: "", isRoute: false, h2c: false, https: false, tls: false };
 }
 
 export const Check: MessageFns<Check> = {
@@ -1039,6 +1041,9 @@ export const Check: MessageFns<Check> = {
     }
     if (message.https !== false) {
       writer.uint32(56).bool(message.https);
+    }
+    if (message.tls !== false) {
+      writer.uint32(64).bool(message.tls);
     }
     return writer;
   },
@@ -1112,6 +1117,14 @@ export const Check: MessageFns<Check> = {
             message.https = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.tls = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1137,6 +1150,7 @@ export const Check: MessageFns<Check> = {
         : false,
       h2c: isSet(object.h2c) ? globalThis.Boolean(object.h2c) : false,
       https: isSet(object.https) ? globalThis.Boolean(object.https) : false,
+      tls: isSet(object.tls) ? globalThis.Boolean(object.tls) : false,
     };
   },
 
@@ -1163,6 +1177,9 @@ export const Check: MessageFns<Check> = {
     if (message.https !== false) {
       obj.https = message.https;
     }
+    if (message.tls !== false) {
+      obj.tls = message.tls;
+    }
     return obj;
   },
 
@@ -1178,6 +1195,7 @@ export const Check: MessageFns<Check> = {
     message.isRoute = object.isRoute ?? false;
     message.h2c = object.h2c ?? false;
     message.https = object.https ?? false;
+    message.tls = object.tls ?? false;
     return message;
   },
 };

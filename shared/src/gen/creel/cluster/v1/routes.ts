@@ -162,6 +162,34 @@ export interface AcmeFailure {
   askAt?: number | undefined;
 }
 
+/** Written by control. The route's visitors get status 503. */
+export interface Maintenance {
+  /** of the route */
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** it does not pass to another service that gets the route */
+  serviceId: string;
+  /** subnets of the clients that still reach the tasks */
+  allow: string[];
+}
+
+export interface SetMaintenance {
+  /** ids */
+  routes: string[];
+  on: boolean;
+  allow: string[];
+}
+
+/** Written by the user. The node tells balancers to send it no traffic. */
+export interface NodePause {
+  /** of the node */
+  id: string;
+  meta: Meta | undefined;
+  until: number;
+}
+
 /** With `full`: all entries. Without: changes only. */
 export interface RoutingUpdate {
   full: boolean;
@@ -212,6 +240,57 @@ export interface ProxyRoute {
   rateRequests: number;
   rateSeconds: number;
   log: boolean;
+  tls: boolean;
+  timeoutSeconds: number;
+  clientTimeoutSeconds: number;
+  /** absent: requests are only passed on */
+  rules: ProxyRules | undefined;
+}
+
+/** See RouteRules in shared/src/route-rules.ts. */
+export interface ProxyRules {
+  requestHeaders: ProxyField[];
+  responseHeaders: ProxyField[];
+  hsts: string;
+  redirects: ProxyRedirect[];
+  compress: boolean;
+  forwardAuth: ProxyCall | undefined;
+  forwardAuthHeaders: string[];
+  errorPage: ProxyCall | undefined;
+  errorStatuses: ProxyStatusRange[];
+  /** counts instead of the route's, which is for proxies that do not know the rules */
+  allow: string[];
+  maintenance: ProxyMaintenance | undefined;
+}
+
+export interface ProxyField {
+  name: string;
+  value: string;
+}
+
+export interface ProxyRedirect {
+  pattern: string;
+  target: string;
+  status: number;
+}
+
+/** A request of the proxy's own to a service. */
+export interface ProxyCall {
+  /** empty: there is none that the route may ask */
+  serviceId: string;
+  host: string;
+  port: number;
+  tls: boolean;
+  path: string;
+}
+
+export interface ProxyStatusRange {
+  from: number;
+  to: number;
+}
+
+export interface ProxyMaintenance {
+  allow: string[];
 }
 
 export interface ProxyUser {
@@ -262,6 +341,9 @@ export interface ProxyPeer {
   addr: string;
   /** NodeDescription.proxy_key */
   key: string;
+  isDrained: boolean;
+  /** see NodePause */
+  pausedUntil: number;
 }
 
 export interface ProxyReportRequest {
@@ -271,6 +353,8 @@ export interface ProxyReport {
   problems: ProxyProblem[];
   /** JSON: RouteMetrics[] of the REST API */
   metrics: string;
+  /** one has lately asked whether the node is ready */
+  hasBalancer: boolean;
 }
 
 export interface ProxyProblem {
@@ -1836,6 +1920,329 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
   },
 };
 
+function createBaseMaintenance(): Maintenance {
+  return { id: "", meta: undefined, serviceId: "", allow: [] };
+}
+
+export const Maintenance: MessageFns<Maintenance> = {
+  encode(message: Maintenance, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.serviceId !== "") {
+      writer.uint32(26).string(message.serviceId);
+    }
+    for (const v of message.allow) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Maintenance {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMaintenance();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.allow.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Maintenance {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: Maintenance): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.allow?.length) {
+      obj.allow = message.allow;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<Maintenance>): Maintenance {
+    return Maintenance.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Maintenance>): Maintenance {
+    const message = createBaseMaintenance();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.serviceId = object.serviceId ?? "";
+    message.allow = object.allow?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseSetMaintenance(): SetMaintenance {
+  return { routes: [], on: false, allow: [] };
+}
+
+export const SetMaintenance: MessageFns<SetMaintenance> = {
+  encode(message: SetMaintenance, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.routes) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.on !== false) {
+      writer.uint32(16).bool(message.on);
+    }
+    for (const v of message.allow) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetMaintenance {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetMaintenance();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.routes.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.on = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.allow.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): SetMaintenance {
+    return {
+      routes: globalThis.Array.isArray(object?.routes) ? object.routes.map((e: any) => globalThis.String(e)) : [],
+      on: isSet(object.on) ? globalThis.Boolean(object.on) : false,
+      allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
+    };
+  },
+
+  toJSON(message: SetMaintenance): unknown {
+    const obj: any = {};
+    if (message.routes?.length) {
+      obj.routes = message.routes;
+    }
+    if (message.on !== false) {
+      obj.on = message.on;
+    }
+    if (message.allow?.length) {
+      obj.allow = message.allow;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<SetMaintenance>): SetMaintenance {
+    return SetMaintenance.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SetMaintenance>): SetMaintenance {
+    const message = createBaseSetMaintenance();
+    message.routes = object.routes?.map((e) => e) || [];
+    message.on = object.on ?? false;
+    message.allow = object.allow?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseNodePause(): NodePause {
+  return { id: "", meta: undefined, until: 0 };
+}
+
+export const NodePause: MessageFns<NodePause> = {
+  encode(message: NodePause, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.until !== 0) {
+      writer.uint32(24).int64(message.until);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodePause {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodePause();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.until = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): NodePause {
+    return {
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
+      meta: isSet(object.meta) ? Meta.fromJSON(object.meta) : undefined,
+      until: isSet(object.until) ? globalThis.Number(object.until) : 0,
+    };
+  },
+
+  toJSON(message: NodePause): unknown {
+    const obj: any = {};
+    if (message.id !== "") {
+      obj.id = message.id;
+    }
+    if (message.meta !== undefined) {
+      obj.meta = Meta.toJSON(message.meta);
+    }
+    if (message.until !== 0) {
+      obj.until = Math.round(message.until);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<NodePause>): NodePause {
+    return NodePause.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodePause>): NodePause {
+    const message = createBaseNodePause();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.until = object.until ?? 0;
+    return message;
+  },
+};
+
 function createBaseRoutingUpdate(): RoutingUpdate {
   return { full: false, set: {}, remove: [] };
 }
@@ -2370,6 +2777,10 @@ function createBaseProxyRoute(): ProxyRoute {
     rateRequests: 0,
     rateSeconds: 0,
     log: false,
+    tls: false,
+    timeoutSeconds: 0,
+    clientTimeoutSeconds: 0,
+    rules: undefined,
   };
 }
 
@@ -2422,6 +2833,18 @@ export const ProxyRoute: MessageFns<ProxyRoute> = {
     }
     if (message.log !== false) {
       writer.uint32(128).bool(message.log);
+    }
+    if (message.tls !== false) {
+      writer.uint32(136).bool(message.tls);
+    }
+    if (message.timeoutSeconds !== 0) {
+      writer.uint32(144).uint32(message.timeoutSeconds);
+    }
+    if (message.clientTimeoutSeconds !== 0) {
+      writer.uint32(152).uint32(message.clientTimeoutSeconds);
+    }
+    if (message.rules !== undefined) {
+      ProxyRules.encode(message.rules, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -2567,6 +2990,38 @@ export const ProxyRoute: MessageFns<ProxyRoute> = {
             message.log = reader.bool();
             continue;
           }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.tls = reader.bool();
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.timeoutSeconds = reader.uint32();
+            continue;
+          }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.clientTimeoutSeconds = reader.uint32();
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.rules = ProxyRules.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2625,6 +3080,18 @@ export const ProxyRoute: MessageFns<ProxyRoute> = {
         ? globalThis.Number(object.rate_seconds)
         : 0,
       log: isSet(object.log) ? globalThis.Boolean(object.log) : false,
+      tls: isSet(object.tls) ? globalThis.Boolean(object.tls) : false,
+      timeoutSeconds: isSet(object.timeoutSeconds)
+        ? globalThis.Number(object.timeoutSeconds)
+        : isSet(object.timeout_seconds)
+        ? globalThis.Number(object.timeout_seconds)
+        : 0,
+      clientTimeoutSeconds: isSet(object.clientTimeoutSeconds)
+        ? globalThis.Number(object.clientTimeoutSeconds)
+        : isSet(object.client_timeout_seconds)
+        ? globalThis.Number(object.client_timeout_seconds)
+        : 0,
+      rules: isSet(object.rules) ? ProxyRules.fromJSON(object.rules) : undefined,
     };
   },
 
@@ -2678,6 +3145,18 @@ export const ProxyRoute: MessageFns<ProxyRoute> = {
     if (message.log !== false) {
       obj.log = message.log;
     }
+    if (message.tls !== false) {
+      obj.tls = message.tls;
+    }
+    if (message.timeoutSeconds !== 0) {
+      obj.timeoutSeconds = Math.round(message.timeoutSeconds);
+    }
+    if (message.clientTimeoutSeconds !== 0) {
+      obj.clientTimeoutSeconds = Math.round(message.clientTimeoutSeconds);
+    }
+    if (message.rules !== undefined) {
+      obj.rules = ProxyRules.toJSON(message.rules);
+    }
     return obj;
   },
 
@@ -2702,6 +3181,760 @@ export const ProxyRoute: MessageFns<ProxyRoute> = {
     message.rateRequests = object.rateRequests ?? 0;
     message.rateSeconds = object.rateSeconds ?? 0;
     message.log = object.log ?? false;
+    message.tls = object.tls ?? false;
+    message.timeoutSeconds = object.timeoutSeconds ?? 0;
+    message.clientTimeoutSeconds = object.clientTimeoutSeconds ?? 0;
+    message.rules = (object.rules !== undefined && object.rules !== null)
+      ? ProxyRules.fromPartial(object.rules)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseProxyRules(): ProxyRules {
+  return {
+    requestHeaders: [],
+    responseHeaders: [],
+    hsts: "",
+    redirects: [],
+    compress: false,
+    forwardAuth: undefined,
+    forwardAuthHeaders: [],
+    errorPage: undefined,
+    errorStatuses: [],
+    allow: [],
+    maintenance: undefined,
+  };
+}
+
+export const ProxyRules: MessageFns<ProxyRules> = {
+  encode(message: ProxyRules, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.requestHeaders) {
+      ProxyField.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.responseHeaders) {
+      ProxyField.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.hsts !== "") {
+      writer.uint32(26).string(message.hsts);
+    }
+    for (const v of message.redirects) {
+      ProxyRedirect.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.compress !== false) {
+      writer.uint32(40).bool(message.compress);
+    }
+    if (message.forwardAuth !== undefined) {
+      ProxyCall.encode(message.forwardAuth, writer.uint32(50).fork()).join();
+    }
+    for (const v of message.forwardAuthHeaders) {
+      writer.uint32(58).string(v!);
+    }
+    if (message.errorPage !== undefined) {
+      ProxyCall.encode(message.errorPage, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.errorStatuses) {
+      ProxyStatusRange.encode(v!, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.allow) {
+      writer.uint32(82).string(v!);
+    }
+    if (message.maintenance !== undefined) {
+      ProxyMaintenance.encode(message.maintenance, writer.uint32(90).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyRules {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyRules();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.requestHeaders.push(ProxyField.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.responseHeaders.push(ProxyField.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.hsts = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.redirects.push(ProxyRedirect.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.compress = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.forwardAuth = ProxyCall.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.forwardAuthHeaders.push(reader.string());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.errorPage = ProxyCall.decode(reader, reader.uint32());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.errorStatuses.push(ProxyStatusRange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.allow.push(reader.string());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.maintenance = ProxyMaintenance.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyRules {
+    return {
+      requestHeaders: globalThis.Array.isArray(object?.requestHeaders)
+        ? object.requestHeaders.map((e: any) => ProxyField.fromJSON(e))
+        : globalThis.Array.isArray(object?.request_headers)
+        ? object.request_headers.map((e: any) => ProxyField.fromJSON(e))
+        : [],
+      responseHeaders: globalThis.Array.isArray(object?.responseHeaders)
+        ? object.responseHeaders.map((e: any) => ProxyField.fromJSON(e))
+        : globalThis.Array.isArray(object?.response_headers)
+        ? object.response_headers.map((e: any) => ProxyField.fromJSON(e))
+        : [],
+      hsts: isSet(object.hsts) ? globalThis.String(object.hsts) : "",
+      redirects: globalThis.Array.isArray(object?.redirects)
+        ? object.redirects.map((e: any) => ProxyRedirect.fromJSON(e))
+        : [],
+      compress: isSet(object.compress) ? globalThis.Boolean(object.compress) : false,
+      forwardAuth: isSet(object.forwardAuth)
+        ? ProxyCall.fromJSON(object.forwardAuth)
+        : isSet(object.forward_auth)
+        ? ProxyCall.fromJSON(object.forward_auth)
+        : undefined,
+      forwardAuthHeaders: globalThis.Array.isArray(object?.forwardAuthHeaders)
+        ? object.forwardAuthHeaders.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.forward_auth_headers)
+        ? object.forward_auth_headers.map((e: any) => globalThis.String(e))
+        : [],
+      errorPage: isSet(object.errorPage)
+        ? ProxyCall.fromJSON(object.errorPage)
+        : isSet(object.error_page)
+        ? ProxyCall.fromJSON(object.error_page)
+        : undefined,
+      errorStatuses: globalThis.Array.isArray(object?.errorStatuses)
+        ? object.errorStatuses.map((e: any) => ProxyStatusRange.fromJSON(e))
+        : globalThis.Array.isArray(object?.error_statuses)
+        ? object.error_statuses.map((e: any) => ProxyStatusRange.fromJSON(e))
+        : [],
+      allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
+      maintenance: isSet(object.maintenance) ? ProxyMaintenance.fromJSON(object.maintenance) : undefined,
+    };
+  },
+
+  toJSON(message: ProxyRules): unknown {
+    const obj: any = {};
+    if (message.requestHeaders?.length) {
+      obj.requestHeaders = message.requestHeaders.map((e) => ProxyField.toJSON(e));
+    }
+    if (message.responseHeaders?.length) {
+      obj.responseHeaders = message.responseHeaders.map((e) => ProxyField.toJSON(e));
+    }
+    if (message.hsts !== "") {
+      obj.hsts = message.hsts;
+    }
+    if (message.redirects?.length) {
+      obj.redirects = message.redirects.map((e) => ProxyRedirect.toJSON(e));
+    }
+    if (message.compress !== false) {
+      obj.compress = message.compress;
+    }
+    if (message.forwardAuth !== undefined) {
+      obj.forwardAuth = ProxyCall.toJSON(message.forwardAuth);
+    }
+    if (message.forwardAuthHeaders?.length) {
+      obj.forwardAuthHeaders = message.forwardAuthHeaders;
+    }
+    if (message.errorPage !== undefined) {
+      obj.errorPage = ProxyCall.toJSON(message.errorPage);
+    }
+    if (message.errorStatuses?.length) {
+      obj.errorStatuses = message.errorStatuses.map((e) => ProxyStatusRange.toJSON(e));
+    }
+    if (message.allow?.length) {
+      obj.allow = message.allow;
+    }
+    if (message.maintenance !== undefined) {
+      obj.maintenance = ProxyMaintenance.toJSON(message.maintenance);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyRules>): ProxyRules {
+    return ProxyRules.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyRules>): ProxyRules {
+    const message = createBaseProxyRules();
+    message.requestHeaders = object.requestHeaders?.map((e) => ProxyField.fromPartial(e)) || [];
+    message.responseHeaders = object.responseHeaders?.map((e) => ProxyField.fromPartial(e)) || [];
+    message.hsts = object.hsts ?? "";
+    message.redirects = object.redirects?.map((e) => ProxyRedirect.fromPartial(e)) || [];
+    message.compress = object.compress ?? false;
+    message.forwardAuth = (object.forwardAuth !== undefined && object.forwardAuth !== null)
+      ? ProxyCall.fromPartial(object.forwardAuth)
+      : undefined;
+    message.forwardAuthHeaders = object.forwardAuthHeaders?.map((e) => e) || [];
+    message.errorPage = (object.errorPage !== undefined && object.errorPage !== null)
+      ? ProxyCall.fromPartial(object.errorPage)
+      : undefined;
+    message.errorStatuses = object.errorStatuses?.map((e) => ProxyStatusRange.fromPartial(e)) || [];
+    message.allow = object.allow?.map((e) => e) || [];
+    message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
+      ? ProxyMaintenance.fromPartial(object.maintenance)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseProxyField(): ProxyField {
+  return { name: "", value: "" };
+}
+
+export const ProxyField: MessageFns<ProxyField> = {
+  encode(message: ProxyField, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyField {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyField();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyField {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: ProxyField): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyField>): ProxyField {
+    return ProxyField.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyField>): ProxyField {
+    const message = createBaseProxyField();
+    message.name = object.name ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseProxyRedirect(): ProxyRedirect {
+  return { pattern: "", target: "", status: 0 };
+}
+
+export const ProxyRedirect: MessageFns<ProxyRedirect> = {
+  encode(message: ProxyRedirect, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.pattern !== "") {
+      writer.uint32(10).string(message.pattern);
+    }
+    if (message.target !== "") {
+      writer.uint32(18).string(message.target);
+    }
+    if (message.status !== 0) {
+      writer.uint32(24).uint32(message.status);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyRedirect {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyRedirect();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.pattern = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.status = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyRedirect {
+    return {
+      pattern: isSet(object.pattern) ? globalThis.String(object.pattern) : "",
+      target: isSet(object.target) ? globalThis.String(object.target) : "",
+      status: isSet(object.status) ? globalThis.Number(object.status) : 0,
+    };
+  },
+
+  toJSON(message: ProxyRedirect): unknown {
+    const obj: any = {};
+    if (message.pattern !== "") {
+      obj.pattern = message.pattern;
+    }
+    if (message.target !== "") {
+      obj.target = message.target;
+    }
+    if (message.status !== 0) {
+      obj.status = Math.round(message.status);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyRedirect>): ProxyRedirect {
+    return ProxyRedirect.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyRedirect>): ProxyRedirect {
+    const message = createBaseProxyRedirect();
+    message.pattern = object.pattern ?? "";
+    message.target = object.target ?? "";
+    message.status = object.status ?? 0;
+    return message;
+  },
+};
+
+function createBaseProxyCall(): ProxyCall {
+  return { serviceId: "", host: "", port: 0, tls: false, path: "" };
+}
+
+export const ProxyCall: MessageFns<ProxyCall> = {
+  encode(message: ProxyCall, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.host !== "") {
+      writer.uint32(18).string(message.host);
+    }
+    if (message.port !== 0) {
+      writer.uint32(24).uint32(message.port);
+    }
+    if (message.tls !== false) {
+      writer.uint32(32).bool(message.tls);
+    }
+    if (message.path !== "") {
+      writer.uint32(42).string(message.path);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyCall {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyCall();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.tls = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyCall {
+    return {
+      serviceId: isSet(object.serviceId)
+        ? globalThis.String(object.serviceId)
+        : isSet(object.service_id)
+        ? globalThis.String(object.service_id)
+        : "",
+      host: isSet(object.host) ? globalThis.String(object.host) : "",
+      port: isSet(object.port) ? globalThis.Number(object.port) : 0,
+      tls: isSet(object.tls) ? globalThis.Boolean(object.tls) : false,
+      path: isSet(object.path) ? globalThis.String(object.path) : "",
+    };
+  },
+
+  toJSON(message: ProxyCall): unknown {
+    const obj: any = {};
+    if (message.serviceId !== "") {
+      obj.serviceId = message.serviceId;
+    }
+    if (message.host !== "") {
+      obj.host = message.host;
+    }
+    if (message.port !== 0) {
+      obj.port = Math.round(message.port);
+    }
+    if (message.tls !== false) {
+      obj.tls = message.tls;
+    }
+    if (message.path !== "") {
+      obj.path = message.path;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyCall>): ProxyCall {
+    return ProxyCall.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyCall>): ProxyCall {
+    const message = createBaseProxyCall();
+    message.serviceId = object.serviceId ?? "";
+    message.host = object.host ?? "";
+    message.port = object.port ?? 0;
+    message.tls = object.tls ?? false;
+    message.path = object.path ?? "";
+    return message;
+  },
+};
+
+function createBaseProxyStatusRange(): ProxyStatusRange {
+  return { from: 0, to: 0 };
+}
+
+export const ProxyStatusRange: MessageFns<ProxyStatusRange> = {
+  encode(message: ProxyStatusRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from !== 0) {
+      writer.uint32(8).uint32(message.from);
+    }
+    if (message.to !== 0) {
+      writer.uint32(16).uint32(message.to);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyStatusRange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyStatusRange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.from = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.to = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyStatusRange {
+    return {
+      from: isSet(object.from) ? globalThis.Number(object.from) : 0,
+      to: isSet(object.to) ? globalThis.Number(object.to) : 0,
+    };
+  },
+
+  toJSON(message: ProxyStatusRange): unknown {
+    const obj: any = {};
+    if (message.from !== 0) {
+      obj.from = Math.round(message.from);
+    }
+    if (message.to !== 0) {
+      obj.to = Math.round(message.to);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyStatusRange>): ProxyStatusRange {
+    return ProxyStatusRange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyStatusRange>): ProxyStatusRange {
+    const message = createBaseProxyStatusRange();
+    message.from = object.from ?? 0;
+    message.to = object.to ?? 0;
+    return message;
+  },
+};
+
+function createBaseProxyMaintenance(): ProxyMaintenance {
+  return { allow: [] };
+}
+
+export const ProxyMaintenance: MessageFns<ProxyMaintenance> = {
+  encode(message: ProxyMaintenance, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.allow) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyMaintenance {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyMaintenance();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.allow.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyMaintenance {
+    return { allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [] };
+  },
+
+  toJSON(message: ProxyMaintenance): unknown {
+    const obj: any = {};
+    if (message.allow?.length) {
+      obj.allow = message.allow;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyMaintenance>): ProxyMaintenance {
+    return ProxyMaintenance.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyMaintenance>): ProxyMaintenance {
+    const message = createBaseProxyMaintenance();
+    message.allow = object.allow?.map((e) => e) || [];
     return message;
   },
 };
@@ -3343,7 +4576,7 @@ export const ProxyChallenge: MessageFns<ProxyChallenge> = {
 };
 
 function createBaseProxyPeer(): ProxyPeer {
-  return { nodeId: "", addr: "", key: "" };
+  return { nodeId: "", addr: "", key: "", isDrained: false, pausedUntil: 0 };
 }
 
 export const ProxyPeer: MessageFns<ProxyPeer> = {
@@ -3356,6 +4589,12 @@ export const ProxyPeer: MessageFns<ProxyPeer> = {
     }
     if (message.key !== "") {
       writer.uint32(26).string(message.key);
+    }
+    if (message.isDrained !== false) {
+      writer.uint32(32).bool(message.isDrained);
+    }
+    if (message.pausedUntil !== 0) {
+      writer.uint32(40).int64(message.pausedUntil);
     }
     return writer;
   },
@@ -3397,6 +4636,22 @@ export const ProxyPeer: MessageFns<ProxyPeer> = {
             message.key = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isDrained = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.pausedUntil = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3418,6 +4673,16 @@ export const ProxyPeer: MessageFns<ProxyPeer> = {
         : "",
       addr: isSet(object.addr) ? globalThis.String(object.addr) : "",
       key: isSet(object.key) ? globalThis.String(object.key) : "",
+      isDrained: isSet(object.isDrained)
+        ? globalThis.Boolean(object.isDrained)
+        : isSet(object.is_drained)
+        ? globalThis.Boolean(object.is_drained)
+        : false,
+      pausedUntil: isSet(object.pausedUntil)
+        ? globalThis.Number(object.pausedUntil)
+        : isSet(object.paused_until)
+        ? globalThis.Number(object.paused_until)
+        : 0,
     };
   },
 
@@ -3432,6 +4697,12 @@ export const ProxyPeer: MessageFns<ProxyPeer> = {
     if (message.key !== "") {
       obj.key = message.key;
     }
+    if (message.isDrained !== false) {
+      obj.isDrained = message.isDrained;
+    }
+    if (message.pausedUntil !== 0) {
+      obj.pausedUntil = Math.round(message.pausedUntil);
+    }
     return obj;
   },
 
@@ -3443,6 +4714,8 @@ export const ProxyPeer: MessageFns<ProxyPeer> = {
     message.nodeId = object.nodeId ?? "";
     message.addr = object.addr ?? "";
     message.key = object.key ?? "";
+    message.isDrained = object.isDrained ?? false;
+    message.pausedUntil = object.pausedUntil ?? 0;
     return message;
   },
 };
@@ -3500,7 +4773,7 @@ export const ProxyReportRequest: MessageFns<ProxyReportRequest> = {
 };
 
 function createBaseProxyReport(): ProxyReport {
-  return { problems: [], metrics: "" };
+  return { problems: [], metrics: "", hasBalancer: false };
 }
 
 export const ProxyReport: MessageFns<ProxyReport> = {
@@ -3510,6 +4783,9 @@ export const ProxyReport: MessageFns<ProxyReport> = {
     }
     if (message.metrics !== "") {
       writer.uint32(18).string(message.metrics);
+    }
+    if (message.hasBalancer !== false) {
+      writer.uint32(24).bool(message.hasBalancer);
     }
     return writer;
   },
@@ -3543,6 +4819,14 @@ export const ProxyReport: MessageFns<ProxyReport> = {
             message.metrics = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasBalancer = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3561,6 +4845,11 @@ export const ProxyReport: MessageFns<ProxyReport> = {
         ? object.problems.map((e: any) => ProxyProblem.fromJSON(e))
         : [],
       metrics: isSet(object.metrics) ? globalThis.String(object.metrics) : "",
+      hasBalancer: isSet(object.hasBalancer)
+        ? globalThis.Boolean(object.hasBalancer)
+        : isSet(object.has_balancer)
+        ? globalThis.Boolean(object.has_balancer)
+        : false,
     };
   },
 
@@ -3572,6 +4861,9 @@ export const ProxyReport: MessageFns<ProxyReport> = {
     if (message.metrics !== "") {
       obj.metrics = message.metrics;
     }
+    if (message.hasBalancer !== false) {
+      obj.hasBalancer = message.hasBalancer;
+    }
     return obj;
   },
 
@@ -3582,6 +4874,7 @@ export const ProxyReport: MessageFns<ProxyReport> = {
     const message = createBaseProxyReport();
     message.problems = object.problems?.map((e) => ProxyProblem.fromPartial(e)) || [];
     message.metrics = object.metrics ?? "";
+    message.hasBalancer = object.hasBalancer ?? false;
     return message;
   },
 };

@@ -1,0 +1,26 @@
+import { Argument, type Command } from "commander";
+import { type Bind, examples } from "../../command.ts";
+import type { Context } from "../../context.ts";
+
+/** `creel route maintenance` */
+export function maintenance(command: Command, bind: Bind): void {
+  command
+    .addArgument(new Argument("<state>", "on or off").choices(["on", "off"]))
+    .argument("<route>", "HOST for all its routes, or HOST/PATH for one")
+    .option("--allow <subnets>", "addresses and subnets of clients that still reach the site, with commas")
+    .action(
+      bind(async ({ client, print }: Context, state: string, route: string, o: { allow?: string }) => {
+        const On = state === "on";
+        const { Routes } = await client.call("POST /creel/routes/maintenance", {
+          body: { Route: route, On, Allow: o.allow?.split(/[\s,]+/).filter(Boolean) },
+        });
+        for (const id of Routes)
+          print(On ? `${id} is in maintenance: visitors get status 503` : `${id} serves visitors`);
+      }),
+    );
+  examples(
+    command,
+    "creel route maintenance on --allow 203.0.113.7 shop.example",
+    "creel route maintenance off shop.example",
+  );
+}

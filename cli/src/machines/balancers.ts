@@ -1,0 +1,53 @@
+// Gives a load balancer the time to notice that a node wants no more traffic.
+import type { Node } from "@creel/shared/api/nodes";
+import type { Command } from "commander";
+import type { DaemonError } from "../error.ts";
+import { parseDuration } from "../options/values.ts";
+import type { Client } from "../rest/client.ts";
+import { troubleOf } from "./nodes.ts";
+
+/** Three checks at the usual interval. */
+const DEFAULT_WAIT_MS = 30_000;
+
+export interface BalancerOptions {
+  /** In nanoseconds. */
+  balancerWait?: number;
+}
+
+export function balancerOption(command: Command): Command {
+  return command.option(
+    "--balancer-wait <duration>",
+    "how long a load balancer takes to notice that a node is not ready (default: 30s)",
+    parseDuration,
+  );
+}
+
+export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
+  return balancerWait === undefined ? DEFAULT_WAIT_MS : balancerWait / 1e6;
+}
+
+/** The ids of the nodes that a balancer asks whether they are ready. */
+export async function balancedNodes(client: Client): Promise<string[]> {
+  const proxies = await client.call("GET /creel/routes/proxies").catch((error: DaemonError) => {
+    // Managers of older releases have no routes.
+    if (error.status !== 404 && error.status !== 501) throw error;
+    return [];
+  });
+  return proxies.filter(({ HasBalancer }) => HasBalancer).map(({ NodeID }) => NodeID);
+}
+
+/** Whether a balancer sends traffic to the node, and to another one that can take it. */
+export async function canBePaused(client: Client, nodeId: string): Promise<boolean> {
+  const balanced = await balancedNodes(client);
+  if (!balanced.includes(nodeId)) return false;
+  const takesTraffic = (node: Node): boolean =>
+    balanced.includes(node.ID) && node.Spec.Availability !== "drain" && !troubleOf(node);
+  const ready = (await client.call("GET /nodes")).filter(takesTraffic).map(({ ID }) => ID);
+  return ready.includes(nodeId) && ready.length > 1;
+}
+
+/** Has the node tell balancers to stay away for so long; 0 ends that. */
+export async function pauseTraffic(client: Client, nodeId: string, ms: number): Promise<void> {
+  const Seconds = Math.min(Math.ceil(ms / 1000), 86_400);
+  await client.call("POST /creel/routes/pause", { body: { NodeID: nodeId, Seconds } });
+}
