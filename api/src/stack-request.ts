@@ -90,10 +90,11 @@ async function readService(
   append(warnings, (await pinImage(context, spec, { auth, existing, resolve, lookup })).warnings);
   return {
     spec: { ...spec, task: { ...spec.task!, forceUpdate: 0 }, imageByTag: false },
-    dependsOn: (body.DependsOn ?? []).map(({ Service, Condition, Restart }) => ({
+    dependsOn: (body.DependsOn ?? []).map(({ Service, Condition, Restart, Optional }) => ({
       service: Service,
       condition: Condition,
       restart: Restart ?? false,
+      optional: Optional ?? false,
     })),
     origin: body.Origin ?? "",
     buildInputs: body.BuildInputs ?? "",

@@ -76,10 +76,15 @@ function declaredDependencies(service: Service, services: Model["services"]): Ma
   return new Map([...found].filter(([name]) => Object.hasOwn(services, name)));
 }
 
-/** These services, and all that they wait for. */
-export function withDependencies(names: string[], services: Model["services"]): Set<string> {
+/** These services, and all that they wait for; with `requiredOnly`, not those that they can do without. */
+export function withDependencies(
+  names: string[],
+  services: Model["services"],
+  { requiredOnly = false } = {},
+): Set<string> {
   const found = new Set(names);
   for (const name of found)
-    for (const other of declaredDependencies(services[name]!, services).keys()) found.add(other);
+    for (const [other, { required }] of declaredDependencies(services[name]!, services))
+      if (required !== false || !requiredOnly) found.add(other);
   return found;
 }

@@ -136,6 +136,7 @@ function activeServices(
   const wanted = withDependencies(
     named.filter((name) => Object.hasOwn(all, name)),
     all,
+    { requiredOnly: true },
   );
   const isActive = ([name, { profiles: own = [] }]: [string, Service]) =>
     wanted.has(name) ||

@@ -137,6 +137,17 @@ services:
     assert.equal(load(files, { TAG: "shell" }).model.services.web!.image, "dot:shell");
   });
 
+  it("selects what a named service requires, but not an optional dependency of another profile", () => {
+    const text = `services:
+  a: {image: a, depends_on: {b: {condition: service_started}, c: {condition: service_started, required: false}}}
+  b: {image: b, profiles: [x]}
+  c: {image: c, profiles: [x]}`;
+    assert.deepEqual(Object.keys(load({ "a.yaml": text }, {}, { services: ["a"] }).model.services), [
+      "a",
+      "b",
+    ]);
+  });
+
   it("leaves out services of inactive profiles", () => {
     const text = "services: {a: {image: a}, b: {image: b, profiles: [debug]}}";
     assert.deepEqual(Object.keys(one(text).model.services), ["a"]);

@@ -137,6 +137,43 @@ describe("a deployment that removes services", function () {
   });
 });
 
+describe("an optional dependency that fails", function () {
+  this.timeout(120_000);
+  const doingWithout = (key: string, image: string, condition = "healthy") => ({
+    ...service(key, image),
+    dependsOn: [{ service: "s_extra", condition, optional: true }],
+  });
+
+  it("is named, and holds nothing up, be it a server or a job", () => {
+    for (const job of [false, true]) {
+      const sim = new Cluster();
+      const web = doingWithout("web", "web:1", job ? "completed" : "healthy");
+      const { state, warnings } = sim.up([service("extra", "broken:1", { job }), web]);
+      assert.deepEqual([state, sim.images("web")], ["completed", "web:1"]);
+      assert.match(warnings.join(), /optional service s_extra has failed;/);
+    }
+  });
+
+  it("goes back alone if it was updated", () => {
+    const sim = new Cluster();
+    sim.up([service("extra", "extra:1"), doingWithout("web", "web:1")]);
+    const { state, warnings } = sim.up([service("extra", "broken:1"), doingWithout("web", "web:2")]);
+    assert.deepEqual([state, sim.images("extra"), sim.images("web")], ["completed", "extra:1", "web:2"]);
+    assert.match(warnings.join(), /s_extra has failed, and is rolled back/);
+  });
+
+  it("fails the deployment if another service requires it", () => {
+    const needing = service("api", "api:1", { after: { extra: "healthy" } });
+    const { state, error } = new Cluster().up([
+      service("extra", "broken:1"),
+      doingWithout("web", "web:1"),
+      needing,
+    ]);
+    assert.equal(state, "failed");
+    assert.match(error, /service s_extra/);
+  });
+});
+
 describe("the networks of a deployment", () => {
   it("cannot change, but one that the stack has only found gets a warning", () => {
     const sim = new Cluster();

@@ -15,6 +15,8 @@ const DependencySchema = Type.Object({
   Condition: Type.Union([Type.Literal("started"), Type.Literal("healthy"), Type.Literal("completed")]),
   /** The dependent's tasks are replaced when that service changes. */
   Restart: Flag,
+  /** The dependent goes on if that service fails. */
+  Optional: Flag,
 });
 
 const StackServiceSchema = Type.Object({

@@ -239,15 +239,22 @@ function tellOrigins(
   }
 }
 
-/** The ids of the services that are not as their last deployment has left them. */
-async function unready({ client }: Context, name: string, { services }: Prepared): Promise<string[]> {
+/** The ids of the services that are not as their last deployment has left them. Optional ones are only named. */
+async function unready({ client, warn }: Context, name: string, { services }: Prepared): Promise<string[]> {
   const all = await client.call("GET /services", { query: { ...stackFilter(name), status: true } });
-  return all
+  const found = all
     .filter(({ Spec }) => services.some((each) => each.Spec.Name === Spec.Name))
     .filter(({ Spec }) => !Spec.Mode.ReplicatedJob && !Spec.Mode.GlobalJob)
     .filter(
       ({ ServiceStatus: status, UpdateStatus: update }) =>
         status?.RunningTasks !== status?.DesiredTasks || /^updating|paused$/.test(update?.State ?? ""),
-    )
-    .map(({ ID }) => ID);
+    );
+  const dependencies = Map.groupBy(
+    services.flatMap(({ DependsOn }) => DependsOn ?? []),
+    ({ Service }) => Service,
+  );
+  const optional = found.filter(({ Spec }) => dependencies.get(Spec.Name)?.every(({ Optional }) => Optional));
+  for (const { Spec } of optional)
+    warn(`WARNING: optional service ${Spec.Name} is not ready: see creel why service ${Spec.Name}`);
+  return found.filter((each) => !optional.includes(each)).map(({ ID }) => ID);
 }

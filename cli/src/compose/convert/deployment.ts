@@ -46,10 +46,11 @@ export function deployedServices(
       Spec.RollbackConfig ??= Spec.UpdateConfig;
     }
     const DependsOn = [...dependenciesOf(model.services[key]!, model.services)].map(
-      ([other, { condition, restart }]) => ({
+      ([other, { condition, restart, required }]) => ({
         Service: clusterName(specs.name, other),
         Condition: CONDITIONS[condition ?? "service_started"],
         Restart: restart ?? false,
+        Optional: required === false,
       }),
     );
     return {

@@ -5,6 +5,7 @@ import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded } from "@creel/shared/kinds/deployment";
 import type { LoopOptions } from "../../feature.ts";
 import type { Loop } from "../../loops/mod.ts";
+import { isOptional } from "./optional.ts";
 import { begin, prepare, spreadValues } from "./prepare.ts";
 import { abortProbations, passProbations, removeEndedProbations, skipProbations } from "./probation.ts";
 import { keptWarnings, removeObsolete, restoreDisplaced } from "./removals.ts";
@@ -75,7 +76,7 @@ function advance(round: Round, leadsSince: Millis): void {
   if (!mustStop && !deployment.steps.every(({ state }) => ["done", "failed", "skipped"].includes(state)))
     return;
   const errors = deployment.steps
-    .filter(({ error }) => error !== "")
+    .filter((step) => step.error !== "" && !isOptional(round, step))
     .map(({ service, error }) =>
       [serviceIn(round, service).origin, `service ${service} ${error}`].filter(Boolean).join(": "),
     );

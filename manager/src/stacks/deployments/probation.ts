@@ -170,14 +170,15 @@ export function skipProbations(view: StoreView): Action[] {
 
 /** Keeps visitors from what a deployment that has failed leaves behind. To be called before its services go back. */
 export function abortProbations(round: Round): void {
-  const { view, deployment } = round;
-  for (const step of deployment.steps) {
-    if (step.state === "running") step.note = "";
-    const service = view.serviceByName(step.service);
-    if (!service || !probationOf(view, service) || service.spec?.update?.failureAction === "continue")
-      continue;
-    append(round.actions, withdraw(view, service, step.state === "failed" ? "all" : "withheld"));
-  }
+  for (const step of round.deployment.steps) abortProbation(round, step);
+}
+
+/** Likewise for one service. */
+export function abortProbation({ view, actions }: Round, step: DeploymentStep): void {
+  if (step.state === "running") step.note = "";
+  const service = view.serviceByName(step.service);
+  if (!service || !probationOf(view, service) || service.spec?.update?.failureAction === "continue") return;
+  append(actions, withdraw(view, service, step.state === "failed" ? "all" : "withheld"));
 }
 
 /** Removes the probations whose steps have ended. */

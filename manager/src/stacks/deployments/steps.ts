@@ -7,6 +7,7 @@ import { withAwaitedPorts } from "../../control/awaited-ports.ts";
 import { isJob } from "../../store/mod.ts";
 import { withForceUpdate } from "../changes.ts";
 import { type Target, targetOf } from "../target.ts";
+import { goOnWithout, isOptional } from "./optional.ts";
 import { beginAfterFailure, beginForNew, beginForUpdate, probationIn } from "./probation.ts";
 import { type Progress, progressOf } from "./progress.ts";
 import { displace } from "./removals.ts";
@@ -37,7 +38,7 @@ export function advanceSteps(round: Round): void {
 /** Whether a step has failed so that the deployment must not go on: the services would be left in different versions. */
 export function stopsAll(round: Round, step: DeploymentStep): boolean {
   if (step.state === "skipped") return step.changes;
-  if (step.state !== "failed" || !step.changes) return false;
+  if (step.state !== "failed" || !step.changes || isOptional(round, step)) return false;
   const { spec } = serviceIn(round, step.service);
   const isUpdate = round.deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
@@ -52,9 +53,10 @@ function awaitDependencies(
   progress: Map<string, Progress>,
 ): void {
   let isDue = true;
-  for (const { service, condition } of serviceIn(round, step.service).dependsOn) {
+  for (const { service, condition, optional } of serviceIn(round, step.service).dependsOn) {
     const other = steps.get(service);
     if (other?.state === "failed" || other?.state === "skipped") {
+      if (optional) continue;
       step.state = "skipped";
       return;
     }
@@ -122,9 +124,10 @@ function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>, r
   const failure = progress
     ? progress.failure
     : { text: "was removed during the deployment", task: undefined };
-  if (failure)
+  if (failure) {
     Object.assign(step, { state: "failed", error: failure.text, note: "", taskId: failure.task?.id ?? "" });
-  else if (progress!.done)
+    if (isOptional(round, step)) goOnWithout(round, step);
+  } else if (progress!.done)
     Object.assign(step, {
       state: "done",
       note: [progress!.note, addressNote(round, service!)].filter(Boolean).join("; "),

@@ -11,19 +11,22 @@ import type { Round } from "./round.ts";
 
 /** Gives the services that a failed deployment has updated their earlier specs back, with the values of that time. */
 export function undo(round: Round): void {
-  const { view, deployment } = round;
-  for (const { spec: before } of contentOf(view, deployment.before).services) {
-    const step = deployment.steps.find(({ service }) => service === before!.name)!;
-    const service = view.serviceByName(step.service);
-    if (!service || step.attempts === 0 || isJob(service)) continue;
-    const isGoingBack = service.updateStatus?.state.startsWith("rollback");
-    step.note = isGoingBack
-      ? ""
-      : reasonToStay(round, step, service, before!) || goBack(round, service, before!);
-    if (step.note === "") step.state = "undone";
-  }
+  for (const step of round.deployment.steps) if (undoStep(round, step)) step.state = "undone";
   restoreValues(round);
-  deployment.undone = true;
+  round.deployment.undone = true;
+}
+
+/** Returns whether the step's service was updated, and goes back. The step's note says why it does not. */
+export function undoStep(round: Round, step: DeploymentStep): boolean {
+  const { view, deployment } = round;
+  const before = contentOf(view, deployment.before).services.find(({ spec }) => spec?.name === step.service);
+  const service = view.serviceByName(step.service);
+  if (!before?.spec || !service || step.attempts === 0 || isJob(service)) return false;
+  const isGoingBack = service.updateStatus?.state.startsWith("rollback");
+  step.note = isGoingBack
+    ? ""
+    : reasonToStay(round, step, service, before.spec) || goBack(round, service, before.spec);
+  return step.note === "";
 }
 
 function reasonToStay(round: Round, step: DeploymentStep, service: Service, before: ServiceSpec): string {

@@ -61,6 +61,8 @@ export interface Dependency {
   condition: string;
   /** the dependent's tasks are replaced when this service changes */
   restart: boolean;
+  /** the dependent goes on if this service fails; managers of release 0.3.0 fail the deployment */
+  optional: boolean;
 }
 
 /** The data of a secret, a config, sent files or a StackContent, stored once for all deployments of a stack. */
@@ -579,7 +581,7 @@ export const StackService: MessageFns<StackService> = {
 };
 
 function createBaseDependency(): Dependency {
-  return { service: "", condition: "", restart: false };
+  return { service: "", condition: "", restart: false, optional: false };
 }
 
 export const Dependency: MessageFns<Dependency> = {
@@ -592,6 +594,9 @@ export const Dependency: MessageFns<Dependency> = {
     }
     if (message.restart !== false) {
       writer.uint32(24).bool(message.restart);
+    }
+    if (message.optional !== false) {
+      writer.uint32(32).bool(message.optional);
     }
     return writer;
   },
@@ -633,6 +638,14 @@ export const Dependency: MessageFns<Dependency> = {
             message.restart = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.optional = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -650,6 +663,7 @@ export const Dependency: MessageFns<Dependency> = {
       service: isSet(object.service) ? globalThis.String(object.service) : "",
       condition: isSet(object.condition) ? globalThis.String(object.condition) : "",
       restart: isSet(object.restart) ? globalThis.Boolean(object.restart) : false,
+      optional: isSet(object.optional) ? globalThis.Boolean(object.optional) : false,
     };
   },
 
@@ -664,6 +678,9 @@ export const Dependency: MessageFns<Dependency> = {
     if (message.restart !== false) {
       obj.restart = message.restart;
     }
+    if (message.optional !== false) {
+      obj.optional = message.optional;
+    }
     return obj;
   },
 
@@ -675,6 +692,7 @@ export const Dependency: MessageFns<Dependency> = {
     message.service = object.service ?? "";
     message.condition = object.condition ?? "";
     message.restart = object.restart ?? false;
+    message.optional = object.optional ?? false;
     return message;
   },
 };

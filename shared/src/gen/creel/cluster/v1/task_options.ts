@@ -112,6 +112,8 @@ export interface FileTree {
   remove: string[];
   /** also files that tasks have changed are replaced */
   overwrite: boolean;
+  /** files of earlier trees that have stayed: a later client can still remove them */
+  left: string[];
 }
 
 export interface TreeEntry {
@@ -1277,7 +1279,7 @@ export const SentFiles: MessageFns<SentFiles> = {
 };
 
 function createBaseFileTree(): FileTree {
-  return { entries: [], id: "", once: false, kept: [], remove: [], overwrite: false };
+  return { entries: [], id: "", once: false, kept: [], remove: [], overwrite: false, left: [] };
 }
 
 export const FileTree: MessageFns<FileTree> = {
@@ -1299,6 +1301,9 @@ export const FileTree: MessageFns<FileTree> = {
     }
     if (message.overwrite !== false) {
       writer.uint32(48).bool(message.overwrite);
+    }
+    for (const v of message.left) {
+      writer.uint32(58).string(v!);
     }
     return writer;
   },
@@ -1364,6 +1369,14 @@ export const FileTree: MessageFns<FileTree> = {
             message.overwrite = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.left.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1384,6 +1397,7 @@ export const FileTree: MessageFns<FileTree> = {
       kept: globalThis.Array.isArray(object?.kept) ? object.kept.map((e: any) => globalThis.String(e)) : [],
       remove: globalThis.Array.isArray(object?.remove) ? object.remove.map((e: any) => globalThis.String(e)) : [],
       overwrite: isSet(object.overwrite) ? globalThis.Boolean(object.overwrite) : false,
+      left: globalThis.Array.isArray(object?.left) ? object.left.map((e: any) => globalThis.String(e)) : [],
     };
   },
 
@@ -1407,6 +1421,9 @@ export const FileTree: MessageFns<FileTree> = {
     if (message.overwrite !== false) {
       obj.overwrite = message.overwrite;
     }
+    if (message.left?.length) {
+      obj.left = message.left;
+    }
     return obj;
   },
 
@@ -1421,6 +1438,7 @@ export const FileTree: MessageFns<FileTree> = {
     message.kept = object.kept?.map((e) => e) || [];
     message.remove = object.remove?.map((e) => e) || [];
     message.overwrite = object.overwrite ?? false;
+    message.left = object.left?.map((e) => e) || [];
     return message;
   },
 };
