@@ -45,6 +45,7 @@ const wanted = [
   { program: "pg_ctlcluster", packages: ["postgresql"] },
   { program: "restic", packages: ["restic"] },
   { program: "rsync", packages: ["rsync"] },
+  { program: "lego", packages: ["lego"] },
   { program: "haproxy", packages: ["haproxy"] },
   { program: "nginx", packages: ["nginx"] },
   { program: "mmdebstrap", packages: ["mmdebstrap"] },

@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { CreelError, invalid } from "@creel/shared";
 import {
+  DnsDomainSchema,
   type HttpSettings,
   HttpSettingsSchema,
   MaintenanceSchema,
@@ -20,6 +21,7 @@ import { bodyOf } from "../schema/body.ts";
 
 const MAX_TAIL = 1_000;
 const MAX_SUBNETS = 1_000;
+const readDnsDomain = bodyOf(DnsDomainSchema);
 const readRenewal = bodyOf(RenewalSchema);
 const readMaintenance = bodyOf(MaintenanceSchema);
 const readPause = bodyOf(PauseSchema);
@@ -84,6 +86,27 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
       .filter((each) => !current.node(each.id));
     const own = Seconds === 0 ? NODE_PAUSES.remove(id) : NODE_PAUSES.put({ id, meta: undefined, until });
     await cluster.control(write([own, ...ofRemoved.map((each) => NODE_PAUSES.remove(each.id))]));
+    return reply.code(204).send();
+  });
+
+  rest.add("GET /creel/routes/dns", "read:route", async () =>
+    httpSettings(await view()).dnsDomains.map(({ name, provider, environment, resolvers }) => ({
+      Name: name,
+      Provider: provider,
+      Variables: Object.keys(environment).sort(),
+      Resolvers: resolvers,
+    })),
+  );
+
+  rest.add("POST /creel/routes/dns", "admin:route", async ({ body }) => {
+    const { Name, Provider, Env, Resolvers } = readDnsDomain(body);
+    const value = { name: Name, provider: Provider, environment: Env ?? {}, resolvers: Resolvers ?? [] };
+    const { id, warnings } = await cluster.control({ kind: { $case: "setDnsDomain", value } });
+    return { Name: id, Warnings: warnings };
+  });
+
+  rest.add("DELETE /creel/routes/dns/:name", "admin:route", async ({ params }, reply) => {
+    await cluster.control({ kind: { $case: "removeDnsDomain", value: params.name } });
     return reply.code(204).send();
   });
 

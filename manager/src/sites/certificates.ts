@@ -6,6 +6,7 @@ import { ANY_HOST } from "@creel/shared/route-labels";
 import type { StoreView } from "../store/mod.ts";
 import { isOwnAuthority } from "./authorities.ts";
 import { type Claim, claimsOf } from "./claims.ts";
+import { dnsDomainOf } from "./dns-domains.ts";
 import { secretsOf } from "./secrets.ts";
 
 /** Names that no public authority signs, and that never leave a machine or an office. */
@@ -24,7 +25,9 @@ export function certificateOf(view: StoreView, host: string): ServedCertificate 
     .map(({ service, route }) => secretsOf(view, service.spec, route).certificate)
     .find(Boolean);
   if (own) return { source: "secret", signed: own };
-  const ordered = view.of(ACME_CERTIFICATES).get(host)?.signed;
+  const ordered = [orderedAs(view, host), host, `*.${host}`]
+    .map((id) => view.of(ACME_CERTIFICATES).get(id)?.signed)
+    .find(Boolean);
   if (ordered) return { source: "acme", signed: ordered };
   const signed = view.of(CLUSTER_CERTIFICATES).get(host)?.signed;
   return signed && { source: "cluster", signed };
@@ -43,8 +46,9 @@ export function isPublicName(host: string): boolean {
   return !host.startsWith("*.") && !PRIVATE_NAME.test(host);
 }
 
-/** Whether the cluster's authority can sign the name after a check by HTTP. */
-export function canBeOrdered(view: StoreView, host: string): boolean {
+/** Whether the cluster's authority is to sign the name after a check by HTTP. */
+export function isOrderedByHttp(view: StoreView, host: string): boolean {
+  if (dnsDomainOf(httpSettings(view), host)) return false;
   if (host.startsWith("*") || /(^|\.)localhost$/.test(host)) return false;
   return isPublicName(host) || isOwnAuthority(httpSettings(view));
 }
@@ -53,12 +57,17 @@ export function canBeOrdered(view: StoreView, host: string): boolean {
 export function wantsAcme(view: StoreView, host: string): boolean {
   const claims = claimsOf(view).byHost.get(host) ?? [];
   return (
-    canBeOrdered(view, host) &&
+    (isOrderedByHttp(view, host) || dnsDomainOf(httpSettings(view), host) !== undefined) &&
     claims.some(hasHttps) &&
     claims.every(({ route }) => route.certificate.length === 0)
   );
 }
 
+/** The host whose certificate this one gets: a wildcard's is also for its apex, as their challenges have one name in the DNS. */
+export function orderedAs(view: StoreView, host: string): string {
+  return wantsAcme(view, `*.${host}`) && wantsAcme(view, host) ? `*.${host}` : host;
+}
+
 export function wildcardText(host: string): string {
-  return `no certificate is ordered for the wildcard ${host}: put one into a secret, and name it in creel.http.certificate`;
+  return `no certificate is ordered for the wildcard ${host}: name the provider of its DNS with creel route dns add, or put one into a secret, and name it in creel.http.certificate`;
 }

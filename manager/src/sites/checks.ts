@@ -24,6 +24,7 @@ import {
   publishes,
   routesOfService,
 } from "./claims.ts";
+import { dnsDomainOf } from "./dns-domains.ts";
 import { loopOf } from "./redirect-loops.ts";
 import { currentValue, readSecrets, secretNamed } from "./secrets.ts";
 
@@ -141,7 +142,8 @@ function wildcardWarnings(routes: LabelledRoute[], view: StoreView): string[] {
   const lacking = routes.filter(
     ({ host, https, certificate }) => host.startsWith("*.") && https !== "off" && certificate.length === 0,
   );
-  return [...new Set(lacking.map(({ host }) => wildcardText(host)))];
+  const hosts = [...new Set(lacking.map(({ host }) => host))];
+  return hosts.filter((host) => !dnsDomainOf(httpSettings(view), host)).map(wildcardText);
 }
 
 function readersOf(secretId: string, view: StoreView): Claim[] {

@@ -1,9 +1,11 @@
 import { ACME_REQUESTS, ROUTE_MAINTENANCE } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
+import type { OrderByDns } from "./acme/lego.ts";
 import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
 import { routeChanges } from "./claims.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
+import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
 import { siteFindings } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
 import { setMaintenance } from "./maintenance.ts";
@@ -15,18 +17,20 @@ import type { Web } from "./web.ts";
 /** HTTP routes and their certificates. */
 export const sites = {
   requests: {
+    setDnsDomain: { propose: setDnsDomain, needs: ACME_REQUESTS },
+    removeDnsDomain: { propose: removeDnsDomain },
     renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS },
     setMaintenance: { propose: setMaintenance, needs: ROUTE_MAINTENANCE },
   },
   checkService: (spec, existing, { view }) => checkRoutes(existing?.id ?? "", spec, view),
   checkSecretValue,
   checkSecretRemoval,
-  controllers: ({ peers, web }) => ({
+  controllers: ({ peers, web, orderByDns }) => ({
     "cluster certificates": clusterCertificates(),
     "site failures": new FailureWatch(peers),
-    acme: new AcmeController(web),
+    acme: new AcmeController(web, orderByDns),
   }),
   findings: ({ view, now }, services) => [...siteFindings(view, services, now), ...routeFindings(view, now)],
   routeChanges,
   serve: (parts) => new RouteQueries(parts),
-} satisfies ManagerFeature<{ web: Web }>;
+} satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns }>;

@@ -3,7 +3,7 @@ import { SiteFault } from "@creel/shared/gen/cluster/v1/site_failures.ts";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import { acceptsTraffic, isWanted, type StoreView, stackOf, type TaskRecord } from "../store/mod.ts";
 import { calleeProblems } from "./callees.ts";
-import { certificateOf, wantsAcme } from "./certificates.ts";
+import { certificateOf, orderedAs, wantsAcme } from "./certificates.ts";
 import {
   type Claim,
   claimsOf,
@@ -80,7 +80,7 @@ function toCertificate(view: StoreView, host: string): HostCertificate | undefin
   if (!served) return undefined;
   const { source, signed } = served;
   const isOrdered = httpSettings(view).acmeEmail !== "" && wantsAcme(view, host);
-  const { failure, isRequested } = (isOrdered && view.of(ACME_CERTIFICATES).get(host)) || {};
+  const { failure, isRequested } = (isOrdered && view.of(ACME_CERTIFICATES).get(orderedAs(view, host))) || {};
   return {
     Host: host,
     Source: source,

@@ -12,7 +12,7 @@ import { connect } from "@creel/shared/tls";
 import type { ManagerParts } from "../feature.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown } from "../store/mod.ts";
-import { canBeOrdered } from "./certificates.ts";
+import { isOrderedByHttp } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 import { listRoutes } from "./list.ts";
 import { checkName, probeOf } from "./name-check.ts";
@@ -49,7 +49,7 @@ export class RouteQueries {
     const view = await replica.linearizableView();
     const whyService = (id: string) => why(view, "service", id);
     const host = routedHost(view, asked);
-    const isTried = canBeOrdered(view, host) && !httpSettings(view).acmeSkipCheck;
+    const isTried = isOrderedByHttp(view, host) && !httpSettings(view).acmeSkipCheck;
     const [name, problems] = await Promise.all([
       isTried ? checkName(web, host, probeOf(view.cluster().id)).then(({ problem }) => problem) : "",
       this.#problems(),

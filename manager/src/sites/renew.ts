@@ -3,7 +3,7 @@ import { AcmeCertificate, type RenewCertificate } from "@creel/shared/gen/cluste
 import { ABSENT, write } from "@creel/shared/kind";
 import { ACME_CERTIFICATES, httpSettings } from "@creel/shared/kinds/routes";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import { wantsAcme } from "./certificates.ts";
+import { orderedAs, wantsAcme } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 
 /** Has the leader order a host's certificate now, whatever it is waiting for. */
@@ -16,7 +16,8 @@ export function renewCertificate(
     throw invalid("no certificate is ordered until you run `creel swarm update --acme-email ADDRESS`");
   if (!wantsAcme(view, host))
     throw invalid(`${host} gets no certificate by ACME: see creel why route ${host}`);
-  const stored = view.of(ACME_CERTIFICATES).get(host) ?? AcmeCertificate.fromPartial({ id: host });
+  const id = orderedAs(view, host);
+  const stored = view.of(ACME_CERTIFICATES).get(id) ?? AcmeCertificate.fromPartial({ id });
   const { signed, directory, revocations } = stored;
   if (revoke && !signed) throw invalid(`${host} has no certificate of the authority to revoke`);
   const isNew = revoke && !revocations.some((each) => each.signed?.chain === signed?.chain);

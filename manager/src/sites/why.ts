@@ -122,7 +122,8 @@ function certificateCauses(view: StoreView, routes: HttpRoute[], now: Millis): W
   if (isOn && view.of(ACME_CERTIFICATES).get(host)?.order) return cause("a certificate is being ordered");
   if (Source === "acme")
     return RenewAt ? [] : cause("the certificate will not be renewed, as ACME is turned off");
-  if (host.startsWith("*.") && isPublicName(host.slice(2))) return cause(wildcardText(host));
+  if (host.startsWith("*.") && isPublicName(host.slice(2)) && !wantsAcme(view, host))
+    return cause(wildcardText(host));
   if (!wantsAcme(view, host))
     return cause("clients must trust the cluster's CA, which `creel route ca` prints");
   return cause(

@@ -3,6 +3,7 @@ import type { RaftOptions } from "node-raft-server";
 import { type CallWebhook, webhookCaller } from "../alerts/webhook.ts";
 import { issueCertificate } from "../ca/certificates.ts";
 import { NO_PROXIES, type Proxies } from "../outbound.ts";
+import { legoOrders, type OrderByDns } from "../sites/acme/lego.ts";
 import { systemWeb, type Web } from "../sites/web.ts";
 import { diskFiles, type Files } from "./files.ts";
 
@@ -15,6 +16,7 @@ export interface ManagerDependencies {
   issueCertificate: typeof issueCertificate;
   /** For ordering the certificates of routes. */
   web: Web;
+  orderByDns: OrderByDns;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
   raftTransport?: (id: number) => RaftOptions["transport"];
 }
@@ -34,6 +36,7 @@ export function dependenciesOf({
     files: diskFiles,
     callWebhook: webhookCaller(proxies),
     web: systemWeb(proxies),
+    orderByDns: legoOrders(proxies),
     issueCertificate,
     ...dependencies,
   };

@@ -66,6 +66,8 @@ function busyAuthority(sim: Sim): Web & { orders: number } {
   };
 }
 
+const noDns = () => assert.fail("no domain is ordered by DNS");
+
 describe("the certificates of routes", () => {
   it("are signed by the cluster's CA, and again after two thirds of their life", async () => {
     const { sim, context, certificate } = cluster();
@@ -84,21 +86,21 @@ describe("the certificates of routes", () => {
     const { sim, context, woken, certificate } = cluster();
     await clusterCertificates().run(context);
     const web = busyAuthority(sim);
-    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    await Promise.all([woken(), new AcmeController(web, noDns).run(context)]);
     assert.equal(
       certificate().Failure!.Message,
       "the authority answers: too many [2Jcertificates (rateLimited)",
     );
-    assert.equal(await new AcmeController(web).run(context), sim.now + 2 * DAY);
+    assert.equal(await new AcmeController(web, noDns).run(context), sim.now + 2 * DAY);
     assert.equal(web.orders, 1);
     sim.now += 2 * DAY;
-    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    await Promise.all([woken(), new AcmeController(web, noDns).run(context)]);
     assert.deepEqual([web.orders, certificate().Failure!.Attempts], [2, 2]);
 
     sim.now += 2 * DAY;
     const account = sim.view.of(ACME_ACCOUNTS).get(DIRECTORY)!;
     sim.apply(write([ACME_ACCOUNTS.put({ ...account, orderedAt: Array(280).fill(sim.now - HOUR) })]));
-    await Promise.all([woken(), new AcmeController(web).run(context)]);
+    await Promise.all([woken(), new AcmeController(web, noDns).run(context)]);
     assert.equal(web.orders, 2, "the account has had its share of orders");
     assert.equal(Date.parse(certificate().Failure!.RetryAt), sim.now + 2 * HOUR);
   });
@@ -117,7 +119,7 @@ describe("the certificates of routes", () => {
         return header.includes(old.url) ? { status: 403, headers: {}, body: problem } : busy.request(request);
       },
     };
-    const controller = new AcmeController(web);
+    const controller = new AcmeController(web, noDns);
     for (const _ of [1, 2]) await Promise.all([woken(), controller.run(context)]);
     assert.notEqual(sim.view.of(ACME_ACCOUNTS).get(DIRECTORY)!.key, old.key);
     assert.equal(busy.orders, 1);

@@ -131,6 +131,26 @@ export const HttpSettingsSchema = Type.Object({
   TrustedProxies: maybe(Type.Array(Type.String())),
 });
 
+/** A domain whose hosts get their certificates by DNS-01. */
+export interface DnsDomain {
+  Name: string;
+  /** lego's code of the DNS provider. */
+  Provider: string;
+  /** The names of the provider's variables. Their values are never shown. */
+  Variables: string[];
+  Resolvers: string[];
+}
+
+/** The body of POST /creel/routes/dns. */
+export const DnsDomainSchema = Type.Object({
+  Name: Type.String({ maxLength: 300 }),
+  Provider: Type.String({ maxLength: 100 }),
+  /** The provider's credentials and settings. */
+  Env: maybe(Type.Record(Type.String(), Type.String())),
+  /** Name servers to ask in place of the manager's own. */
+  Resolvers: maybe(Type.Array(Type.String())),
+});
+
 /** The body of POST /creel/routes/renew. */
 export const RenewalSchema = Type.Object({
   Host: Type.String({ maxLength: 300 }),
@@ -176,6 +196,15 @@ export interface HttpRouteApi {
   };
   /** For a while, the node answers load balancers that it is not ready. It still serves all requests. */
   "POST /creel/routes/pause": { body: Static<typeof PauseSchema>; status: 204 };
+  /** The domains whose hosts get their certificates by DNS-01. */
+  "GET /creel/routes/dns": { response: DnsDomain[] };
+  /** Adds or replaces such a domain. */
+  "POST /creel/routes/dns": {
+    body: Static<typeof DnsDomainSchema>;
+    response: { Name: string; Warnings: string[] };
+  };
+  /** Removes such a domain with its credentials. Certificates stay until they expire. */
+  "DELETE /creel/routes/dns/:name": { status: 204 };
   /** The settings for all routes. */
   "GET /creel/routes/settings": { response: HttpSettings };
   /** Changes the settings for all routes. */

@@ -1,8 +1,7 @@
 import type { SettingsChange } from "@creel/shared/api/backups";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
-import { parseEnvFile } from "../../compose/env-file.ts";
-import { Problems } from "../../compose/problems.ts";
+import { credentialsIn } from "../../compose/credentials-file.ts";
 import type { Context } from "../../context.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
@@ -108,7 +107,7 @@ export function credentialsOf(
   return {
     // as restic reads such a file
     Password: readTextFile(o.passwordFile).trim(),
-    Env: o.envFile === undefined ? {} : variablesIn(context, o.envFile),
+    Env: o.envFile === undefined ? {} : credentialsIn(o.envFile, context.warn),
     SSHKey: o.sshKey && readTextFile(o.sshKey).replaceAll("\r\n", "\n"),
     SSHKnownHosts: o.sshKnownHosts && readTextFile(o.sshKnownHosts),
   };
@@ -141,13 +140,4 @@ function changeOf(o: SettingsOptions): SettingsChange {
     KeepAll: o.retention && o.retention === "off",
     MaxPauseMs: o.maxPause === undefined ? undefined : Math.round(o.maxPause / 1e6),
   };
-}
-
-/** A file that a shell can also read, for restic itself: with `export` and quotes or without. */
-function variablesIn({ warn }: Context, path: string): Record<string, string> {
-  const problems = new Problems();
-  const found = parseEnvFile(path, readTextFile(path), (name) => process.env[name], problems);
-  problems.throwIfAny();
-  for (const warning of problems.warnings) warn(warning);
-  return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
 }

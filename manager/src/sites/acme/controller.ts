@@ -5,14 +5,16 @@ import { ACME_CERTIFICATES, HTTP_SETTINGS, httpSettings } from "@creel/shared/ki
 import type { Controller, ControllerContext } from "../../controllers/controller.ts";
 import { type ChangeSet, changesOf } from "../../store/mod.ts";
 import { directoryOf } from "../authorities.ts";
-import { wantsAcme } from "../certificates.ts";
+import { orderedAs, wantsAcme } from "../certificates.ts";
 import { claimsOf, routesChanged } from "../claims.ts";
+import { dnsDomainOf } from "../dns-domains.ts";
 import { probeOf } from "../name-check.ts";
 import type { Web } from "../web.ts";
 import { Accounts } from "./account.ts";
 import { AcmeClient } from "./client.ts";
 import { failureOf, isRefusal, mayAskAnyway } from "./failure.ts";
-import { type Attempt, awaitAnswer, obtain, store, storedOf } from "./order.ts";
+import type { OrderByDns } from "./lego.ts";
+import { type Attempt, awaitAnswer, obtain, obtainByDns, store, storedOf } from "./order.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -24,6 +26,7 @@ const WINDOW_CHECK_MS = 6 * HOUR_MS;
 /** Orders and renews the certificates of public names, a few at a time, once the user has turned that on. */
 export class AcmeController implements Controller {
   readonly #web: Web;
+  readonly #orderByDns: OrderByDns;
   readonly #accounts = new Accounts();
   readonly #busy = new Set<string>();
   /** When the authority is asked next about each host's renewal. A new leader asks at once. */
@@ -33,8 +36,9 @@ export class AcmeController implements Controller {
   /** The hosts whose last attempt has replaced the account. */
   readonly #hasNewAccount = new Set<string>();
 
-  constructor(web: Web) {
+  constructor(web: Web, orderByDns: OrderByDns) {
     this.#web = web;
+    this.#orderByDns = orderByDns;
   }
 
   concerns(changes: ChangeSet): boolean {
@@ -50,10 +54,8 @@ export class AcmeController implements Controller {
   async run(context: ControllerContext): Promise<Millis | undefined> {
     const view = context.view();
     const settings = httpSettings(view);
-    const hosts =
-      settings.acmeEmail === ""
-        ? []
-        : [...claimsOf(view).byHost.keys()].filter((host) => wantsAcme(view, host));
+    const routed = settings.acmeEmail === "" ? [] : [...claimsOf(view).byHost.keys()];
+    const hosts = routed.filter((host) => wantsAcme(view, host) && orderedAs(view, host) === host);
     await this.#prune(context, new Set(hosts));
     const stored = context.view().of(ACME_CERTIFICATES);
     const times = stored
@@ -65,9 +67,16 @@ export class AcmeController implements Controller {
       const checkAt = isOurs ? (this.#windowCheckAt.get(host) ?? 0) : orderAt;
       const now = context.clock.now();
       if (Math.min(orderAt, checkAt) > now) times.push(Math.min(orderAt, checkAt));
-      else if (this.#busy.size < AT_ONCE) void this.#work(context, host, settings, orderAt <= now);
+      else if (this.#hasRoom(host, settings)) void this.#work(context, host, settings, orderAt <= now);
     }
     return times.length === 0 ? undefined : minOf(times);
+  }
+
+  /** Orders by DNS take minutes, so they hold up no others. Those of a domain take turns, as a CNAME may lead them to one record. */
+  #hasRoom(host: string, settings: HttpSettings): boolean {
+    const domain = dnsDomainOf(settings, host);
+    const alike = [...this.#busy].filter((other) => dnsDomainOf(settings, other) === domain);
+    return alike.length < (domain ? 1 : AT_ONCE);
   }
 
   /** Drops what has expired, and ends the orders of hosts without a route. Valid certificates stay, as a route may come back. */
@@ -128,13 +137,14 @@ export class AcmeController implements Controller {
     };
     try {
       if (dueRevocations(stored).length > 0) return await this.#revoke(attempt);
-      if (stored.order?.directory !== directory) {
+      const domain = dnsDomainOf(attempt.settings, host);
+      if (!domain && stored.order?.directory !== directory) {
         const { answered, problem } = await awaitAnswer(attempt, probeOf(context.view().cluster().id));
         if (answered !== "all" && answered !== "some") nameProblem = problem;
         if (nameProblem && !mayAskAnyway(storedOf(attempt), directory, context.clock.now()))
           return await fail(undefined, false);
       }
-      await obtain(attempt);
+      await (domain ? obtainByDns(attempt, domain, this.#orderByDns) : obtain(attempt));
       this.#windowCheckAt.delete(host);
       context.logger.info({ host }, "got a certificate");
     } catch (error) {

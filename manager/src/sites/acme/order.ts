@@ -4,6 +4,7 @@ import { backoff, type Millis, sleep } from "@creel/shared";
 import {
   AcmeCertificate,
   type AcmeOrder,
+  type DnsDomain,
   type HttpSettings,
   type ProxyChallenge,
 } from "@creel/shared/gen/cluster/v1/routes.ts";
@@ -24,6 +25,7 @@ import {
   type Problem,
   type Signer,
 } from "./client.ts";
+import type { OrderByDns } from "./lego.ts";
 
 /** For a new route or challenge to reach all nodes. */
 const SPREAD_MS = 10_000;
@@ -83,25 +85,46 @@ export async function obtain(attempt: Attempt): Promise<void> {
     const { value: state, retryAt } = await client.post<OrderState>(account, order.url);
     if (state.status === "valid") {
       const { text } = await client.post(account, state.certificate);
-      const signed = parseCertificate(`${text}\n${order.key}`, host);
-      const issuedAt = [...issuedThisWeek(attempt), Math.round(clock.now())].slice(-MAX_CERTIFICATES_A_WEEK);
-      return await store(attempt, {
-        signed,
-        isRequested: storedOf(attempt).isRequested && storedOf(attempt).revocations.length > 0,
-        directory,
-        issuedAt,
-        window: "",
-        order: undefined,
-        failure: undefined,
-      });
+      return await storeSigned(attempt, `${text}\n${order.key}`);
     }
-    if (state.status === "ready")
-      await client.post(account, state.finalize, { csr: await requestFor(host, order.key) });
-    else if (state.status !== "processing") await authorize(attempt, account, order, state);
+    if (state.status === "ready") {
+      const { rawData } = await requestFor([host], order.key);
+      await client.post(account, state.finalize, { csr: Buffer.from(rawData).toString("base64url") });
+    } else if (state.status !== "processing") await authorize(attempt, account, order, state);
     if (clock.now() > end)
       throw new Error(`the order is still ${state.status} after ${ORDER_TIMEOUT_MS / 60_000} minutes`);
     await sleep(clock, Math.min(Math.max(pause, retryAt - clock.now()), MAX_POLL_MS), signal);
   }
+}
+
+/** The same by DNS-01, in one step: another leader begins anew. */
+export async function obtainByDns(attempt: Attempt, domain: DnsDomain, order: OrderByDns): Promise<void> {
+  const { host, directory, settings, context, client, accounts } = attempt;
+  const account = await accounts.open(context, client, directory, settings);
+  // throws if the authority has deactivated the account, so that it is replaced
+  await client.post(account, account.url);
+  await keepToLimits(attempt);
+  const key = newKey();
+  const request = await requestFor(host.startsWith("*.") ? [host, host.slice(2)] : [host], key);
+  const chain = await order({
+    ...{ domain, directory, ca: settings.acmeCa, email: settings.acmeEmail, accountKey: account.key },
+    ...{ request: request.toString("pem"), signal: context.signal },
+  });
+  await storeSigned(attempt, `${chain}\n${key}`);
+}
+
+function storeSigned(attempt: Attempt, pem: string): Promise<void> {
+  const { host, directory, context } = attempt;
+  const { isRequested, revocations } = storedOf(attempt);
+  return store(attempt, {
+    signed: parseCertificate(pem, host),
+    isRequested: isRequested && revocations.length > 0,
+    directory,
+    issuedAt: [...issuedThisWeek(attempt), Math.round(context.clock.now())].slice(-MAX_CERTIFICATES_A_WEEK),
+    window: "",
+    order: undefined,
+    failure: undefined,
+  });
 }
 
 function issuedThisWeek(attempt: Attempt): Millis[] {
@@ -111,9 +134,9 @@ function issuedThisWeek(attempt: Attempt): Millis[] {
     : [];
 }
 
-async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
-  const { host, directory, context, client, accounts } = attempt;
-  const { newOrder, renewalInfo } = await client.directory();
+/** Throws if a new order has to wait. */
+async function keepToLimits(attempt: Attempt): Promise<void> {
+  const { directory, context, accounts } = attempt;
   const { signed, directory: previous } = storedOf(attempt);
   const isRenewal = signed !== undefined && previous === directory;
   const weekBegins = issuedThisWeek(attempt).at(-MAX_CERTIFICATES_A_WEEK);
@@ -128,7 +151,14 @@ async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
     const error = new AcmeError({ type: "rateLimited" }, 429, waitUntil);
     throw Object.assign(error, { message: "the order waits, to keep to the authority's limits" });
   }
-  const replaces = isRenewal && renewalInfo ? certificateId(signed.chain) : undefined;
+}
+
+async function place(attempt: Attempt, account: Signer): Promise<AcmeOrder> {
+  const { host, directory, client } = attempt;
+  const { newOrder, renewalInfo } = await client.directory();
+  await keepToLimits(attempt);
+  const { signed, directory: previous } = storedOf(attempt);
+  const replaces = signed && previous === directory && renewalInfo ? certificateId(signed.chain) : undefined;
   const identifiers = [{ type: "dns", value: host }];
   const { location } = await client
     .post(account, newOrder, { identifiers, replaces })
@@ -195,7 +225,7 @@ export async function awaitAnswer(
   }
 }
 
-async function requestFor(host: string, pem: string): Promise<string> {
+async function requestFor(hosts: string[], pem: string): Promise<x509.Pkcs10CertificateRequest> {
   const spki = createPublicKey(pem).export({ type: "spki", format: "der" });
   const publicKey = await webcrypto.subtle.importKey(
     "spki",
@@ -204,10 +234,9 @@ async function requestFor(host: string, pem: string): Promise<string> {
     true,
     ["verify"],
   );
-  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+  return await x509.Pkcs10CertificateRequestGenerator.create({
     keys: { publicKey: publicKey as CryptoKey, privateKey: (await importKey(pem)).key },
     signingAlgorithm: SIGNING_ALGORITHM,
-    extensions: [new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host }])],
+    extensions: [new x509.SubjectAlternativeNameExtension(hosts.map((value) => ({ type: "dns", value })))],
   });
-  return Buffer.from(request.rawData).toString("base64url");
 }

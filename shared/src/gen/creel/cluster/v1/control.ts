@@ -25,7 +25,7 @@ import {
 import { LogsRequest } from "../../engine/v1/container.ts";
 import { OverlayPath } from "../../engine/v1/network.ts";
 import { ClusterSpec, ConfigSpec, Move, NetworkSpec, NodeSpec, SecretSpec, ServiceSpec } from "./objects.ts";
-import { RenewCertificate, SetMaintenance } from "./routes.ts";
+import { DnsDomain, RenewCertificate, SetMaintenance } from "./routes.ts";
 import { Deploy, StackValue } from "./stacks.ts";
 
 export const protobufPackage = "creel.cluster.v1";
@@ -73,6 +73,8 @@ export interface ControlRequest {
     { $case: "removeConfig"; value: string }
     | { $case: "rotateConfig"; value: Rotate }
     | { $case: "renewCertificate"; value: RenewCertificate }
+    | { $case: "setDnsDomain"; value: DnsDomain }
+    | { $case: "removeDnsDomain"; value: string }
     | { $case: "setMaintenance"; value: SetMaintenance }
     | { $case: "rebalance"; value: StartRebalance }
     | { $case: "adoptVolume"; value: AdoptVolume }
@@ -320,6 +322,12 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "renewCertificate":
         RenewCertificate.encode(message.kind.value, writer.uint32(698).fork()).join();
         break;
+      case "setDnsDomain":
+        DnsDomain.encode(message.kind.value, writer.uint32(706).fork()).join();
+        break;
+      case "removeDnsDomain":
+        writer.uint32(714).string(message.kind.value);
+        break;
       case "setMaintenance":
         SetMaintenance.encode(message.kind.value, writer.uint32(1226).fork()).join();
         break;
@@ -533,6 +541,22 @@ export const ControlRequest: MessageFns<ControlRequest> = {
             message.kind = { $case: "renewCertificate", value: RenewCertificate.decode(reader, reader.uint32()) };
             continue;
           }
+          case 88: {
+            if (tag !== 706) {
+              break;
+            }
+
+            message.kind = { $case: "setDnsDomain", value: DnsDomain.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 89: {
+            if (tag !== 714) {
+              break;
+            }
+
+            message.kind = { $case: "removeDnsDomain", value: reader.string() };
+            continue;
+          }
           case 153: {
             if (tag !== 1226) {
               break;
@@ -669,6 +693,14 @@ export const ControlRequest: MessageFns<ControlRequest> = {
         ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renewCertificate) }
         : isSet(object.renew_certificate)
         ? { $case: "renewCertificate", value: RenewCertificate.fromJSON(object.renew_certificate) }
+        : isSet(object.setDnsDomain)
+        ? { $case: "setDnsDomain", value: DnsDomain.fromJSON(object.setDnsDomain) }
+        : isSet(object.set_dns_domain)
+        ? { $case: "setDnsDomain", value: DnsDomain.fromJSON(object.set_dns_domain) }
+        : isSet(object.removeDnsDomain)
+        ? { $case: "removeDnsDomain", value: globalThis.String(object.removeDnsDomain) }
+        : isSet(object.remove_dns_domain)
+        ? { $case: "removeDnsDomain", value: globalThis.String(object.remove_dns_domain) }
         : isSet(object.setMaintenance)
         ? { $case: "setMaintenance", value: SetMaintenance.fromJSON(object.setMaintenance) }
         : isSet(object.set_maintenance)
@@ -735,6 +767,10 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       obj.rotateConfig = Rotate.toJSON(message.kind.value);
     } else if (message.kind?.$case === "renewCertificate") {
       obj.renewCertificate = RenewCertificate.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "setDnsDomain") {
+      obj.setDnsDomain = DnsDomain.toJSON(message.kind.value);
+    } else if (message.kind?.$case === "removeDnsDomain") {
+      obj.removeDnsDomain = message.kind.value;
     } else if (message.kind?.$case === "setMaintenance") {
       obj.setMaintenance = SetMaintenance.toJSON(message.kind.value);
     } else if (message.kind?.$case === "rebalance") {
@@ -888,6 +924,18 @@ export const ControlRequest: MessageFns<ControlRequest> = {
       case "renewCertificate": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "renewCertificate", value: RenewCertificate.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "setDnsDomain": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "setDnsDomain", value: DnsDomain.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "removeDnsDomain": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "removeDnsDomain", value: object.kind.value };
         }
         break;
       }

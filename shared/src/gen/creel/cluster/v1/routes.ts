@@ -47,6 +47,23 @@ export interface HttpSettings {
     | undefined;
   /** base64url; never part of an API response */
   acmeEabKey?: string | undefined;
+  dnsDomains: DnsDomain[];
+}
+
+/** A domain whose hosts get their certificates by DNS-01. */
+export interface DnsDomain {
+  name: string;
+  /** lego's code for it */
+  provider: string;
+  /** for lego; the values are never part of an API response, nor sent to workers */
+  environment: { [key: string]: string };
+  /** empty: the manager's */
+  resolvers: string[];
+}
+
+export interface DnsDomain_EnvironmentEntry {
+  key: string;
+  value: string;
 }
 
 /** The cluster's CA for sites, which nodes do not trust. Written by sites/cluster-certificates. There is one. */
@@ -387,6 +404,7 @@ function createBaseHttpSettings(): HttpSettings {
     trustedProxies: [],
     acmeEabId: undefined,
     acmeEabKey: undefined,
+    dnsDomains: [],
   };
 }
 
@@ -418,6 +436,9 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     }
     if (message.acmeEabKey !== undefined) {
       writer.uint32(74).string(message.acmeEabKey);
+    }
+    for (const v of message.dnsDomains) {
+      DnsDomain.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -507,6 +528,14 @@ export const HttpSettings: MessageFns<HttpSettings> = {
             message.acmeEabKey = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.dnsDomains.push(DnsDomain.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -558,6 +587,11 @@ export const HttpSettings: MessageFns<HttpSettings> = {
         : isSet(object.acme_eab_key)
         ? globalThis.String(object.acme_eab_key)
         : undefined,
+      dnsDomains: globalThis.Array.isArray(object?.dnsDomains)
+        ? object.dnsDomains.map((e: any) => DnsDomain.fromJSON(e))
+        : globalThis.Array.isArray(object?.dns_domains)
+        ? object.dns_domains.map((e: any) => DnsDomain.fromJSON(e))
+        : [],
     };
   },
 
@@ -590,6 +624,9 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     if (message.acmeEabKey !== undefined) {
       obj.acmeEabKey = message.acmeEabKey;
     }
+    if (message.dnsDomains?.length) {
+      obj.dnsDomains = message.dnsDomains.map((e) => DnsDomain.toJSON(e));
+    }
     return obj;
   },
 
@@ -607,6 +644,241 @@ export const HttpSettings: MessageFns<HttpSettings> = {
     message.trustedProxies = object.trustedProxies?.map((e) => e) || [];
     message.acmeEabId = object.acmeEabId ?? undefined;
     message.acmeEabKey = object.acmeEabKey ?? undefined;
+    message.dnsDomains = object.dnsDomains?.map((e) => DnsDomain.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseDnsDomain(): DnsDomain {
+  return { name: "", provider: "", environment: {}, resolvers: [] };
+}
+
+export const DnsDomain: MessageFns<DnsDomain> = {
+  encode(message: DnsDomain, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.provider !== "") {
+      writer.uint32(18).string(message.provider);
+    }
+    globalThis.Object.entries(message.environment).forEach(([key, value]: [string, string]) => {
+      DnsDomain_EnvironmentEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    for (const v of message.resolvers) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DnsDomain {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDnsDomain();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.provider = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = DnsDomain_EnvironmentEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.environment[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.resolvers.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DnsDomain {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      provider: isSet(object.provider) ? globalThis.String(object.provider) : "",
+      environment: isObject(object.environment)
+        ? (globalThis.Object.entries(object.environment) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+      resolvers: globalThis.Array.isArray(object?.resolvers)
+        ? object.resolvers.map((e: any) => globalThis.String(e))
+        : [],
+    };
+  },
+
+  toJSON(message: DnsDomain): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.provider !== "") {
+      obj.provider = message.provider;
+    }
+    if (message.environment) {
+      const entries = globalThis.Object.entries(message.environment) as [string, string][];
+      if (entries.length > 0) {
+        obj.environment = {};
+        entries.forEach(([k, v]) => {
+          obj.environment[k] = v;
+        });
+      }
+    }
+    if (message.resolvers?.length) {
+      obj.resolvers = message.resolvers;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DnsDomain>): DnsDomain {
+    return DnsDomain.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DnsDomain>): DnsDomain {
+    const message = createBaseDnsDomain();
+    message.name = object.name ?? "";
+    message.provider = object.provider ?? "";
+    message.environment = (globalThis.Object.entries(object.environment ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.resolvers = object.resolvers?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseDnsDomain_EnvironmentEntry(): DnsDomain_EnvironmentEntry {
+  return { key: "", value: "" };
+}
+
+export const DnsDomain_EnvironmentEntry: MessageFns<DnsDomain_EnvironmentEntry> = {
+  encode(message: DnsDomain_EnvironmentEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DnsDomain_EnvironmentEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDnsDomain_EnvironmentEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): DnsDomain_EnvironmentEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: DnsDomain_EnvironmentEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<DnsDomain_EnvironmentEntry>): DnsDomain_EnvironmentEntry {
+    return DnsDomain_EnvironmentEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DnsDomain_EnvironmentEntry>): DnsDomain_EnvironmentEntry {
+    const message = createBaseDnsDomain_EnvironmentEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

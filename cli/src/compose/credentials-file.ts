@@ -1,0 +1,12 @@
+import { readTextFile } from "../options/text-files.ts";
+import { parseEnvFile } from "./env-file.ts";
+import { Problems } from "./problems.ts";
+
+/** The variables of a file that a shell can also read, for restic or lego themselves: with `export` and quotes or without. */
+export function credentialsIn(path: string, warn: (text: string) => void): Record<string, string> {
+  const problems = new Problems();
+  const found = parseEnvFile(path, readTextFile(path), (name) => process.env[name], problems);
+  problems.throwIfAny();
+  for (const warning of problems.warnings) warn(warning);
+  return Object.fromEntries([...found].map(([name, value]) => [name, value ?? process.env[name] ?? ""]));
+}
