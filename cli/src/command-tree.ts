@@ -77,6 +77,7 @@ const grants = () => import("./commands/user/grants.ts");
 const users = () => import("./commands/user/users.ts");
 const why = () => import("./commands/why/why.ts");
 const alerts = () => import("./commands/alert/alerts.ts");
+const dnsDomains = () => import("./commands/route/dns.ts");
 const routes = () => import("./commands/route/routes.ts");
 const contexts = () => import("./commands/context/contexts.ts");
 const contextFiles = () => import("./commands/context/transfer.ts");
@@ -565,6 +566,20 @@ export const groups: CommandGroup[] = [
         "print the root certificate of the cluster's CA for sites",
         async () => (await routes()).ca,
       ),
+      command(
+        "convert",
+        "print Creel's labels for the Traefik labels of a compose file",
+        async () => (await import("./commands/route/convert.ts")).convert,
+      ),
+      {
+        name: "dns",
+        summary: "domains whose certificates are ordered by DNS: for wildcards and private hosts",
+        commands: [
+          command("add", "add a domain, or replace its provider", async () => (await dnsDomains()).add),
+          command("ls", "list the domains", async () => (await dnsDomains()).ls, "list"),
+          command("rm", "remove a domain and its credentials", async () => (await dnsDomains()).rm, "remove"),
+        ],
+      },
       command("logs", "show the last requests to all nodes", async () => (await routes()).logs),
       command(
         "ls",

@@ -27,6 +27,7 @@ import { foreignServices } from "./foreign-services.ts";
 import { checkIgnoredKeys } from "./ignored-keys.ts";
 import { ImageLookups } from "./images.ts";
 import { fetchObjects } from "./objects.ts";
+import { warnOfTraefikLabels } from "./traefik.ts";
 
 /** Values up to this size in all are part of the deployment's request. */
 const MAX_INLINE_BYTES = 512 << 10;
@@ -89,6 +90,7 @@ export async function prepare(
   checkExternal(stackSpecs(name, stack), objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
+  await warnOfTraefikLabels(context, model, keys);
 
   const lookups = new ImageLookups(context, objects.services, o);
   const built = await buildImages(context, name, stack, keys, lookups, o);

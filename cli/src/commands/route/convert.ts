@@ -1,0 +1,105 @@
+import { invalid } from "@creel/shared/errors";
+import type { Command } from "commander";
+import { parse, stringify } from "yaml";
+import { type Bind, examples } from "../../command.ts";
+import type { Service } from "../../compose/model.ts";
+import type { Context } from "../../context.ts";
+import { Exit } from "../../error.ts";
+import { readTextFile } from "../../options/text-files.ts";
+import { type ConvertedService, convertServices, middlewaresOf } from "../../traefik/convert.ts";
+import { flatten, listOf, Settings } from "../../traefik/settings.ts";
+import { collectFiles, type FileOptions, loadFiles, projectOptions } from "../stack/files.ts";
+
+const HEADING = [
+  "# Creel's labels for Traefik's. Middlewares that Traefik's own settings add to an entry point are not among them.",
+  "services:",
+];
+
+/** `creel route convert` */
+export function convert(command: Command, bind: Bind): void {
+  projectOptions(command)
+    .option(
+      "--middlewares <path>",
+      "file with middlewares that are defined elsewhere: Traefik's YAML, or another compose file",
+      collectFiles,
+    )
+    .action(
+      bind(async (context: Context, o: FileOptions & { middlewares?: string[] }) => {
+        const stack = loadFiles(context, o, { namesOnly: true, profiles: ["*"] });
+        const elsewhere = (o.middlewares ?? []).flatMap((path) => middlewaresIn(context, path));
+        const converted = convertServices(stack.model.services, elsewhere);
+        if (converted.length === 0)
+          throw invalid(`no service of ${stack.files.join(", ")} has a Traefik router`);
+        for (const warning of stack.warnings.filter((text) => /is not set/.test(text))) context.warn(warning);
+        const asWritten = o.file?.includes("-")
+          ? {}
+          : loadFiles(context, o, { namesOnly: true, profiles: ["*"], raw: true }).model.services;
+        const lines = converted.flatMap((service) =>
+          linesOf(service, writtenHosts(stack.model.services[service.key], asWritten[service.key])),
+        );
+        for (const line of [...HEADING, ...lines]) context.print(line);
+        const missing = converted.flatMap(({ key, routes }) =>
+          routes.flatMap(({ router, missing }) => missing.map((text) => `${key}, router ${router}: ${text}`)),
+        );
+        for (const text of new Set(missing)) context.warn(`not translated: ${text}`);
+        if (missing.length > 0) throw new Exit(1);
+      }),
+    );
+  examples(command, "creel route convert", "creel route convert -f stack.yaml --middlewares dynamic.yaml");
+}
+
+function middlewaresIn(context: Context, path: string): [string, string][] {
+  const text = readTextFile(path);
+  let document: { services?: unknown } | null;
+  try {
+    document = parse(text, { merge: true, logLevel: "error" });
+  } catch (error) {
+    throw invalid(`${path} is not YAML: ${(error as Error).message.split("\n")[0]}`);
+  }
+  const found = document?.services
+    ? middlewaresOf(Object.values(loadFiles(context, { file: [path] }, { namesOnly: true }).model.services))
+    : new Settings(flatten(document)).at("http.middlewares").entries();
+  if (found.length === 0)
+    throw invalid(`${path} has no http.middlewares in YAML, nor labels that define any`);
+  return found;
+}
+
+/** The hosts of a service's rules as its file has them, with their variables. */
+function writtenHosts(service: Service | undefined, asWritten: Service | undefined): Map<string, string> {
+  const quoted = (it: Service | undefined): string[] =>
+    Object.entries({ ...it?.labels, ...it?.deploy?.labels })
+      .filter(([key]) => /^traefik\..*\.rule$/i.test(key))
+      .flatMap(([, rule]) => rule.match(/(?<=[(,]\s*`)[^`]*(?=`)/g) ?? []);
+  const [values, written] = [quoted(service), quoted(asWritten)];
+  return new Map(values.length === written.length ? values.map((it, i) => [it, written[i] ?? it]) : []);
+}
+
+/** A route that lacks something is only a comment. */
+function linesOf({ key, routes, notes }: ConvertedService, hosts: Map<string, string>): string[] {
+  const comment = (text: string) => `# ${text.replace(/[\s\p{C}]+/gu, " ")}`;
+  const written = ([label, value]: [string, string]): [string, string] => [
+    label,
+    label.endsWith(".hosts")
+      ? listOf(value)
+          .map((host) => hosts.get(host) ?? host)
+          .join(",")
+      : value.replaceAll("$", "$$$$"),
+  ];
+  const body = routes.flatMap(({ router, labels, missing }) => {
+    const entries = Object.entries(labels).map(written);
+    const lines = entries.flatMap((entry) =>
+      stringify(Object.fromEntries([entry]), { lineWidth: 0 })
+        .trimEnd()
+        .split("\n"),
+    );
+    if (missing.length === 0) return lines;
+    const causes = missing.map((text) => comment(`NOT TRANSLATED, router ${router}: ${text}`));
+    return [...causes, ...lines.map((line) => `#   ${line}`)];
+  });
+  const hasLabels = routes.some(({ missing }) => missing.length === 0);
+  const inner = [
+    ...notes.map(comment),
+    ...(hasLabels ? ["labels:", ...body.map((line) => `  ${line}`)] : body),
+  ];
+  return [`  ${key}:${hasLabels ? "" : " {}"}`, ...inner.map((line) => `    ${line}`)];
+}

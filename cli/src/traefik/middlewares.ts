@@ -1,0 +1,170 @@
+// Traefik's middlewares as labels of a route.
+import { Untranslatable } from "./rule.ts";
+import type { Settings } from "./settings.ts";
+
+/** By their keys after `creel.http.`. */
+export type RouteLabels = Record<string, string>;
+
+/** Where a middleware is used. */
+export interface Use {
+  /** Of the middleware. */
+  name: string;
+  paths: string[];
+  /** The URL, without a path, of a service that Traefik knows by this name. */
+  urlOf(service: string): string;
+  /** Tells what the user has to do besides. */
+  ask(text: string): void;
+}
+
+interface Translation {
+  /** The options that `labels` reads, or that make no difference in Creel; any other cannot be translated. */
+  options: RegExp;
+  labels(options: Settings, use: Use): RouteLabels;
+}
+
+const YEAR_SECONDS = 31_536_000;
+/** Options of the middleware `headers` that set one field of answers: to their own value, or to this one if they are true. */
+const FIELDS: Record<string, [field: string, value?: string]> = {
+  framedeny: ["X-Frame-Options", "DENY"],
+  contenttypenosniff: ["X-Content-Type-Options", "nosniff"],
+  browserxssfilter: ["X-XSS-Protection", "1; mode=block"],
+  customframeoptionsvalue: ["X-Frame-Options"],
+  custombrowserxssvalue: ["X-XSS-Protection"],
+  contentsecuritypolicy: ["Content-Security-Policy"],
+  contentsecuritypolicyreportonly: ["Content-Security-Policy-Report-Only"],
+  referrerpolicy: ["Referrer-Policy"],
+  permissionspolicy: ["Permissions-Policy"],
+  featurepolicy: ["Feature-Policy"],
+};
+
+const allowList: Translation = {
+  options: /^sourcerange$/,
+  labels: (options) => ({ allow: options.list("sourcerange").join(",") }),
+};
+
+const TRANSLATIONS: Record<string, Translation> = {
+  basicauth: { options: /^(users|usersfile|realm|removeheader)$/, labels: basicAuth },
+  buffering: {
+    options: /^(maxrequestbodybytes|mem(request|response)bodybytes|retryexpression)$/,
+    labels: (options) => labelsOf({ "max-body": options.get("maxrequestbodybytes")?.replace(/^0$/, "") }),
+  },
+  compress: {
+    options: /^(excludedcontenttypes|minresponsebodybytes|encodings)$/,
+    labels: () => ({ compress: "true" }),
+  },
+  errors: {
+    options: /^(status|service|query)$/,
+    labels: (options, { urlOf }) => ({
+      "error-page": urlOf(options.get("service") ?? "") + (options.get("query") ?? "/"),
+      "error-statuses": options.list("status").join(","),
+    }),
+  },
+  forwardauth: {
+    options: /^(address|trustforwardheader|authresponseheaders|tls\.insecureskipverify|maxresponsebodysize)$/,
+    labels: (options) =>
+      labelsOf({
+        "forward-auth": options.get("address") || "an address",
+        "forward-auth-headers": options.list("authresponseheaders").join(","),
+      }),
+  },
+  headers: {
+    options: new RegExp(
+      `^(custom(request|response)headers\\..+|sts\\w+|forcestsheader|sslredirect|sslproxyheaders\\..+|${Object.keys(FIELDS).join("|")})$`,
+    ),
+    labels: headers,
+  },
+  ipallowlist: allowList,
+  ipwhitelist: allowList,
+  ratelimit: { options: /^(average|period|burst)$/, labels: rate },
+  redirectregex: { options: /^(regex|replacement|permanent)$/, labels: redirect },
+  redirectscheme: {
+    options: /^(scheme|permanent|port)$/,
+    labels(options) {
+      if (
+        !/^(https|websecure)$/.test(options.get("scheme") ?? "") ||
+        (options.get("port") ?? "443") !== "443"
+      )
+        throw new Untranslatable("a redirect to another scheme or port than HTTPS on 443");
+      return { https: "redirect" };
+    },
+  },
+  // the proxy does this for every route
+  retry: { options: /^(attempts|initialinterval)$/, labels: () => ({}) },
+  stripprefix: {
+    options: /^(prefixes|forceslash)$/,
+    labels(options, { paths }) {
+      const plain = (path: string) => path.replace(/\/$/, "");
+      const prefixes = options.list("prefixes").map(plain);
+      if (paths.length === 0 || !paths.every((path) => prefixes.includes(plain(path))))
+        throw new Untranslatable("stripping another prefix than the route's path");
+      return { "strip-path": "true" };
+    },
+  },
+};
+
+/** Throws unless all that the middleware does has labels. */
+export function middlewareLabels(type: string, options: Settings, use: Use): RouteLabels {
+  const translation = Object.hasOwn(TRANSLATIONS, type) ? TRANSLATIONS[type] : undefined;
+  if (!translation) throw new Untranslatable(`Creel has nothing like ${type}`);
+  const unknown = options.entries().filter(([key]) => !translation.options.test(key.toLowerCase()));
+  if (unknown.length > 0)
+    throw new Untranslatable(`Creel has nothing like ${unknown.map(([key]) => `${type}.${key}`).join(", ")}`);
+  return translation.labels(options, use);
+}
+
+/** Those that have a value. */
+export function labelsOf(labels: Record<string, string | undefined | false>): RouteLabels {
+  return Object.fromEntries(Object.entries(labels).flatMap(([key, value]) => (value ? [[key, value]] : [])));
+}
+
+/** A route whose secret is missing is refused, so it is never open. */
+function basicAuth(options: Settings, { name, ask }: Use): RouteLabels {
+  const secret = `${name.replace(/[^\w.-]/g, "-")}-users`;
+  const isBcrypt = options.list("users").every((user) => /:\$2[aby]\$/.test(user));
+  const source = options.get("usersfile") ?? `the users of the middleware ${name}`;
+  const lines = isBcrypt ? `with ${source}, one on each line` : "with lines from htpasswd -nB USER";
+  ask(`add the secret ${secret} to the file, ${lines}`);
+  return { "basic-auth": secret };
+}
+
+function headers(options: Settings): RouteLabels {
+  const labels: RouteLabels = options.isTrue("sslredirect") ? { https: "redirect" } : {};
+  for (const [option, [field, value]] of Object.entries(FIELDS)) {
+    const text = value === undefined ? options.get(option) : options.isTrue(option) && value;
+    if (text) labels[`response-header.${field}`] = text.replace(/\s+/g, " ");
+  }
+  for (const side of ["request", "response"])
+    for (const [field, value] of options.at(`custom${side}headers`).entries())
+      labels[`${side}-header.${field}`] = value;
+  const seconds = Number(options.get("stsseconds") ?? 0);
+  const [subdomains, preload] = [options.isTrue("stsincludesubdomains"), options.isTrue("stspreload")];
+  if (seconds === YEAR_SECONDS && (subdomains || !preload))
+    labels.hsts = preload ? "preload" : subdomains ? "subdomains" : "true";
+  else if (seconds > 0)
+    labels["response-header.Strict-Transport-Security"] =
+      `max-age=${seconds}${subdomains ? "; includeSubDomains" : ""}${preload ? "; preload" : ""}`;
+  return labels;
+}
+
+function rate(options: Settings): RouteLabels {
+  const [, count, unit] = /^(\d+)([smh]?)$/.exec(options.get("period") ?? "1s") ?? [];
+  const seconds = Number(count) * ({ m: 60, h: 3_600 }[unit ?? ""] ?? 1);
+  const average = Number(options.get("average") ?? 0);
+  if (average === 0) return {};
+  const rates = Object.entries({ s: 1, m: 60, h: 3_600 })
+    .filter(([, length]) => length >= Math.min(seconds, 3_600))
+    .map(([name, length]) => `${Math.ceil((average * length) / seconds)}/${name}`);
+  return { rate: rates[0] ?? `${average} in ${options.get("period")}` };
+}
+
+/** Traefik replaces only the part of the URL that matches, and Creel the whole URL. */
+function redirect(options: Settings): RouteLabels {
+  let [pattern, target] = [options.get("regex") ?? "", options.get("replacement") ?? ""];
+  if (!/^(\(\?i\))?(\^|\(*http)/.test(pattern))
+    throw new Untranslatable("a pattern that does not begin where the URL does");
+  if (!/(\$|\.[*+]\)*)$/.test(pattern)) {
+    const groups = pattern.replace(/\\.|\[[^\]]*\]/g, "").match(/\((?!\?[:i])/g)?.length ?? 0;
+    [pattern, target] = [`${pattern}(.*)`, `${target}\${${groups + 1}}`];
+  }
+  return { redirects: `${pattern} ${target} ${options.isTrue("permanent") ? 308 : 307}` };
+}

@@ -1,0 +1,99 @@
+// Traefik's labels and configuration files, as a tree of settings.
+
+/** Settings by their keys, which Traefik reads in any case. */
+export class Settings {
+  /** By the key in lower case. */
+  readonly #entries = new Map<string, { key: string; value: string }>();
+
+  constructor(entries: Iterable<readonly [string, string]> = []) {
+    for (const [key, value] of entries) this.#entries.set(key.toLowerCase(), { key, value: value.trim() });
+  }
+
+  /** With the keys as they were written. */
+  entries(): [string, string][] {
+    return [...this.#entries.values()].map(({ key, value }) => [key, value]);
+  }
+
+  get(key: string): string | undefined {
+    return this.#entries.get(key.toLowerCase())?.value;
+  }
+
+  isTrue(key: string): boolean {
+    return /^(true|1)$/i.test(this.get(key) ?? "");
+  }
+
+  list(key: string): string[] {
+    return listOf(this.get(key) ?? "");
+  }
+
+  /** What lies below a key. */
+  at(key: string): Settings {
+    const start = `${key.toLowerCase()}.`;
+    const below = this.entries().filter(([each]) => each.toLowerCase().startsWith(start));
+    return new Settings(below.map(([each, value]) => [each.slice(start.length), value]));
+  }
+
+  /** The first parts of all keys, in lower case. */
+  names(): string[] {
+    return [...new Set([...this.#entries.keys()].map((key) => key.replace(/\..*/s, "")))];
+  }
+}
+
+export const listOf = (text: string): string[] => text.split(/\s*,\s*/).filter(Boolean);
+
+/** The settings of a YAML document, with the keys and values that labels would have. */
+export function flatten(value: unknown, key = ""): [string, string][] {
+  if (Array.isArray(value)) return [[key, value.join(",")]];
+  if (typeof value !== "object" || value === null) return [[key, String(value ?? "")]];
+  const inner = Object.entries(value).flatMap(([name, each]) => flatten(each, key ? `${key}.${name}` : name));
+  return inner.length > 0 ? inner : [[key, "true"]];
+}
+
+/** The keys of a frontend of Traefik 1 that are options of a middleware since. */
+const MIDDLEWARE_KEYS: [RegExp, string][] = [
+  [/^auth\.forward\./i, "forwardauth."],
+  [/^auth\.basic(\.users)?$/i, "basicauth.users"],
+  [/^auth\.basic\./i, "basicauth."],
+  [/^whitelist\.?/i, "ipallowlist."],
+  [/^redirect\.entrypoint$/i, "redirectscheme.scheme"],
+  [/^redirect\.(?=regex|replacement)/i, "redirectregex."],
+];
+
+/** The labels of Traefik 1, without `traefik.`, as those of later versions. */
+export function fromVersion1(labels: Settings): Settings {
+  const segments = labels.names().filter((name) => labels.get(`${name}.frontend.rule`) !== undefined);
+  const named = segments.map((name): [string, Settings] => [name, labels.at(name)]);
+  if (labels.get("frontend.rule") !== undefined) named.push(["default", labels]);
+  return new Settings(named.flatMap(([name, segment]) => frontendOf(name, segment, labels)));
+}
+
+function frontendOf(name: string, segment: Settings, all: Settings): [string, string][] {
+  const router = new Map([["service", name]]);
+  const options = new Map<string, string>();
+  for (const [key, value] of segment.at("frontend").entries()) {
+    const [pattern, renamed] = MIDDLEWARE_KEYS.find(([each]) => each.test(key)) ?? [/^/, ""];
+    const fields = /^headers\.custom(request|response)headers$/i.test(key) ? value.split("||") : [];
+    if (/^(rule|entrypoints|priority)$/i.test(key)) router.set(key.toLowerCase(), value);
+    else if (fields.length > 0)
+      for (const [, field, text = ""] of fields.map((each) => /^\s*([^:]*):?(.*)/s.exec(each) ?? []))
+        options.set(`${key}.${field}`, text);
+    else if (!/^(passhostheader|redirect\.permanent)$/i.test(key))
+      options.set(key.replace(pattern, renamed), value);
+  }
+  const matchers = (router.get("rule") ?? "").split(";").map((part) => {
+    const [, matcher = "", values = ""] = /^\s*(\w*):?(.*)/s.exec(part) ?? [];
+    if (matcher === "PathPrefixStrip") options.set("stripprefix.prefixes", values);
+    const quoted = listOf(values.trim()).map((each) => `\`${each}\``);
+    return `${matcher.replace(/(?<=Prefix)Strip$/, "")}(${quoted.join(",")})`;
+  });
+  const middlewareOf = (key: string): string => `${name}-${key.replace(/\..*/s, "").toLowerCase()}`;
+  router.set("rule", matchers.join(" && "));
+  router.set("middlewares", [...new Set([...options.keys()].map(middlewareOf))].join(","));
+  const server = { port: segment.get("port") ?? all.get("port"), scheme: segment.get("protocol") };
+  const sticky = all.get("backend.loadbalancer.stickiness") ?? all.get("backend.loadbalancer.sticky");
+  return [
+    ...flatten(Object.fromEntries(router), `http.routers.${name}`),
+    ...[...options].flatMap(([key, value]) => flatten(value, `http.middlewares.${middlewareOf(key)}.${key}`)),
+    ...flatten({ server, sticky }, `http.services.${name}.loadbalancer`).filter(([, value]) => value !== ""),
+  ];
+}
