@@ -99,5 +99,6 @@ function toListing(view: ClusterView, { source, parts }: SentFiles): SentListing
       Tracked: tracked,
     })),
     Kept: [...new Set([...tree.kept, ...dataPathsIn(tree.entries)])],
+    Left: tree.left,
   };
 }

@@ -55,16 +55,16 @@ export type Change =
 /**
  * The changes that bring the cluster to the state `wanted`, in order. Throws if an external object is missing, or a
  * change is not possible. References to secrets and configs have the ids of existing ones; {@link withIds} adds those
- * that are created.
+ * that are created. `spared`: the names of services that `prune` leaves.
  */
 export function stackChanges(
   wanted: StackSpecs,
   current: StackObjects,
-  o: { prune?: boolean } = {},
+  o: { prune?: boolean; spared?: string[] } = {},
 ): Change[] {
   checkExternal(wanted, current);
   const services = new Map(current.services.map((service) => [service.Spec.Name, service]));
-  const names = new Set(wanted.services.map(({ Name }) => Name));
+  const names = new Set([...wanted.services.map(({ Name }) => Name), ...(o.spared ?? [])]);
   const networks = new Set(current.networks.map(({ Name }) => Name));
   return [
     ...(o.prune ? current.services.filter(({ Spec }) => !names.has(Spec.Name)) : []).map(

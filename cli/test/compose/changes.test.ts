@@ -95,6 +95,8 @@ describe("changes of a stack", () => {
       "remove service shop_all",
       "compare secret shop_s",
     ]);
+    const ofOtherProfile = { prune: true, spared: ["shop_all"] };
+    assert.deepEqual(said(stackChanges(specs(fewer), made(), ofOtherProfile)), ["compare secret shop_s"]);
   });
 
   it("gives an edited config its new data, and lets the cluster compare secrets", () => {

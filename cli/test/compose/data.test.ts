@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { hostname, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import type { StackMemory } from "@creel/shared/api/stack-records";
 import { dataPathsIn, entryDigest } from "@creel/shared/data-files";
@@ -69,7 +69,13 @@ describe("the paths of a stack, from one deployment to the next", () => {
         Tracked: tracked,
       }));
       Memory.Sent = [
-        { Source, Parts: [tree.id], Entries, Kept: [...tree.kept, ...dataPathsIn(tree.entries)] },
+        {
+          Source,
+          Parts: [tree.id],
+          Entries,
+          Kept: [...tree.kept, ...dataPathsIn(tree.entries)],
+          Left: tree.left,
+        },
         ...Memory.Sent,
       ];
       return { ...place, tree };
@@ -115,6 +121,29 @@ describe("the paths of a stack, from one deployment to the next", () => {
       [tree!.entries.map(({ path }) => path), tree!.remove, tree!.kept],
       [["", "a"], ["old"], ["app.db"]],
     );
+  });
+
+  it("keep a file that git did not have, until a later deployment asks to delete it", () => {
+    deploy(folder("p", { "app/a": "1", "app/lib/old": "1" }), "./app:/a");
+    const dir = folder("q", { "app/a": "2" });
+    const { tree, notices } = deploy(dir, "./app:/a")["./app"]!;
+    assert.deepEqual(tree!.remove, []);
+    assert.match(notices[0]!.Text, /keeps lib\/old.* to delete it, use --overwrite \.\/app/);
+    assert.throws(() => deploy(folder("r", { "app/lib": "" }), "./app:/a"), /lib is a file here/);
+    assert.deepEqual(deploy(dir, "./app:/a", { overwrite: ["./app"] })["./app"]!.tree!.remove, ["lib/old"]);
+    assert.deepEqual(deploy(dir, "./app:/a")["./app"]!.notices, []);
+  });
+
+  it("keep their data when the compose file moves, on one machine or within a repository", () => {
+    const dir = folder("p");
+    const { Volume } = deploy(dir, "./data:/d")["./data"]!.record;
+    Memory.Source = { Files: [], Folder: `${hostname()}:${dir}` };
+    assert.equal(deploy(folder("p/deploy"), "../data:/d")["../data"]!.record.Volume, Volume);
+    assert.notEqual(deploy(folder("p/deploy"), "../other:/d")["../other"]!.record.Volume, Volume);
+
+    Memory.Source = { Files: [], Folder: "laptop:/shop/deploy", Repository: "git.test/shop, folder deploy" };
+    execFileSync("git", ["remote", "add", "origin", "git@git.test:shop.git"], { cwd: inGit(folder("q")) });
+    assert.equal(deploy(folder("q/ops/prod"), "../../data:/d")["../../data"]!.record.Volume, Volume);
   });
 
   it("stay within their folder when a mount is narrowed, and get its changes", () => {

@@ -46,13 +46,11 @@ describe("the data of a stack", function () {
     });
     rmSync(join(checkout.dir, "src/old"));
     assert.match(
-      await checkout.fails("up"),
-      /\.\/src: this would delete old on the cluster.* use --overwrite \.\/src/,
+      await checkout.ok("up"),
+      /last deployed from .*laptop\/shop, and this is[\s\S]*\.\/src keeps old.* use --overwrite \.\/src/,
     );
-    assert.match(
-      await checkout.ok("up", "--overwrite", "./src"),
-      /last deployed from .*laptop\/shop, and this is[\s\S]*\.\/src loses old/,
-    );
+    assert.equal(await checkout.sh("app", "cat /src/a /src/old"), "21");
+    assert.match(await checkout.ok("up", "--overwrite", "./src"), /\.\/src loses old/);
     assert.equal(
       await checkout.sh("app", "echo thumb > /data/thumbs/t; cat /uploads/* /data/app.db /src/*"),
       "photo seed rows\n2cache",

@@ -101,9 +101,9 @@ secrets: {key: {external: true}}`,
   });
 
   it("names orphans, spares other profiles, and removes nothing in a deployment that fails", async () => {
-    const file = (db: string, more = "") => ({
+    const file = (db: string, more = "", target = "/data") => ({
       "compose.yaml": `services:
-  ${db}: {${IDLE}, volumes: [data:/data]}
+  ${db}: {${IDLE}, volumes: ["data:${target}"]}
   debug: {${IDLE}, profiles: [debug]}
   ${more}
 volumes: {data: }`,
@@ -115,10 +115,10 @@ volumes: {data: }`,
     const named = await stack.write(file("db")).ok("up", "-q");
     assert.match(named, /service orphans_old is not in the files, and stays.*--prune/);
     assert.doesNotMatch(named, /debug/);
-    assert.match(
-      await stack.write(file("store")).fails("up", "-q"),
-      /orphans_db is not in the files, and still writes to orphans_data.*--prune/,
-    );
+    const beside = /orphans_db is not in the files, and still writes to orphans_data.*--prune/;
+    assert.match(await stack.write(file("store", "", "/var/lib/postgresql/data")).fails("up", "-q"), beside);
+    assert.match(await stack.write(file("store")).ok("up", "-q"), beside);
+    await stack.ok("service", "rm", "orphans_store");
 
     stack.write(
       file("store", `check: {image: busybox, command: "false", restart: "no", depends_on: [store]}`),

@@ -47,6 +47,8 @@ export interface SentListing {
   Entries: { Path: string; Digest: string; Mode: number; Tracked: boolean }[];
   /** The paths among and beside them that are data. */
   Kept: string[];
+  /** Files that were sent earlier, and have stayed although a client lacked them. */
+  Left?: string[];
 }
 
 /** What the cluster remembers of a stack. */

@@ -25,7 +25,7 @@ import {
 import { follow } from "./follow.ts";
 import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";
-import { orphansOf } from "./orphans.ts";
+import { checkOrphans, orphansOf } from "./orphans.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
 import { prunes, type ScopeOptions, scopeOf, warnOfIgnored } from "./scope.ts";
@@ -160,6 +160,7 @@ async function run(
     prepared,
     source,
     prune ? orphansOf(name, stack, prepared).map(({ Name }) => Name) : [],
+    prune ? [] : checkOrphans(context, name, stack, prepared),
   );
   if (!isPlan) await announce(context, isTold ? undefined : heading, summary, o);
   const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);

@@ -10,6 +10,11 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
 import type { Prepared } from "./prepare.ts";
 
+const DATABASE_FOLDER =
+  /^\/(var\/lib|bitnami)\/(postgresql|mysql|mariadb|mongodb|redis|clickhouse|cassandra|influxdb2?)(\/|$)/;
+const DATABASE_IMAGE =
+  /(^|\/)(postgres|postgresql|postgis|pgvector|timescaledb|mysql|mariadb|mongo|mongodb|redis|valkey|keydb)(-[\w-]+)?$/;
+
 /** The deployed services that the files do not have, under any profile. */
 export function orphansOf(
   name: string,
@@ -29,11 +34,20 @@ export function pruning(name: string, stack: LoadedStack, prepared: Prepared): P
   return { Partial: true, Remove: orphansOf(name, stack, prepared).map(({ Name }) => Name) };
 }
 
-/** Names the orphans that stay. Refuses to start a renamed service beside its former self, on the same data. */
-export function checkOrphans({ warn }: Context, name: string, stack: LoadedStack, prepared: Prepared): void {
-  if (isTrue(stack.lookup("COMPOSE_IGNORE_ORPHANS"))) return;
+/**
+ * Names the orphans that stay. Returns a warning for each service that seems renamed, and would run beside its former self on the same
+ * data. Refuses that for a database.
+ */
+export function checkOrphans(
+  { warn }: Context,
+  name: string,
+  stack: LoadedStack,
+  prepared: Prepared,
+): string[] {
+  if (isTrue(stack.lookup("COMPOSE_IGNORE_ORPHANS"))) return [];
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
   const wanted = prepared.services.map(({ Spec }) => Spec);
+  const warnings: string[] = [];
   for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !Labels[PRE_START_LABEL])) {
     const sharedWith = (spec: StackServiceSpec) =>
       writtenBy(spec).find((each) => writtenBy(orphan).includes(each));
@@ -41,13 +55,33 @@ export function checkOrphans({ warn }: Context, name: string, stack: LoadedStack
     const renamed = sharing.find(
       (spec) => !deployed.includes(spec.Name) && programOf(spec) === programOf(orphan),
     );
-    if (renamed)
-      throw invalid(
-        `service ${orphan.Name} is not in the files, and still writes to ${sharedWith(renamed)}. The new service ${renamed.Name} would run the same program on that data at the same time, which damages a database. To replace the one by the other, use creel up --prune; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
+    if (!renamed) {
+      const data = sharing[0] ? `; it writes to ${sharedWith(sharing[0])}, as ${sharing[0].Name} does` : "";
+      warn(
+        `service ${orphan.Name} is not in the files, and stays${data}: to remove it, use creel up --prune`,
       );
-    const data = sharing[0] ? `; it writes to ${sharedWith(sharing[0])}, as ${sharing[0].Name} does` : "";
-    warn(`service ${orphan.Name} is not in the files, and stays${data}: to remove it, use creel up --prune`);
+      continue;
+    }
+    const stays = `service ${orphan.Name} is not in the files, and still writes to ${sharedWith(renamed)}`;
+    const advice = "To replace the one by the other, use creel up --prune";
+    if (sharesDatabase(renamed, writtenBy(orphan)))
+      throw invalid(
+        `${stays}. The new service ${renamed.Name} would run the same database on that data at the same time, which damages it. ${advice}; to run both, set COMPOSE_IGNORE_ORPHANS=true`,
+      );
+    warnings.push(`${stays}. The new service ${renamed.Name} runs the same program on that data. ${advice}`);
   }
+  return warnings;
+}
+
+/** Whether a service keeps a database in one of these volumes or paths, by its image or by where it mounts them. */
+function sharesDatabase({ Labels, TaskTemplate }: StackServiceSpec, sources: string[]): boolean {
+  const shared = (TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Source }) =>
+    sources.includes(Source ?? ""),
+  );
+  const image = withoutTag(Labels[IMAGE] ?? "");
+  return shared.some(
+    ({ Target }) => DATABASE_FOLDER.test(Target) || (DATABASE_IMAGE.test(image) && /data/.test(Target)),
+  );
 }
 
 /** The volumes and paths that a service keeps writing to: a job ends. */

@@ -5,7 +5,7 @@ import { isTrue } from "../../compose/find-files.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { localProxyWarnings } from "../../compose/proxies.ts";
 import type { Context } from "../../context.ts";
-import { checkOrphans, pruning } from "./orphans.ts";
+import { pruning } from "./orphans.ts";
 import type { Prepared } from "./prepare.ts";
 
 /** The options of `creel up` that count here. */
@@ -30,7 +30,6 @@ export function scopeOf(
 ): Partial<DeployBody> {
   const keys = [...new Set(prepared.services.map(({ key }) => key))];
   const isPruning = prunes(stack, named, o);
-  if (!isPruning) checkOrphans(context, name, stack, prepared);
   if (paths.Nodes.length > 1)
     for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
   const recreated = o.forceRecreate ? (named.length > 0 ? named : keys) : [];

@@ -73,12 +73,13 @@ export function otherProject(
     : `stack ${stack} was last deployed from ${last[key]}, and this is ${own[key]}: if it is another project, give it a stack of its own with --project NAME`;
 }
 
-/** Compares a deployment with what the stack has. `removed`: the names of the services that it removes. */
+/** Compares a deployment with what the stack has. `removed`: the names of the services that it removes. `warnings` are asked about too. */
 export function summaryOf(
   stack: string,
   prepared: Prepared,
   source: StackSource,
   removed: string[],
+  warnings: string[] = [],
 ): Summary {
   const last = prepared.memory?.Source;
   const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
@@ -95,6 +96,7 @@ export function summaryOf(
     last &&
       last.Files.join() !== source.Files.join() &&
       `the last deployment was from ${last.Files.join(", ")}, and this one is from ${source.Files.join(", ")}`,
+    ...warnings,
   ].filter((line) => typeof line === "string");
   const Ports = openedPorts(current, coming);
   const Data = [
@@ -130,7 +132,7 @@ function leftBehind(current: Spec[], after: Spec[], { memory, places }: Prepared
     mountsOf(spec).flatMap(({ Type, Source, ReadOnly }) => {
       const path = recorded.find(({ Volume, NodePath }) => Source === (Volume ?? NodePath))?.Path;
       if (!Source || isMounted(Source) || (!path && (Type !== "volume" || ReadOnly))) return [];
-      const what = `${Type === "volume" ? "volume " : ""}${Source}${path && path !== Source ? ` (${path})` : ""}`;
+      const what = `${Type === "volume" ? "volume " : ""}${Source.replace("{{.Task.Slot}}", "*")}${path && path !== Source ? ` (${path})` : ""}`;
       return `${what} is left behind with its data: ${spec.Name} does not mount it any more`;
     }),
   );

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { debug } from "../../debug.ts";
 
 const TIMEOUT_MS = 10_000;
+const FOLDER = ", folder ";
 
 function git(folder: string, args: string[], input = ""): string | undefined {
   const options = { cwd: folder, input, encoding: "utf8", timeout: TIMEOUT_MS, maxBuffer: 64 << 20 } as const;
@@ -36,5 +37,11 @@ export function repositoryOf(folder: string): string | undefined {
     .replace(/:(\d+\/|\/)?/, "/")
     .replace(/(\.git)?\/?$/, "");
   const within = git(folder, ["rev-parse", "--show-prefix"])?.trim().replace(/\/$/, "");
-  return within ? `${name}, folder ${within}` : name;
+  return within ? `${name}${FOLDER}${within}` : name;
+}
+
+/** The two parts of what {@link repositoryOf} returns. */
+export function splitRepository(text: string): { name: string; within: string } {
+  const [name = "", ...within] = text.split(FOLDER);
+  return { name, within: within.join(FOLDER) };
 }

@@ -10,6 +10,7 @@ import { PATH_LABEL } from "@creel/shared/volume-mounts";
 import type { LoadedStack } from "../load.ts";
 import { isPlaceholder, pathWithin } from "./local.ts";
 import { MountedPath } from "./mounted.ts";
+import { lastFolder } from "./moved.ts";
 
 /** A mount of a service that is deployed. */
 export interface DeployedMount {
@@ -48,12 +49,19 @@ export class KnownData {
   readonly #stack: LoadedStack;
   readonly #cluster: ClusterPaths;
   readonly #records: RecordedPath[];
+  /** The records of data by their paths on this machine, if the last deployment's compose file was in another folder. */
+  readonly #moved: Map<string, RecordedPath>;
 
   constructor(name: string, stack: LoadedStack, cluster: ClusterPaths) {
     this.#name = name;
     this.#stack = stack;
     this.#cluster = cluster;
     this.#records = cluster.Memory?.Paths ?? [];
+    const data = this.#records.filter(({ Kind, Path }) => Kind !== "configuration" && Path.startsWith("."));
+    const last = data.length > 0 ? lastFolder(cluster.Memory?.Source, stack.folder) : undefined;
+    this.#moved = new Map(
+      last && last !== stack.folder ? data.map((each) => [resolve(last, each.Path), each]) : [],
+    );
   }
 
   /** The paths that may have data although the files do not mount them: earlier ones, and the folders above those that they do. */
@@ -82,9 +90,11 @@ export class KnownData {
   /** The entry of the stack's record, whatever its kind. */
   recordOf({ shown, path, isAbsolute }: MountedPath): RecordedPath | undefined {
     const isSame = ({ Path, Absolute, NodePath }: RecordedPath) => [Path, Absolute, NodePath].includes(path);
+    const moved = this.#moved.get(path);
     return (
       this.#records.find(({ Path }) => Path === shown) ??
-      (isAbsolute ? this.#records.find(isSame) : undefined)
+      (isAbsolute ? this.#records.find(isSame) : undefined) ??
+      (moved && { ...moved, Path: shown })
     );
   }
 

@@ -10,9 +10,10 @@ import type { Decision } from "./decide.ts";
 import { ignoredFiles, trackedFiles } from "./git.ts";
 import type { ClusterPaths } from "./known.ts";
 import { type Budget, findData, isPlaceholder, pathWithin, readTree } from "./local.ts";
-import { KIND_KEY } from "./mounted.ts";
 
 const MAX_NAMED = 5;
+
+type SentEntry = SentListing["Entries"][number];
 
 /** Something that a deployment does to data, or leaves undone, and that its user has to be told. */
 export interface DataNotice {
@@ -153,18 +154,26 @@ class Sender {
     for (const entry of entries) entry.tracked = tracked.has(entry.path);
 
     const names = new Set(entries.map(({ path }) => path));
-    const absent = (this.#listing?.Entries ?? []).filter(({ Path }) => !names.has(Path));
+    const leftEarlier = (this.#listing?.Left ?? []).map((Path) => ({
+      Path,
+      Digest: "",
+      Mode: 0,
+      Tracked: false,
+    }));
+    const absent = [...(this.#listing?.Entries ?? []), ...leftEarlier].filter(({ Path }) => !names.has(Path));
     const gone = absent.filter(({ Path }) => !isKept(Path) && !this.#isElsewhere(Path));
-    const { remove, notices } = this.#removals(gone);
+    const { remove, left, notices } = this.#removals(gone, entries);
     if (!isFirst && found.length > 0)
-      notices.push(this.#notice("not sent", `has data, which stays as the cluster has it: ${named(found)}`));
+      notices.push(
+        this.#notice("not sent", `has data that is not sent (creel volume cp does that): ${named(found)}`),
+      );
     const note = `${sentText(entries)}, into volume ${record.Volume}, which keeps what tasks write and ties them to its node (:ro avoids that)`;
     const before = this.#listing?.Entries.filter(({ Path }) => names.has(Path));
     if (remove.length === 0 && !this.#overwrites && !this.#differs(entries, before))
       return { files: this.#deployed, note, notices };
     if (absent.some(({ Path }) => !remove.includes(Path)) && Memory?.OutdatedNodes.length)
       throw new WouldDestroy(
-        `${Memory.OutdatedNodes.join(", ")} would delete data in it: upgrade to this release first`,
+        `${Memory.OutdatedNodes.join(", ")} would delete files in it that this machine lacks: upgrade to this release first, or allow that with --overwrite ${this.#shown}`,
       );
     const secrets = entries
       .map(({ path }) => path)
@@ -176,32 +185,39 @@ class Sender {
       notices.push(
         this.#notice("dropped", "loses what tasks have changed in files that you have changed too"),
       );
-    return { files: this.#tree({ entries, kept, remove, overwrite: this.#overwrites }), note, notices };
+    return { files: this.#tree({ entries, kept, remove, left, overwrite: this.#overwrites }), note, notices };
   }
 
-  /** Which of the files that this machine lacks go: those that git had. What git ignores, another checkout does not have. */
-  #removals(gone: SentListing["Entries"]): { remove: string[]; notices: DataNotice[] } {
-    const unsure = gone.filter(
-      ({ Path, Digest, Tracked }) => Digest !== "folder" && !Tracked && !isPlaceholder(Path),
-    );
-    const files = unsure.map(({ Path }) => Path);
-    const staying = this.#overwrites ? [] : ignoredFiles(this.#decision.mounted.path, files);
-    const stays = new Set(staying);
-    const dropped = files.filter((path) => !stays.has(path));
-    if (dropped.length > 0 && !this.#overwrites)
+  /**
+   * Which of the files that this machine lacks go: those that git had. Of others nobody knows whether they were deleted, or were never
+   * in this checkout, so they are left. `entries`: what is sent.
+   */
+  #removals(
+    gone: SentEntry[],
+    entries: TreeEntry[],
+  ): { remove: string[]; left: string[]; notices: DataNotice[] } {
+    const unsure = gone
+      .filter(({ Path, Digest, Tracked }) => Digest !== "folder" && !Tracked && !isPlaceholder(Path))
+      .map(({ Path }) => Path);
+    const left = this.#overwrites ? [] : unsure;
+    const isNeeded = (path: string) => left.some((each) => isWithin(path, each));
+    const inTheWay = entries.find(({ path, type }) => type !== "folder" && isNeeded(path));
+    if (inTheWay)
       throw new WouldDestroy(
-        `this would delete ${named(dropped)} on the cluster, as this machine does not have ${dropped.length > 1 ? "them" : "it"}: to do that, use --overwrite ${this.#shown}; if the folder is data, give its mount ${KIND_KEY}: data`,
+        `${inTheWay.path} is a file here, and would replace a folder with files that git did not have: to do that, use --overwrite ${this.#shown}`,
       );
-    const isNeeded = (path: string) => staying.some((each) => isWithin(path, each));
-    return {
-      remove: gone.map(({ Path }) => Path).filter((path) => !isNeeded(path)),
-      notices: [
-        ...(dropped.length > 0 ? [this.#notice("dropped", `loses ${named(dropped)}`)] : []),
-        ...(staying.length > 0
-          ? [this.#notice("not sent", `keeps ${named(staying)}, which only the cluster has`)]
-          : []),
-      ],
-    };
+    const remove = gone.map(({ Path }) => Path).filter((path) => !isNeeded(path));
+    if (unsure.length === 0) return { remove, left, notices: [] };
+    // what git ignores, another checkout is not meant to have
+    const isExpected = () => ignoredFiles(this.#decision.mounted.path, left).length === left.length;
+    const advice = `: to delete ${left.length > 1 ? "them" : "it"}, use --overwrite ${this.#shown}`;
+    const notice = this.#overwrites
+      ? this.#notice("dropped", `loses ${named(unsure)}`)
+      : this.#notice(
+          "not sent",
+          `keeps ${named(left)}, which only the cluster has${isExpected() ? "" : advice}`,
+        );
+    return { remove, left, notices: [notice] };
   }
 
   #unchanged(): Sending {
@@ -211,7 +227,7 @@ class Sender {
     return { files: this.#deployed, note, notices: [this.#notice("not sent", note)] };
   }
 
-  #differs(entries: TreeEntry[], before: SentListing["Entries"] | undefined): boolean {
+  #differs(entries: TreeEntry[], before: SentEntry[] | undefined): boolean {
     const was = new Set(before?.map(({ Path, Digest, Mode }) => `${Mode} ${Digest} ${Path}`));
     return (
       was.size !== entries.length ||

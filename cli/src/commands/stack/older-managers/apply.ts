@@ -23,7 +23,7 @@ import { fetchObjects } from "../objects.ts";
 export async function applyStack(
   context: Context,
   wanted: StackSpecs,
-  o: ImageOptions & { prune?: boolean },
+  o: ImageOptions & { prune?: boolean; spared?: string[] },
 ): Promise<{ changed: boolean; ids: string[] }> {
   const { client } = context;
   const current = await fetchObjects(client, wanted.name);

@@ -2,6 +2,7 @@
 
 import { invalid } from "@creel/shared/errors";
 import { NEWER_KEYS } from "../../../compose/convert/compose-only.ts";
+import { clusterName } from "../../../compose/convert/names.ts";
 import { stackSpecs } from "../../../compose/convert/stack.ts";
 import type { LoadedStack } from "../../../compose/load.ts";
 import type { Context } from "../../../context.ts";
@@ -30,7 +31,8 @@ export async function deployByClient(
   if (ignored.length > 0) context.warn(`Ignoring ${ignored.join(", ")}: for these, ${UPGRADE}`);
   const specs = stackSpecs(name, stack);
   await dropHostAccess(context, specs);
-  const { changed, ids } = await applyStack(context, specs, o);
+  const spared = stack.inactive.map((key) => clusterName(name, key));
+  const { changed, ids } = await applyStack(context, specs, { ...o, spared });
   if (context.planning) return;
   if (!changed) context.print(`Nothing to change in stack ${name}`);
   await waitFor(context, ids, o);
