@@ -112,10 +112,14 @@ export class SimulatedProxy implements HttpProxy {
         );
         done(null, { answers: answers.flat() });
       },
+      reach: ({ request: { taskId } }, done) =>
+        done(null, {
+          obstacle: answerOf(this.#engine, taskId, this.#random) === REFUSED ? "it does not listen" : "",
+        }),
       countVisits: (_, done) =>
         done(null, { tasks: Object.assign({}, ...this.#visits.values().map(({ tasks }) => tasks)) }),
     };
     server.add(NodeProxyService, proxy, { report: managers, log: managers });
-    server.add(NodeChecksService, checks, { ask: managers, countVisits: managers });
+    server.add(NodeChecksService, checks, { ask: managers, reach: managers, countVisits: managers });
   }
 }

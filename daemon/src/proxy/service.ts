@@ -27,11 +27,16 @@ export function serveProxy(server: NodeServer, proxy: ProxySupervisor): void {
         (answers) => done(null, { answers }),
         (error: unknown) => done(toGrpc(error)),
       ),
+    reach: ({ request }, done) =>
+      proxy.checks.reach(request).then(
+        (obstacle) => done(null, { obstacle }),
+        (error: unknown) => done(toGrpc(error)),
+      ),
     countVisits: (_, done) =>
       proxy.visits().then(
         (tasks) => done(null, { tasks }),
         (error: unknown) => done(toGrpc(error)),
       ),
   };
-  server.add(NodeChecksService, checks, { ask: managers, countVisits: managers });
+  server.add(NodeChecksService, checks, { ask: managers, reach: managers, countVisits: managers });
 }

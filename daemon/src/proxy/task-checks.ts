@@ -1,7 +1,13 @@
 import { type Clock, type Logger, sleep } from "@creel/shared";
 import { answerText, checksOf } from "@creel/shared/checks";
 import { type Task, TaskError } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Answer, type AskRequest, type Check, Outcome } from "@creel/shared/gen/cluster/v1/probation.ts";
+import {
+  type Answer,
+  type AskRequest,
+  type Check,
+  Outcome,
+  type ReachRequest,
+} from "@creel/shared/gen/cluster/v1/probation.ts";
 import type { ProxyProblem, ProxyRoute } from "@creel/shared/gen/cluster/v1/routes.ts";
 import type { EngineClient, Obstacle } from "@creel/worker";
 import { ask } from "./ask.ts";
@@ -9,7 +15,7 @@ import { listenersOf, listenerText } from "./listeners.ts";
 import { findTask, type LocalTask, obstacleOf } from "./local-tasks.ts";
 
 /** For an answer. While a task is not ready it doubles, as a first page may take long. */
-const ANSWER_MS = { first: 5_000, longest: 80_000 };
+const ANSWER_MS = { first: 5_000, only: 10_000, longest: 80_000 };
 /** A usual start takes no longer, so nothing is said before. */
 const QUIET_MS = 3_000;
 /** If some of a task's ports answer, the others are waited for so long: they must not keep visitors from those that work. */
@@ -75,17 +81,30 @@ export class TaskChecks {
     }
   }
 
+  /** Why a running task cannot be reached by one of the checks; empty if it can, or has ended. */
+  async reach({ taskId, checks }: ReachRequest): Promise<string> {
+    const local = await this.#find(taskId);
+    if (!local) return "";
+    const tries = await tryPorts(local, checks, ANSWER_MS.only);
+    const failed = tries.find(({ answer }) => answer?.outcome !== Outcome.OUTCOME_ANSWERED);
+    return failed ? (await explain(local, failed)).text : "";
+  }
+
   /** A series of requests, one after the other. None if the task cannot be asked. */
   async ask({ taskId, check, count }: AskRequest): Promise<Answer[]> {
     const { clock } = this.#tools;
-    let attempts = 0;
-    const local = await findTask(taskId, () => attempts++ < 2, this.#tools);
+    const local = await this.#find(taskId);
     if (!local || !check || obstacleOf(local, check.port) !== "") return [];
     const answers: Answer[] = [];
     const end = clock.now() + SERIES_MS;
     do answers.push(await ask(local.address, { ...check, port: check.port || local.port }, ANSWER_MS.first));
     while (answers.length < Math.min(count, MAX_SERIES) && clock.now() < end);
     return answers;
+  }
+
+  #find(taskId: string): Promise<LocalTask | undefined> {
+    let attempts = 0;
+    return findTask(taskId, () => attempts++ < 2, this.#tools);
   }
 }
 

@@ -1053,7 +1053,21 @@ export interface UpdateStatus {
     | boolean
     | undefined;
   /** loops/updater: the task for which the update was paused or rolled back */
-  taskId?: string | undefined;
+  taskId?:
+    | string
+    | undefined;
+  /** control; sites/port-trials removes it when it has passed */
+  portTrial?: PortTrial | undefined;
+}
+
+/** An update has led routes to ports that the running tasks have not been asked on. */
+export interface PortTrial {
+  /** 0: the only one that the image exposes */
+  ports: number[];
+  /** one that cannot be reached there */
+  taskId: string;
+  /** why, for people */
+  obstacle: string;
 }
 
 export interface JobStatus {
@@ -7769,6 +7783,7 @@ function createBaseUpdateStatus(): UpdateStatus {
     failure: undefined,
     restart: undefined,
     taskId: undefined,
+    portTrial: undefined,
   };
 }
 
@@ -7794,6 +7809,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.taskId !== undefined) {
       writer.uint32(770).string(message.taskId);
+    }
+    if (message.portTrial !== undefined) {
+      PortTrial.encode(message.portTrial, writer.uint32(1178).fork()).join();
     }
     return writer;
   },
@@ -7867,6 +7885,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.taskId = reader.string();
             continue;
           }
+          case 147: {
+            if (tag !== 1178) {
+              break;
+            }
+
+            message.portTrial = PortTrial.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7900,6 +7926,11 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
         : isSet(object.task_id)
         ? globalThis.String(object.task_id)
         : undefined,
+      portTrial: isSet(object.portTrial)
+        ? PortTrial.fromJSON(object.portTrial)
+        : isSet(object.port_trial)
+        ? PortTrial.fromJSON(object.port_trial)
+        : undefined,
     };
   },
 
@@ -7926,6 +7957,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     if (message.taskId !== undefined) {
       obj.taskId = message.taskId;
     }
+    if (message.portTrial !== undefined) {
+      obj.portTrial = PortTrial.toJSON(message.portTrial);
+    }
     return obj;
   },
 
@@ -7941,6 +7975,128 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.failure = object.failure ?? undefined;
     message.restart = object.restart ?? undefined;
     message.taskId = object.taskId ?? undefined;
+    message.portTrial = (object.portTrial !== undefined && object.portTrial !== null)
+      ? PortTrial.fromPartial(object.portTrial)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePortTrial(): PortTrial {
+  return { ports: [], taskId: "", obstacle: "" };
+}
+
+export const PortTrial: MessageFns<PortTrial> = {
+  encode(message: PortTrial, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ports.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ports) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.taskId !== "") {
+      writer.uint32(18).string(message.taskId);
+    }
+    if (message.obstacle !== "") {
+      writer.uint32(26).string(message.obstacle);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PortTrial {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePortTrial();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ports.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ports.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): PortTrial {
+    return {
+      ports: globalThis.Array.isArray(object?.ports) ? object.ports.map((e: any) => globalThis.Number(e)) : [],
+      taskId: isSet(object.taskId)
+        ? globalThis.String(object.taskId)
+        : isSet(object.task_id)
+        ? globalThis.String(object.task_id)
+        : "",
+      obstacle: isSet(object.obstacle) ? globalThis.String(object.obstacle) : "",
+    };
+  },
+
+  toJSON(message: PortTrial): unknown {
+    const obj: any = {};
+    if (message.ports?.length) {
+      obj.ports = message.ports.map((e) => Math.round(e));
+    }
+    if (message.taskId !== "") {
+      obj.taskId = message.taskId;
+    }
+    if (message.obstacle !== "") {
+      obj.obstacle = message.obstacle;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<PortTrial>): PortTrial {
+    return PortTrial.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PortTrial>): PortTrial {
+    const message = createBasePortTrial();
+    message.ports = object.ports?.map((e) => e) || [];
+    message.taskId = object.taskId ?? "";
+    message.obstacle = object.obstacle ?? "";
     return message;
   },
 };

@@ -200,6 +200,16 @@ export interface AskRequest {
   count: number;
 }
 
+export interface ReachRequest {
+  taskId: string;
+  checks: Check[];
+}
+
+export interface ReachReply {
+  /** for people; empty if it has answered, or does not run */
+  obstacle: string;
+}
+
 /** A request by which a task is tried. */
 export interface Check {
   /** the id of a route, or "port N" */
@@ -1015,6 +1025,162 @@ export const AskRequest: MessageFns<AskRequest> = {
   },
 };
 
+function createBaseReachRequest(): ReachRequest {
+  return { taskId: "", checks: [] };
+}
+
+export const ReachRequest: MessageFns<ReachRequest> = {
+  encode(message: ReachRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.taskId !== "") {
+      writer.uint32(10).string(message.taskId);
+    }
+    for (const v of message.checks) {
+      Check.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReachRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReachRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.checks.push(Check.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ReachRequest {
+    return {
+      taskId: isSet(object.taskId)
+        ? globalThis.String(object.taskId)
+        : isSet(object.task_id)
+        ? globalThis.String(object.task_id)
+        : "",
+      checks: globalThis.Array.isArray(object?.checks) ? object.checks.map((e: any) => Check.fromJSON(e)) : [],
+    };
+  },
+
+  toJSON(message: ReachRequest): unknown {
+    const obj: any = {};
+    if (message.taskId !== "") {
+      obj.taskId = message.taskId;
+    }
+    if (message.checks?.length) {
+      obj.checks = message.checks.map((e) => Check.toJSON(e));
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ReachRequest>): ReachRequest {
+    return ReachRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReachRequest>): ReachRequest {
+    const message = createBaseReachRequest();
+    message.taskId = object.taskId ?? "";
+    message.checks = object.checks?.map((e) => Check.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseReachReply(): ReachReply {
+  return { obstacle: "" };
+}
+
+export const ReachReply: MessageFns<ReachReply> = {
+  encode(message: ReachReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.obstacle !== "") {
+      writer.uint32(10).string(message.obstacle);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReachReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReachReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ReachReply {
+    return { obstacle: isSet(object.obstacle) ? globalThis.String(object.obstacle) : "" };
+  },
+
+  toJSON(message: ReachReply): unknown {
+    const obj: any = {};
+    if (message.obstacle !== "") {
+      obj.obstacle = message.obstacle;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ReachReply>): ReachReply {
+    return ReachReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReachReply>): ReachReply {
+    const message = createBaseReachReply();
+    message.obstacle = object.obstacle ?? "";
+    return message;
+  },
+};
+
 function createBaseCheck(): Check {
   return { name: "", port: 0, host: "", path: "", isRoute: false, h2c: false, https: false, tls: false };
 }
@@ -1690,6 +1856,16 @@ export const NodeChecksService = {
     responseSerialize: (value: Answers): Buffer => Buffer.from(Answers.encode(value).finish()),
     responseDeserialize: (value: Buffer): Answers => Answers.decode(value),
   },
+  /** Tries one of the node's tasks once, as a new one is tried before it counts as running. */
+  reach: {
+    path: "/creel.cluster.v1.NodeChecks/Reach" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReachRequest): Buffer => Buffer.from(ReachRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReachRequest => ReachRequest.decode(value),
+    responseSerialize: (value: ReachReply): Buffer => Buffer.from(ReachReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReachReply => ReachReply.decode(value),
+  },
   /** The requests that the node's proxy has sent to the tasks of services on probation. */
   countVisits: {
     path: "/creel.cluster.v1.NodeChecks/CountVisits" as const,
@@ -1705,6 +1881,8 @@ export const NodeChecksService = {
 export interface NodeChecksServer extends UntypedServiceImplementation {
   /** Sends requests to one of the node's tasks, on the way that the proxy takes. */
   ask: handleUnaryCall<AskRequest, Answers>;
+  /** Tries one of the node's tasks once, as a new one is tried before it counts as running. */
+  reach: handleUnaryCall<ReachRequest, ReachReply>;
   /** The requests that the node's proxy has sent to the tasks of services on probation. */
   countVisits: handleUnaryCall<CountVisitsRequest, VisitsByTask>;
 }
@@ -1722,6 +1900,19 @@ export interface NodeChecksClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Answers) => void,
+  ): ClientUnaryCall;
+  /** Tries one of the node's tasks once, as a new one is tried before it counts as running. */
+  reach(request: ReachRequest, callback: (error: ServiceError | null, response: ReachReply) => void): ClientUnaryCall;
+  reach(
+    request: ReachRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReachReply) => void,
+  ): ClientUnaryCall;
+  reach(
+    request: ReachRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReachReply) => void,
   ): ClientUnaryCall;
   /** The requests that the node's proxy has sent to the tasks of services on probation. */
   countVisits(
