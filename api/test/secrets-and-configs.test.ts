@@ -82,7 +82,7 @@ describe("secrets and configs", () => {
       rotation: {
         from: 1,
         to: 2,
-        state: "undone",
+        state: "undone" as const,
         startedAt: 1000,
         completedAt: 3000,
         message: "web failed",

@@ -104,7 +104,7 @@ function undoIfFailed(
     if (failure === undefined) continue;
     const message = `service ${service.spec!.name}: ${failure}`;
     const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
-    const status = { state: "rollback_started", startedAt: now, completedAt: 0, message: text };
+    const status = { state: "rollback_started", startedAt: now, completedAt: 0, message: text } as const;
     const changedTogether = ({ spec, previousSpec, jobStatus }: Service) =>
       jobStatus === undefined &&
       pinnedRevisions(kind, spec, object.id).includes(rotation.to) &&

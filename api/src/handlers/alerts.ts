@@ -25,7 +25,7 @@ import { limitedProblem } from "../roles/limited-monitor.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const FORMATS: readonly string[] = ["json", "slack", "discord", "ntfy", "heartbeat"] satisfies AlertFormat[];
+const FORMATS: AlertFormat[] = ["json", "slack", "discord", "ntfy", "heartbeat"];
 const MAX_RECEIVERS = 16;
 const MAX_SILENCES = 256;
 const MAX_SILENCE_DAYS = 90;
@@ -64,8 +64,8 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
     const url = URL.parse(given.trim());
     if (url?.protocol !== "http:" && url?.protocol !== "https:")
       throw invalid("a receiver's URL must begin with https:// or http://");
-    const format = Format || formatOf(url);
-    if (!FORMATS.includes(format)) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
+    const format = FORMATS.find((each) => each === (Format || formatOf(url)));
+    if (!format) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
     if (Name && !NAME.test(Name))
       throw invalid("a receiver's name has up to 63 letters, digits, dots, hyphens and underscores");
     const view = await currentView();
@@ -130,7 +130,7 @@ function toReceiver(view: ClusterView, { id, url, format, delivered, error }: St
   const queued = format === "heartbeat" ? [] : view.of(ALERT_MESSAGES).list();
   return {
     Name: id,
-    Format: format as AlertFormat,
+    Format: format,
     Origin: new URL(url).origin,
     Waiting: queued.filter(({ number }) => number > delivered).length,
     ...(error !== "" && { Error: error }),

@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import { RUN_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { sharedVolume } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";
@@ -13,7 +13,7 @@ export async function checkStartOfTask({ cluster, engine }: ApiContext, id: stri
   const { spec, state, name } = await engine.containers.inspect({ id });
   if (spec?.labels[TASK_LABEL] === undefined || state?.pid) return;
   // a one-off task shares the volumes of its service
-  if (RUN_LABEL in spec.labels && state?.status === "created") return;
+  if (factsIn(spec.labels).runOf !== undefined && state?.status === "created") return;
   const { containers } = await engine.containers.list({ all: false, labels: { [TASK_LABEL]: "" } });
   for (const other of containers) {
     const volume = sharedVolume(spec.mounts, other.spec?.mounts);

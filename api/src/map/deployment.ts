@@ -1,4 +1,4 @@
-import type { Deployment, DeploymentStep, StackChange } from "@creel/shared/api/stacks";
+import type { Deployment, StackChange } from "@creel/shared/api/stacks";
 import { toCommit } from "@creel/shared/commit";
 import type { Deployment as Stored } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
@@ -18,7 +18,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Author: deployment.author,
     Commit: toCommit(deployment.commit),
     RollbackTo: deployment.rollbackTo || undefined,
-    State: state === "preparing" ? "running" : (state as Deployment["State"]),
+    State: state === "preparing" ? "running" : state,
     Behind: current === number ? undefined : current,
     CreatedAt: fromMillis(deployment.meta?.createdAt ?? 0),
     EndedAt: deployment.endedAt > 0 ? fromMillis(deployment.endedAt) : undefined,
@@ -26,7 +26,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
     Changes: toChanges(deployment, view),
     Steps: steps.map((step) => ({
       Service: step.service,
-      State: step.state === "applied" ? "due" : (step.state as DeploymentStep["State"]),
+      State: step.state === "applied" ? "due" : step.state,
       Changes: step.changes,
       DependsOn: dependencies.get(step.service)?.map(({ service }) => service) ?? [],
       Error: step.error || undefined,
@@ -42,10 +42,10 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
 export function toChanges({ changes }: Stored, view: ClusterView): StackChange[] {
   const ids = new Map(view.services().map(({ id, spec }) => [spec!.name, id]));
   return changes.map(({ kind, name, action, details, keys }) => ({
-    Kind: kind as StackChange["Kind"],
+    Kind: kind,
     Name: name,
     ID: kind === "service" && action === "update" ? ids.get(name) : undefined,
-    Action: action as StackChange["Action"],
+    Action: action,
     Details: details,
     Keys: keys.length > 0 ? keys : undefined,
   }));

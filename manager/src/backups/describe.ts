@@ -96,7 +96,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
   const last = phase === Phase.PHASE_SUCCEEDED ? "succeeded" : "failed";
   return {
     ID: id,
-    Kind: kind as VolumeOperation["Kind"],
+    Kind: kind,
     Volumes: operation.volumes.map(({ name }) => name),
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),

@@ -7,7 +7,7 @@ import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
-import { RUN_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { findHome, mountsFolder } from "../locations/folder-homes.ts";
 import { isTemplate } from "../locations/mod.ts";
@@ -73,7 +73,7 @@ export function folderHoldings(view: StoreView): Holding[] {
 
 function findHoldings(view: StoreView): Holding[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
-  const lasting = mounting.filter(({ spec }) => spec?.labels[RUN_LABEL] === undefined);
+  const lasting = mounting.filter(({ spec }) => factsIn(spec?.labels).runOf === undefined);
   const paths = new Set(lasting.flatMap((service) => ownPaths(view, service)));
   const records = view.of(BACKUP_RECORDS).list();
   const all = [...paths].sort().flatMap((path) => {

@@ -51,7 +51,7 @@ export function verificationsOf(view: StoreView, names: string[]): Operation[] {
 }
 
 /** An operation for each group of holdings that belong to one moment. */
-export function operationsOn(view: StoreView, kind: string, holdings: Holding[]): Operation[] {
+export function operationsOn(view: StoreView, kind: Operation["kind"], holdings: Holding[]): Operation[] {
   return momentsOf(view, holdings).map((group) => operationOn(kind, group));
 }
 
@@ -61,7 +61,7 @@ export function supported(view: StoreView, holdings: Holding[]): Holding[] {
 }
 
 /** An operation without volumes. */
-export function draft(kind: string): Operation {
+export function draft(kind: Operation["kind"]): Operation {
   return Operation.fromPartial({ kind });
 }
 
@@ -102,7 +102,7 @@ function selected(view: StoreView, names: string[]): Holding[] {
   });
 }
 
-function operationOn(kind: string, group: Holding[]): Operation {
+function operationOn(kind: Operation["kind"], group: Holding[]): Operation {
   return Operation.fromPartial({
     kind,
     volumes: group.map(({ name }) => ({ name })),

@@ -34,7 +34,7 @@ export function requireTarget(view: StoreView, nodeId: string, volumes: Needs[],
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   const message = obstacle(view, node, volumes, now);
-  if (message !== "") throw new CreelError("conflict", { message });
+  if (message) throw new CreelError("conflict", { message });
 }
 
 /** Of the other nodes that can get these volumes, the one with the least to do. */
@@ -46,14 +46,14 @@ export function chooseTarget(view: StoreView, volumes: Needs[], now: Millis): st
   const obstacles: string[] = [];
   for (const node of nodes.sort((a, b) => load(a) - load(b))) {
     const text = obstacle(view, node, volumes, now);
-    if (text === "") return node.id;
+    if (!text) return node.id;
     obstacles.push(text);
   }
   const cause = obstacles.slice(0, 3).join("; ") || "no other node is active";
   throw new CreelError("conflict", { message: `no node can get volume ${volumes[0]!.name}: ${cause}` });
 }
 
-function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): string {
+function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
   if (!doesSteps(node)) return `${name} needs a newer release of Creel`;
@@ -81,5 +81,5 @@ function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): s
     const [refused] = explainTask(view, task, now).refused;
     if (refused) return `service ${spec!.name} could not run on ${name}: ${refused.text}`;
   }
-  return "";
+  return undefined;
 }

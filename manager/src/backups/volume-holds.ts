@@ -147,12 +147,12 @@ function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
     return { name: service.spec?.name, ...verdictOf(view, service, now, expected) };
   });
   const stuck = verdicts.find(({ state }) => isFailure(state));
-  let problem = "";
+  let problem: string | undefined;
   if (isDown(view.node(toNodeId))) problem = "that node is down";
   else if (stuck?.cause)
     problem = `service ${stuck.name} ${stuck.cause.task ? "fails" : "waits"}: ${stuck.cause.text}`;
   else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
-  if (problem !== "") return fail(operation, notStartedText(view, operation, problem), now);
+  if (problem) return fail(operation, notStartedText(view, operation, problem), now);
 
   if (verdicts.some(({ state }) => state !== "converged")) return { wakeAt: now + TICK_MS };
   const live = tasks.filter(isLive);

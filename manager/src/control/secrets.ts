@@ -150,7 +150,7 @@ export function nextRevision(
     ) + 1;
   const now = clock.now();
   const used = servicesUsing(view, kind, existing.id).length > 0;
-  const rotation = {
+  const rotation: Rotation = {
     from: existing.revision,
     to: number,
     state: used ? "rotating" : "completed",

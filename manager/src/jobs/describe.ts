@@ -1,5 +1,5 @@
 import type { Millis, WhyCause } from "@creel/shared";
-import type { Job, JobResult, JobRun } from "@creel/shared/api/jobs";
+import type { Job, JobRun } from "@creel/shared/api/jobs";
 import { nextTime, timeText } from "@creel/shared/cron";
 import type { Service, JobRun as StoredRun } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hasSchedule, isResting } from "@creel/shared/schedule";
@@ -61,7 +61,7 @@ function toRun(run: StoredRun): JobRun {
     ...(run.scheduledAt > 0 && { ScheduledAt: timeText(run.scheduledAt) }),
     StartedAt: timeText(run.startedAt),
     ...(run.endedAt > 0 && { EndedAt: timeText(run.endedAt) }),
-    Result: run.result as JobResult,
+    Result: run.result,
     Message: run.message,
   };
 }

@@ -39,8 +39,7 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   const routes = isUnchanged ? validRoutesOf(spec) : routesOf(spec);
   if (routes.length === 0) return [];
   const obstacle = obstacleOf(spec, routes, view);
-  if (obstacle !== "" && !(isUnchanged && obstacleOf(existing!.spec!, routes, view) !== ""))
-    throw invalid(obstacle);
+  if (obstacle && !(isUnchanged && obstacleOf(existing!.spec!, routes, view))) throw invalid(obstacle);
   if (isUnchanged) return [];
   const { served } = claimsOf(view);
   if (served.size - routesOfService(existing).length + routes.length > MAX_ROUTES)
@@ -96,14 +95,18 @@ function checkLoops(id: string, spec: ServiceSpec, routes: LabelledRoute[], view
 
 const redirectOf = ({ id, redirect }: LabelledRoute): string => `${id} ${redirect}`;
 
-function obstacleOf({ mode, task }: ServiceSpec, routes: LabelledRoute[], view: StoreView): string {
+function obstacleOf(
+  { mode, task }: ServiceSpec,
+  routes: LabelledRoute[],
+  view: StoreView,
+): string | undefined {
   if (mode?.$case === "replicatedJob" || mode?.$case === "globalJob") return "a job cannot have routes";
   const networks = task?.networks ?? [];
   const isCutOff =
     networks.length > 0 && networks.every(({ target }) => view.network(target)?.spec?.internal);
   return isCutOff && routes.some(({ redirect }) => redirect === "")
     ? "routes cannot reach the service, because all of its networks are internal: add one that is not"
-    : "";
+    : undefined;
 }
 
 /** Refuses to publish a port that the proxies have for other services' routes. */

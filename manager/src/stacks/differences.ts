@@ -1,5 +1,5 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { IMPLIED_JOB_LABEL } from "@creel/shared/stack";
+import { FACT_LABELS } from "@creel/shared/stack";
 import { withRequestedPorts } from "../store/mod.ts";
 
 type Plain = Record<string, unknown>;
@@ -55,7 +55,7 @@ function meaningOf(given: ServiceSpec): Plain {
     rolledBackFrom: undefined,
     name,
     // the mode tells the same
-    labels: entriesOf(labels).filter((entry) => !entry.startsWith(IMPLIED_JOB_LABEL)),
+    labels: entriesOf(labels).filter((entry) => !entry.startsWith(FACT_LABELS.isImpliedJob)),
     mode: mode && { [mode.$case]: { ...mode.value, given: true } },
     update: updateMeaning(update),
     rollback: updateMeaning(rollback),

@@ -116,8 +116,10 @@ describe("the times of backups", () => {
   });
 
   it("neither a backup nor a restore waits for a verification", () => {
-    const of = (kind: string) => Operation.fromPartial({ kind, volumes: [{ name: "data" }] });
-    const waits = ["backup", "restore", "prune", "verify"].map((kind) => excludes(of(kind), of("verify")));
+    const of = (kind: Operation["kind"]) => Operation.fromPartial({ kind, volumes: [{ name: "data" }] });
+    const waits = (["backup", "restore", "prune", "verify"] as const).map((kind) =>
+      excludes(of(kind), of("verify")),
+    );
     assert.deepEqual(waits, [false, false, true, true]);
   });
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { StackService } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { Deploy } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { deploymentsOf, hasEnded, stackValue } from "@creel/shared/kinds/deployment";
 import type { RequestContext } from "../../src/control/proposal.ts";
@@ -63,7 +64,12 @@ export class Cluster extends Sim {
     const secrets = values.map(({ id }) => ({ spec: { name: "s_key", labels }, value: id }));
     return this.request(
       "deploy",
-      Deploy.fromPartial({ stack: "s", content: services && { services, secrets }, values, ...more }),
+      Deploy.fromPartial({
+        stack: "s",
+        content: services && { services: services as StackService[], secrets },
+        values,
+        ...more,
+      }),
     );
   }
   /** Returns the last deployment when all have ended. */

@@ -37,7 +37,7 @@ describe("alerts", () => {
     return refusal === "" ? undefined : { message: refusal, ...refusalKind };
   };
   const titles = () => sent.map(({ Title }) => Title.replace(/^\[.*?\] /, ""));
-  const add = (id: string, format = "json") =>
+  const add = (id: string, format: AlertReceiver["format"] = "json") =>
     cluster.apply(
       write([ALERT_RECEIVERS.put(AlertReceiver.fromPartial({ id, format, url: "http://hook/" }))]),
     );
@@ -266,7 +266,8 @@ describe("alerts", () => {
     const causes = ["<!channel> @everyone [a](b) ü\r\nx", "語".repeat(5000)];
     const begun = [AlertProblem.fromPartial({ summary: "wéb\r\nX: y", severity: "critical", causes })];
     const message = alertMessage(cluster.view, { id: "1", time: 0, begun, ended: [] });
-    const as = (format: string) => webhookRequest(AlertReceiver.fromPartial({ format }), message);
+    const as = (format: AlertReceiver["format"]) =>
+      webhookRequest(AlertReceiver.fromPartial({ format }), message);
     const [slack, discord, ntfy] = [
       JSON.parse(as("slack").body!),
       JSON.parse(as("discord").body!),

@@ -41,7 +41,7 @@ class Chance {
   revision(): SetRevision {
     const revision = 1 + this.below(4);
     const add = { number: revision, data: Buffer.from(this.id("v", 9)), createdAt: 0 };
-    const state = this.of(["rotating", "undone"]);
+    const state = this.of(["rotating", "undone"] as const);
     const rotation = { from: 1, to: revision, state, startedAt: 0, completedAt: 0, message: "" };
     const forget = [this.below(5)];
     return { id: this.id("x", 4), revision, add, forget, rotation, ifVersion: 0 };

@@ -135,7 +135,7 @@ describe("store", () => {
     const scaled = log.store.view().service("s1")!;
     assert.equal(scaled.specVersion, first.specVersion);
     assert.equal(scaled.meta!.version, log.index);
-    const status = { state: "paused", startedAt: 1, completedAt: 0, message: "" };
+    const status = { state: "paused", startedAt: 1, completedAt: 0, message: "" } as const;
     log.apply({ kind: { $case: "setUpdateStatus", value: { serviceId: "s1", status } } });
     const task = aTaskSpec({ container: { image: "whoami:2" } });
     log.apply(putService({ ...scaled, spec: aServiceSpec("web", 5, { task }) }));

@@ -58,7 +58,7 @@ export function deployOf({ web, worker }: Release): Deploy {
   });
   const services = [
     { spec: spec(WEB, web, 2, route) },
-    { spec: spec(WORKER, worker, 1), dependsOn: [{ service: WEB, condition: "started" }] },
+    { spec: spec(WORKER, worker, 1), dependsOn: [{ service: WEB, condition: "started" as const }] },
   ];
   return Deploy.fromPartial({ stack: STACK, timeout: TIMEOUT_MS, content: { services } });
 }

@@ -2,7 +2,7 @@
 // it relies on: a typo would let new code run without its migration, or outside of its VPN.
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { invalid } from "@creel/shared/errors";
-import { PRE_START_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { dependenciesOf } from "../../compose/dependencies.ts";
@@ -35,7 +35,7 @@ export async function checkIgnoredKeys(
     const awaited = steps.find(({ Service }) => Service === name)?.DependsOn ?? [];
     const { depends_on = {}, pre_start } = model.services[key]!;
     const hooks = services
-      .filter(({ Spec }) => Spec.Labels?.[PRE_START_LABEL] === name)
+      .filter(({ Spec }) => factsIn(Spec.Labels).preStartOf === name)
       .map(({ Spec }) => Spec.Name);
     const kept = [...dependenciesOf(model.services[key]!, model.services).keys()].map((other) =>
       clusterName(stack, other),

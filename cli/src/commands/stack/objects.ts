@@ -1,6 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
-import { RUN_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
@@ -46,7 +46,7 @@ export function shortName(stack: string, service: string): string {
 export async function findServices(client: Client, stack: string, names: string[]): Promise<Service[]> {
   const found = await client.call("GET /services", { query: stackFilter(stack) });
   const all = found
-    .filter(({ Spec }) => Spec.Labels?.[RUN_LABEL] === undefined)
+    .filter(({ Spec }) => factsIn(Spec.Labels).runOf === undefined)
     .sort((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1));
   if (names.length === 0) return all;
   const known = all.map(({ Spec }) => shortName(stack, Spec.Name));

@@ -2,7 +2,7 @@
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { withoutTag } from "@creel/shared/image-reference";
-import { PRE_START_LABEL, RUN_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE, type StackServiceSpec } from "../../compose/convert/specs.ts";
 import { isTrue } from "../../compose/find-files.ts";
@@ -24,7 +24,9 @@ export function orphansOf(
   const declared = [...Object.keys(model.services), ...inactive].map((key) => clusterName(name, key));
   return objects.services
     .map(({ Spec }) => Spec)
-    .filter(({ Name, Labels }) => !Labels[RUN_LABEL] && !declared.includes(Labels[PRE_START_LABEL] ?? Name));
+    .filter(
+      ({ Name, Labels }) => !factsIn(Labels).runOf && !declared.includes(factsIn(Labels).preStartOf ?? Name),
+    );
 }
 
 /** The fields of a deployment that remove the orphans, and leave the services of other profiles as they are. */
@@ -48,7 +50,7 @@ export function checkOrphans(
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
   const wanted = prepared.services.map(({ Spec }) => Spec);
   const warnings: string[] = [];
-  for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !Labels[PRE_START_LABEL])) {
+  for (const orphan of orphansOf(name, stack, prepared).filter(({ Labels }) => !factsIn(Labels).preStartOf)) {
     const sharedWith = (spec: StackServiceSpec) =>
       writtenBy(spec).find((each) => writtenBy(orphan).includes(each));
     const sharing = wanted.filter(sharedWith);

@@ -3,7 +3,7 @@ import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
-import { PRE_START_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import { withIds } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
@@ -101,7 +101,9 @@ async function deployMissing(
     (all ?? []).filter(({ Name }) => !names.includes(Name ?? ""));
   const namesOf = (all: { Spec: { Name: string } }[]) => all.map(({ Spec }) => Spec.Name);
   const missing = {
-    Services: body.Services.filter(({ Spec }) => Spec.Name !== own && Spec.Labels?.[PRE_START_LABEL] !== own),
+    Services: body.Services.filter(
+      ({ Spec }) => Spec.Name !== own && factsIn(Spec.Labels).preStartOf !== own,
+    ),
     Networks: lacking(
       body.Networks,
       objects.networks.map(({ Name }) => Name),

@@ -4,7 +4,7 @@ import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
 import { invalid } from "@creel/shared/errors";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { RUN_LABEL } from "@creel/shared/stack";
+import { FACT_LABELS } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
@@ -91,7 +91,7 @@ function oneOff(
   const kept = Object.entries(Labels ?? {}).filter(
     ([name]) => name.startsWith("com.docker.stack.") || name === "creel.volumes",
   );
-  const labels = { ...Object.fromEntries(kept), [RUN_LABEL]: key };
+  const labels = { ...Object.fromEntries(kept), [FACT_LABELS.runOf]: key };
   const suffix = `-run-${randomBytes(3).toString("hex")}`;
   const Command = o.entrypoint === undefined ? container.Command : shellWords(o.entrypoint);
   return {

@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 import { relative, resolve, sep } from "node:path";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
-import { RUN_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import type { LoadedStack } from "../../compose/load.ts";
 import { repositoryOf } from "../../compose/paths/git.ts";
 import type { DeployedMount } from "../../compose/paths/known.ts";
@@ -85,7 +85,7 @@ export function summaryOf(
   const coming = prepared.services.map(({ Spec: spec }) => spec as Spec);
   const current = prepared.objects.services
     .map(({ Spec: spec }) => spec as Spec)
-    .filter(({ Labels }) => Labels?.[RUN_LABEL] === undefined);
+    .filter(({ Labels }) => factsIn(Labels).runOf === undefined);
   const staying = current.filter(({ Name }) => !coming.some((each) => each.Name === Name));
   const isUnrelated =
     !last && !prepared.body.Partial && current.length > 0 && staying.length === current.length;

@@ -1,5 +1,5 @@
 // The hooks of `pre_start` become jobs that their service waits for.
-import { IMPLIED_JOB_LABEL, PRE_START_LABEL } from "@creel/shared/stack";
+import { FACT_LABELS } from "@creel/shared/stack";
 import type { Model, PreStartHook } from "../model.ts";
 import type { DeployedService } from "./deployment.ts";
 import { clusterName } from "./names.ts";
@@ -35,8 +35,8 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
     Labels: {
       ...Object.fromEntries(kept),
       ...(hook.image && { [IMAGE]: hook.image }),
-      [IMPLIED_JOB_LABEL]: "true",
-      [PRE_START_LABEL]: service.Name,
+      [FACT_LABELS.isImpliedJob]: "true",
+      [FACT_LABELS.preStartOf]: service.Name,
     },
     Mode: isPerNode ? { GlobalJob: {} } : { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
     TaskTemplate: {

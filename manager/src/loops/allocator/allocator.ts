@@ -16,7 +16,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
 import { toAllocate } from "@creel/shared/overlay-addresses";
-import { ADDRESSES_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import {
   type ChangeSet,
   formatIp,
@@ -165,7 +165,7 @@ class Round {
     const network = this.view.network(networkId);
     const kept = network?.spec?.auxAddresses[spec!.name];
     const subnet = this.subnets.get(networkId) ?? "";
-    const addresses = (spec!.labels[ADDRESSES_LABEL]?.split(",") ?? []).map((address) =>
+    const addresses = factsIn(spec!.labels).addresses.map((address) =>
       toAllocate({ subnet, spec: network?.spec }, address),
     );
     const isUnused = (address: string) =>

@@ -199,7 +199,11 @@ function pauseOrRollBack(
       }),
     ];
   }
-  const started = { ...status, state: "rollback_started", message: `update rolled back ${reason}` };
+  const started: UpdateStatus = {
+    ...status,
+    state: "rollback_started",
+    message: `update rolled back ${reason}`,
+  };
   // an older manager would drop the field
   const isKept = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
   return [

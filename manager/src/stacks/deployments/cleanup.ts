@@ -4,7 +4,7 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { RUN_LABEL, sentParts } from "@creel/shared/stack";
+import { factsIn, sentParts } from "@creel/shared/stack";
 import type { Loop } from "../../loops/mod.ts";
 import { type ChangeSet, changesOf, isFinished, isLive, type StoreView, stackOf } from "../../store/mod.ts";
 import { valuesOf } from "../requests.ts";
@@ -45,9 +45,9 @@ function concerns(changed: ChangeSet): boolean {
   if (changed.full || changesOf(STACK_VALUES, changed).length > 0) return true;
   if (changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after))) return true;
   for (const { after } of changed.services.values())
-    if (!after || RUN_LABEL in after.spec!.labels) return true;
+    if (!after || factsIn(after.spec!.labels).runOf !== undefined) return true;
   for (const { after } of changed.tasks.values())
-    if (after && RUN_LABEL in after.group.serviceLabels) return true;
+    if (after && factsIn(after.group.serviceLabels).runOf !== undefined) return true;
   return false;
 }
 
@@ -96,7 +96,7 @@ function unusedValues(view: StoreView, isDue: IsDue) {
 /** One-off tasks that have ended, or have found no node. */
 function abandonedRuns(view: StoreView, isDue: IsDue): string[] {
   return view.services().flatMap(({ id, spec, meta }) => {
-    if (!(RUN_LABEL in spec!.labels)) return [];
+    if (factsIn(spec!.labels).runOf === undefined) return [];
     const tasks = view.recordsOfService(id);
     if (tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_ASSIGNED)) return [];
     return isDue(

@@ -67,7 +67,7 @@ function advance(round: Round, leadsSince: Millis): void {
     deployment.refused = true;
     abortProbations(round);
     undo(round);
-    end(round, messageOf(error));
+    end(round, "failed", [messageOf(error)]);
     return;
   }
   const mustStop = deployment.steps.some((step) => stopsAll(round, step));
@@ -84,17 +84,11 @@ function advance(round: Round, leadsSince: Millis): void {
   append(round.warnings, keptWarnings(round));
   if (mustStop) undo(round);
   else spreadValues(round);
-  end(round, errors.join("\n"));
+  end(round, errors.length > 0 ? "failed" : "completed", errors);
 }
 
-function end({ deployment, now }: Round, error: string): void {
+function end({ deployment, now }: Round, state: "completed" | "failed", errors: string[]): void {
   for (const step of deployment.steps)
     if (step.state === "waiting" || step.state === "due") step.state = "skipped";
-  Object.assign(deployment, {
-    state: error === "" ? "completed" : "failed",
-    error,
-    endedAt: now,
-    probationUntil: 0,
-    before: "",
-  });
+  Object.assign(deployment, { state, error: errors.join("\n"), endedAt: now, probationUntil: 0, before: "" });
 }

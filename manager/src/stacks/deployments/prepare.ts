@@ -74,7 +74,7 @@ function make(round: Round, { kind, name, details }: StackChange): void {
   if (details.includes(NEW_VALUE) && !dataOf(existing)?.equals(data)) {
     // No service takes the value yet: each does with its own update, in its turn.
     const { add, rotation } = nextRevision(of, existing, data, round.requests);
-    const completed = { ...rotation, state: "completed", completedAt: round.now };
+    const completed = { ...rotation, state: "completed", completedAt: round.now } as const;
     next = { ...next, revisions: [...existing.revisions, add], revision: add.number, rotation: completed };
   } else if (isDeepStrictEqual({ ...labels }, { ...existing.spec!.labels })) return;
   round.actions.push(of.put(next, existing.meta!.version));
@@ -110,7 +110,7 @@ export function spreadValues(round: Round): void {
     const name = `${kind.name} ${object.spec!.name}`;
     if (!servicesUsing(view, kind, object.id).some(({ spec }) => outdatedValues(view, spec!).includes(name)))
       continue;
-    const rotation = { ...object.rotation!, state: "rotating", completedAt: 0 };
+    const rotation = { ...object.rotation!, state: "rotating", completedAt: 0 } as const;
     const value = {
       id: object.id,
       revision: object.revision,
@@ -129,7 +129,7 @@ export function restoreValues(round: Round): void {
   for (const { kind, object, from } of renewed(round)) {
     if (!dataOf(object, from)) continue;
     const message = `deployment ${round.deployment.number} failed`;
-    const rotation = { ...object.rotation!, state: "undone", completedAt: round.now, message };
+    const rotation = { ...object.rotation!, state: "undone", completedAt: round.now, message } as const;
     round.actions.push(kind.put({ ...object, revision: from, rotation }, 0));
   }
 }

@@ -7,7 +7,7 @@ import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/st
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
 import { validRoutesOf } from "@creel/shared/route-labels";
-import { ADDRESSES_LABEL } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/stack";
 import { isTaskReady } from "../../causes/progress.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
@@ -56,8 +56,8 @@ const writtenBy = (spec: ServiceSpec | undefined): string[] =>
     source && !readOnly ? source : [],
   );
 
-/** What both services want for themselves; empty if nothing. They go on sharing what the second writes to with its `earlier` spec. */
-function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string {
+/** What both services want for themselves, if anything. They go on sharing what the second writes to with its `earlier` spec. */
+function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec): string | undefined {
   const portsOf = (spec: ServiceSpec) =>
     (withRequestedPorts(spec).endpoint?.ports ?? []).flatMap(({ publishedPort, protocol }) =>
       publishedPort === 0 ? [] : `${publishedPort}/${protocol || "tcp"}`,
@@ -71,14 +71,14 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
     publishes(a, port) && routesOf(b).length > 0;
   const port = [HTTP_PORT, HTTPS_PORT].find((each) => blocks(old, wanted, each) || blocks(wanted, old, each));
   if (port) return `port ${port}`;
-  if (isJob({ spec: old }) || isJob({ spec: wanted })) return "";
-  const addressesOf = ({ labels }: ServiceSpec) => labels[ADDRESSES_LABEL]?.split(",") ?? [];
+  if (isJob({ spec: old }) || isJob({ spec: wanted })) return undefined;
+  const addressesOf = ({ labels }: ServiceSpec) => factsIn(labels).addresses;
   const address = addressesOf(old).find((each) => addressesOf(wanted).includes(each));
   if (address) return `address ${address}`;
   const data = writtenBy(old).find(
     (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),
   );
-  return data ? `data in ${data}` : "";
+  return data && `data in ${data}`;
 }
 
 /** Brings back the services that a failed deployment has removed, one step in a round. */
@@ -107,7 +107,7 @@ function restoreNext(deployment: Deployment, requests: RequestContext): Action[]
   const isNew = deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === by && action === "create",
   );
-  if (successor?.spec && contested(spec, successor.spec) !== "") {
+  if (successor?.spec && contested(spec, successor.spec)) {
     if (isNew && !mayHaveConverted(view, deployment, successor, spec))
       return [{ kind: { $case: "removeService", value: successor.id } }];
     return finish(

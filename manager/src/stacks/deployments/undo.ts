@@ -23,13 +23,19 @@ export function undoStep(round: Round, step: DeploymentStep): boolean {
   const service = view.serviceByName(step.service);
   if (!before?.spec || !service || step.attempts === 0 || isJob(service)) return false;
   const isGoingBack = service.updateStatus?.state.startsWith("rollback");
-  step.note = isGoingBack
-    ? ""
-    : reasonToStay(round, step, service, before.spec) || goBack(round, service, before.spec);
-  return step.note === "";
+  const reason = isGoingBack
+    ? undefined
+    : (reasonToStay(round, step, service, before.spec) ?? goBack(round, service, before.spec));
+  step.note = reason ?? "";
+  return reason === undefined;
 }
 
-function reasonToStay(round: Round, step: DeploymentStep, service: Service, before: ServiceSpec): string {
+function reasonToStay(
+  round: Round,
+  step: DeploymentStep,
+  service: Service,
+  before: ServiceSpec,
+): string | undefined {
   const { update, task } = service.spec!;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))
@@ -43,13 +49,13 @@ function reasonToStay(round: Round, step: DeploymentStep, service: Service, befo
     hasData &&
     task!.container!.image !== before.task!.container!.image
     ? "it keeps the new spec, as its new image may have converted the data in its volumes"
-    : "";
+    : undefined;
 }
 
-/** Returns why that is not possible; empty if it is. */
-function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string {
+/** Returns why that is not possible, if it is not. */
+function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string | undefined {
   const message = `rolled back, as deployment ${round.deployment.number} failed`;
-  const updateStatus = { state: "rollback_started", startedAt: round.now, completedAt: 0, message };
+  const updateStatus = { state: "rollback_started", startedAt: round.now, completedAt: 0, message } as const;
   try {
     for (const action of updateService({ id, version: meta!.version, spec, rollback: false }, round.requests)
       .actions) {
@@ -59,7 +65,7 @@ function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string 
         round.actions.push({ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus } } });
       }
     }
-    return "";
+    return undefined;
   } catch (error) {
     if (!(error instanceof CreelError)) throw error;
     return `it cannot go back: ${messageOf(error)}`;
