@@ -23,3 +23,8 @@ export function errorText(error: unknown): string {
   const message = (error as Error).message.replace(/rpc error: code = \w+ desc = /, "");
   return `${daemon ? "Error response from daemon" : "creel"}: ${message}`;
 }
+
+/** Whether asking again would get the same answer. */
+export function isRefusal(error: unknown): boolean {
+  return error instanceof DaemonError && error.status > 0 && error.status < 500;
+}

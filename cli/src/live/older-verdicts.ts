@@ -1,12 +1,12 @@
 // Managers of 0.3.0 and before give no verdicts. For them alone, the client makes its own from what they do tell.
-import { setTimeout as delay } from "node:timers/promises";
+
 import type { Service } from "@creel/shared/api/services";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
 import { isScheduled } from "@creel/shared/schedule";
 import { DaemonError } from "../error.ts";
 import type { Client } from "../rest/client.ts";
+import { polled } from "./follow.ts";
 
-const POLL_MS = 250;
 /** How long a service must look converged: an update begins a moment after its request. */
 const STEADY_MS = 1_000;
 
@@ -19,9 +19,10 @@ export async function* olderVerdicts(
   const { service: id, stack, deployment, follow, timeout } = query;
   const filters = JSON.stringify({ id, label: stack && [`com.docker.stack.namespace=${stack}`] });
   const changes = new Map<string, { key: string; at: number; most: number }>();
-  for (; ; await delay(POLL_MS, undefined, { signal })) {
+  const ask = () => client.call("GET /services", { query: { status: true, filters } });
+  for await (const services of polled(ask, { signal })) {
     const Services: ServiceVerdict[] = [];
-    for (const service of await client.call("GET /services", { query: { status: true, filters } })) {
+    for (const service of services) {
       const verdict = countedVerdict(service, query.rollback || !follow);
       Services.push(verdict);
       if (!follow) continue;

@@ -1,12 +1,11 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceVerdict, VerdictQuery, Verdicts } from "@creel/shared/api/verdicts";
-import { DaemonError } from "../error.ts";
+import { DaemonError, isRefusal } from "../error.ts";
 import type { Client } from "../rest/client.ts";
+import { OUTAGE_MS } from "./follow.ts";
 import { olderVerdicts } from "./older-verdicts.ts";
 import { liveLines } from "./watch.ts";
 
-/** How long the managers may be away, as during an election. */
-const OUTAGE_MS = 60_000;
 const RETRY_MS = 500;
 
 /** The managers' verdicts while a change goes on, also through the loss of a manager. Throws when `signal` aborts. */
@@ -36,11 +35,6 @@ export async function* followVerdicts(
 export async function currentVerdicts(client: Client, query: VerdictQuery = {}): Promise<ServiceVerdict[]> {
   for await (const { Services } of linesOf(client, query, new AbortController().signal)) return Services;
   throw new DaemonError(0, "the manager has ended the connection");
-}
-
-/** Whether asking again would get the same answer. */
-export function isRefusal(error: unknown): boolean {
-  return error instanceof DaemonError && error.status > 0 && error.status < 500;
 }
 
 async function* linesOf(client: Client, query: VerdictQuery, signal: AbortSignal): AsyncGenerator<Verdicts> {

@@ -1,5 +1,5 @@
-import { setTimeout as delay } from "node:timers/promises";
 import { invalid } from "@creel/shared/errors";
+import { polled, until } from "../live/follow.ts";
 import { truncate } from "../output/text-width.ts";
 import { SshError } from "../ssh/process.ts";
 
@@ -60,13 +60,14 @@ export async function waitUntilWell(
   explain: (problem: string) => string,
 ): Promise<void> {
   const end = Date.now() + timeoutMs;
-  for (;;) {
-    const found = await problem().catch((error: Error) => {
+  const ask = () =>
+    problem().catch((error: Error) => {
       if (error instanceof SshError) throw error;
       return error.message;
     });
-    if (found === undefined) return;
-    if (Date.now() > end) throw invalid(explain(found));
-    await delay(POLL_MS);
-  }
+  const found = await until(
+    polled(ask, { everyMs: POLL_MS }),
+    (each) => each === undefined || Date.now() > end,
+  );
+  if (found !== undefined) throw invalid(explain(found));
 }

@@ -4,7 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { ago, humanSize } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
-import { type FollowOptions, follow, followOptions } from "../operation/follow.ts";
+import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 
 const view = (o: ListOptions): ListView<BackupSnapshot> => ({
   fields: {
@@ -49,7 +49,11 @@ export function run(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, Volumes: string[], o: FollowOptions & { accept?: boolean }) => {
         const body = { Volumes, Accept: o.accept };
-        await follow(context, (await context.client.call("POST /creel/backups/run", { body })).Operations, o);
+        await followOperations(
+          context,
+          (await context.client.call("POST /creel/backups/run", { body })).Operations,
+          o,
+        );
         if (o.detach) return;
         const { Problems } = await context.client.call("GET /creel/backups", { query: { survey: true } });
         const isMeant = (text: string) => Volumes.length === 0 || Volumes.some((name) => text.includes(name));
@@ -63,7 +67,7 @@ export function run(command: Command, bind: Bind): void {
 export function verify(command: Command, bind: Bind): void {
   withNames(command).action(
     bind(async (context: Context, Volumes: string[], o: FollowOptions) =>
-      follow(
+      followOperations(
         context,
         (await context.client.call("POST /creel/backups/verify", { body: { Volumes } })).Operations,
         o,
@@ -77,7 +81,7 @@ export function verify(command: Command, bind: Bind): void {
 export function prune(command: Command, bind: Bind): void {
   followOptions(command).action(
     bind(async (context: Context, o: FollowOptions) =>
-      follow(context, (await context.client.call("POST /creel/backups/prune")).Operations, o),
+      followOperations(context, (await context.client.call("POST /creel/backups/prune")).Operations, o),
     ),
   );
   examples(command, "creel backup prune");

@@ -5,7 +5,8 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
-import { type FollowOptions, follow, followOptions, interruptible, poll } from "../operation/follow.ts";
+import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
+import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 
 interface Options extends FollowOptions {
   snapshot?: string;
@@ -35,7 +36,7 @@ export function restore(command: Command, bind: Bind): void {
         if (o.lost) return await restoreLost(context, o);
         if (Volume === undefined) throw invalid("name a volume, or use --lost");
         const body = { Volume, Snapshot: o.snapshot, To: o.to, Node: o.node, From: o.from, Only: o.only };
-        await follow(context, await start(context, body, o), o);
+        await followOperations(context, await start(context, body, o), o);
       }),
     );
   examples(
@@ -52,7 +53,7 @@ export function undo(command: Command, bind: Bind): void {
     .argument("<volume>", "or the path of a folder")
     .action(
       bind(async (context: Context, Volume: string, o: FollowOptions) =>
-        follow(
+        followOperations(
           context,
           (await context.client.call("POST /creel/backups/undo", { body: { Volume } })).Operations,
           o,
@@ -88,16 +89,16 @@ async function candidates({ client }: Context): Promise<Candidate[]> {
 
 /** `creel backup restore --lost`, without the volumes and folders that are named in `except`. */
 export async function restoreLost(context: Context, o: Options, except: string[] = []): Promise<void> {
-  let volumes: Candidate[] = [];
-  await interruptible(context, "nothing was restored", async (signal) => {
-    let said = false;
-    volumes = await poll(signal, async () => {
-      const all = await candidates(context);
+  let said = false;
+  const volumes = await follow(context, {
+    afterwards: "nothing was restored.",
+    states: (signal) => polled(() => candidates(context), { signal, outageMs: OUTAGE_MS }),
+    show(all) {
       const awaited = all.find(({ State }) => State === "unknown");
       if (awaited && !said) context.warn(`Waiting to see whether ${awaited.Node} comes back.`);
       said = true;
-      return awaited ? undefined : all;
-    });
+      return !awaited;
+    },
   });
   const lost = volumes.filter(
     ({ Name, State, PerNode }) =>
@@ -116,7 +117,7 @@ export async function restoreLost(context: Context, o: Options, except: string[]
       const Operations = await start(context, body, o);
       for (const name of Operations.flatMap(({ Volumes }) => Volumes)) taken.add(`${name} ${Node}`);
       // a volume has one restore at a time
-      if (hasSeveral) await follow(context, Operations);
+      if (hasSeveral) await followOperations(context, Operations);
       else operations.push(Operations[0]!);
     } catch (error) {
       if (error instanceof Exit && error.status !== 1) throw error;
@@ -124,6 +125,6 @@ export async function restoreLost(context: Context, o: Options, except: string[]
       refused = true;
     }
   }
-  await follow(context, operations, o);
+  await followOperations(context, operations, o);
   if (refused) throw new Exit(1);
 }

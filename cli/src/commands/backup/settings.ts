@@ -5,7 +5,7 @@ import { credentialsIn } from "../../compose/credentials-file.ts";
 import type { Context } from "../../context.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { parseDuration, parseWholeNumber } from "../../options/values.ts";
-import { follow } from "../operation/follow.ts";
+import { followOperations } from "../operation/follow.ts";
 import { printStatus } from "./status.ts";
 
 interface SettingsOptions {
@@ -73,7 +73,7 @@ export function password(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, o: { passwordFile: string }) => {
         const body = { Password: readTextFile(o.passwordFile).trim() };
-        await follow(
+        await followOperations(
           context,
           (await context.client.call("POST /creel/backups/password", { body })).Operations,
         );

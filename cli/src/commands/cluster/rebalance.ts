@@ -1,8 +1,8 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { TaskMove } from "@creel/shared/api/tasks";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { polled, until } from "../../live/follow.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { formatList, type ListOptions, type ListView } from "../../output/listing.ts";
 
@@ -11,8 +11,6 @@ interface Options extends ListOptions {
   dryRun?: boolean;
   detach?: boolean;
 }
-
-const POLL_MS = 250;
 
 const view: ListView<TaskMove> = {
   fields: {
@@ -42,13 +40,10 @@ export function rebalance(command: Command, bind: Bind): void {
         });
         if (Moves.length === 0 && o.format === undefined) print("nothing to move: the cluster is even");
         else for (const line of await formatList(Moves, view, { ...o, trunc: true })) print(line);
-        if (o.dryRun || o.detach) return;
+        if (o.dryRun || o.detach || Moves.length === 0) return;
         // Each move succeeds or is given up after two minutes.
-        while (Moves.length > 0) {
-          const left = await client.call("GET /creel/rebalance");
-          if (left.Moves.length === 0) return;
-          await delay(POLL_MS);
-        }
+        const states = polled(() => client.call("GET /creel/rebalance"));
+        await until(states, (left) => left.Moves.length === 0);
       }),
     );
   examples(command, "creel cluster rebalance --max 10 --dry-run", "creel cluster rebalance --max 10");

@@ -1,8 +1,8 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { polled, until } from "../../live/follow.ts";
 import { environment } from "../../options/key-values.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
 import { collect } from "../../options/values.ts";
@@ -119,10 +119,7 @@ export async function execIn(
 
 /** The exit status, which may be known shortly after the output has ended. */
 async function exitStatus(client: Client, id: string): Promise<number> {
-  const until = Date.now() + EXIT_WAIT_MS;
-  for (;;) {
-    const { ExitCode, Running } = await client.call("GET /exec/:id/json", { params: { id } });
-    if (!Running || Date.now() > until) return ExitCode ?? 0;
-    await delay(POLL_MS);
-  }
+  const end = Date.now() + EXIT_WAIT_MS;
+  const states = polled(() => client.call("GET /exec/:id/json", { params: { id } }), { everyMs: POLL_MS });
+  return (await until(states, ({ Running }) => !Running || Date.now() > end)).ExitCode ?? 0;
 }

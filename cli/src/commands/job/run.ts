@@ -4,9 +4,9 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
+import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 import { parseWholeNumber } from "../../options/values.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
-import { interruptible, poll } from "../operation/follow.ts";
 
 const HAS_RUN = ["running", "complete", "failed", "shutdown"];
 
@@ -20,9 +20,7 @@ export function run(command: Command, bind: Bind): void {
         const { ID, Name } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
         const { Iteration } = await context.client.call("POST /creel/jobs/:id/run", { params: { id: ID } });
         if (o.detach) return context.print(String(Iteration));
-        await interruptible(context, `the job goes on: see creel job logs ${Name}`, (signal) =>
-          followRun(context, ID, Iteration, signal),
-        );
+        await followRun(context, ID, Name, Iteration);
       }),
     );
   examples(command, "creel job run report");
@@ -50,15 +48,10 @@ export function logs(command: Command, bind: Bind): void {
   examples(command, "creel job logs report", "creel job logs --run 12 report");
 }
 
-async function followRun(
-  context: Context,
-  id: string,
-  iteration: number,
-  signal: AbortSignal,
-): Promise<void> {
+async function followRun(context: Context, id: string, name: string, iteration: number): Promise<void> {
   const logs = new Map<string, Promise<void>>();
   const waits = new Set<string>();
-  const run = await poll(signal, async () => {
+  const look = async (signal: AbortSignal) => {
     const { Name, Runs } = await context.client.call("GET /creel/jobs/:id", { params: { id } });
     for (const task of await tasksOf(context, id, iteration)) {
       const { State, Err = "" } = task.Status;
@@ -70,9 +63,14 @@ async function followRun(
     }
     const found = Runs.find(({ Iteration }) => Iteration === iteration);
     const { Result = "replaced", Message = "a later run has begun" } = found ?? {};
-    return Result === "running" ? undefined : { Name, Result, Message };
+    if (Result !== "running") await Promise.all(logs.values());
+    return { Name, Result, Message };
+  };
+  const run = await follow(context, {
+    afterwards: `the job goes on: see creel job logs ${name}.`,
+    states: (signal) => polled(() => look(signal), { signal, outageMs: OUTAGE_MS }),
+    show: ({ Result }) => Result !== "running",
   });
-  await Promise.all(logs.values());
   if (run.Result === "succeeded") return;
   context.warn(
     `job ${run.Name} ${["replaced", "skipped"].includes(run.Result) ? `was ${run.Result}` : run.Result}: ${run.Message}`,

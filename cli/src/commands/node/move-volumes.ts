@@ -1,6 +1,6 @@
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import type { Context } from "../../context.ts";
-import { follow } from "../operation/follow.ts";
+import { followOperations } from "../operation/follow.ts";
 
 /** A node's volumes: the data of services, which can move, and those of global services and single containers. */
 export async function volumesOn(
@@ -19,7 +19,7 @@ export async function moveVolumesOff(context: Context, nodeId: string): Promise<
     if (moved.has(name)) continue;
     const request = { params: { name }, body: { From: nodeId } };
     const { Operations } = await context.client.call("POST /creel/volumes/:name/move", request);
-    await follow(context, Operations);
+    await followOperations(context, Operations);
     for (const each of Operations.flatMap(({ Volumes }) => Volumes)) moved.add(each);
   }
 }

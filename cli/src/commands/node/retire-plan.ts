@@ -13,7 +13,7 @@ import { volumesOn } from "./move-volumes.ts";
 
 const NAMED_HOSTS = 3;
 
-/** What `creel node retire` is going to do. */
+/** What `creel node retire` finds before it begins. */
 export interface Retirement {
   node: Node;
   name: string;
@@ -21,7 +21,11 @@ export interface Retirement {
   successor: Node | undefined;
   /** The manager to go on with, if this command talks to the node itself. */
   otherManager: Client | undefined;
-  lines: string[];
+  /** The volumes that it has to move. */
+  moving: ClusterVolume[];
+  /** What a drain does to the services. */
+  taskLines: string[];
+  notes: string[];
 }
 
 /** Finds out what it takes to retire a node. Throws if that would stop a service or lose its data. */
@@ -53,16 +57,6 @@ export async function planRetirement(context: Context, given: string): Promise<R
     node.Spec.Role === "manager" && managers.length % 2 === 0
       ? (workers.find(sshTargetOf) ?? workers[0])
       : undefined;
-  const lines = [
-    ...moving.map(
-      ({ Name, Services }) =>
-        `move the volume ${Name}${Services.length > 0 ? `, which stops ${Services.join(", ")} briefly` : ""}`,
-    ),
-    ...taskLines,
-    ...(successor ? [`make ${successor.Description.Hostname} a manager`] : []),
-    ...(node.Spec.Role === "manager" ? [`make ${name} a worker`] : []),
-    `remove ${name} from the cluster`,
-  ].map((line) => `  - ${line}`);
   const notes = [
     ...folders.map((each) => `WARNING: ${folderText(each, name)}.`),
     ...(await visitorNotes(context.client, node)),
@@ -77,7 +71,7 @@ export async function planRetirement(context: Context, given: string): Promise<R
     ...managers,
     ...(successor ? [successor] : []),
   ]);
-  return { node, name, successor, otherManager, lines: [`To retire ${name}:`, ...lines, ...notes] };
+  return { node, name, successor, otherManager, moving, taskLines, notes };
 }
 
 /** Every node answers visitors, and the cluster cannot know to which ones DNS or a load balancer sends them. */

@@ -1,15 +1,9 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import {
-  type BalancerOptions,
-  balancedNodes,
-  balancerOption,
-  balancerWaitMs,
-} from "../../machines/balancers.ts";
+import { type BalancerOptions, balancerOption } from "../../machines/balancers.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
@@ -18,7 +12,7 @@ import { parseDuration } from "../../options/values.ts";
 import { Client } from "../../rest/client.ts";
 import { targetUrl } from "../../ssh/target.ts";
 import { confirm } from "../prune.ts";
-import { moveVolumesOff, volumesOn } from "./move-volumes.ts";
+import { moveVolumesOff } from "./move-volumes.ts";
 import { planRetirement, type Retirement } from "./retire-plan.ts";
 
 interface RetireOptions extends BalancerOptions {
@@ -45,58 +39,85 @@ export function retire(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string, o: RetireOptions) => {
         const plan = await planRetirement(context, name);
-        for (const line of plan.lines) context.print(line);
+        const steps = stepsOf(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+        const lines = steps.flatMap((step) => step.lines).map((line) => `  - ${line}`);
+        for (const line of [`To retire ${plan.name}:`, ...lines, ...plan.notes]) context.print(line);
         if (o.dryRun) return;
         if (!o.yes && !(await confirm(`This takes ${plan.name} out of the cluster.`, "--yes")))
           throw new Exit(1);
-        await carryOut(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6, balancerWaitMs(o));
+        for (const step of steps) await step.run();
       }),
     );
   examples(command, "creel node retire node2", "creel node retire --dry-run node2");
 }
 
+/** One step of a retirement. The plan is the lines of all steps. */
+interface Step {
+  lines: string[];
+  run(): Promise<void>;
+}
+
 /** Each step can be repeated, and the node leaves only when nothing of the cluster's depends on it. */
-async function carryOut(
-  context: Context,
-  plan: Retirement,
-  timeoutMs: number,
-  balancerMs: number,
-): Promise<void> {
+function stepsOf(context: Context, plan: Retirement, timeoutMs: number): Step[] {
   const { node, name, successor } = plan;
-  const { client, print, warn } = context;
-  const id = node.ID;
-  // The node takes tasks until then: after a move that fails, the service starts there again.
-  await moveVolumesOff(context, id);
-  print(`Moving the tasks off ${name}`);
-  const hasBalancer = node.Status.State === "ready" && (await balancedNodes(client)).includes(id);
-  await drain(client, node, timeoutMs);
-  if (hasBalancer) {
-    print(`Waiting for the load balancer to notice that ${name} is not ready`);
-    await delay(balancerMs);
-  }
-  // A deployment may have put data there meanwhile.
-  if ((await volumesOn(context, id)).moving.length > 0) await moveVolumesOff(context, id);
-  if (successor) {
-    print(`Making ${successor.Description.Hostname} a manager`);
-    await promote(client, successor.ID, successor.Description.Hostname);
-  }
+  const { client, print } = context;
   const cluster = plan.otherManager ?? client;
-  const own = sshTargetOf(node);
-  const added = successor && sshTargetOf(successor);
-  changeContextHosts(context.globalOptions, (hosts) => [
-    ...hosts.filter((host) => !own || host !== targetUrl(own)),
-    ...(added ? [targetUrl(added)] : []),
-  ]);
-  if (node.Spec.Role === "manager" || node.ManagerStatus) {
-    print(`Making ${name} a worker`);
-    await changeNode(cluster, id, { Role: "worker" });
-    await waitUntilWell(
-      STEP_MS,
-      async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),
-      (problem) =>
-        `${name} is still a manager${problem && ` (${problem})`}: see creel why node ${name}, and run the command again`,
-    );
-  }
+  const stops = (services: string[]) =>
+    services.length > 0 ? `, which stops ${services.join(", ")} briefly` : "";
+  return [
+    {
+      lines: plan.moving.map(({ Name, Services }) => `move the volume ${Name}${stops(Services)}`),
+      // The node takes tasks until then: after a move that fails, the service starts there again.
+      run: () => moveVolumesOff(context, node.ID),
+    },
+    {
+      lines: plan.taskLines,
+      async run() {
+        print(`Moving the tasks off ${name}`);
+        await drain(client, node, timeoutMs);
+        // A deployment may have put data there meanwhile.
+        await moveVolumesOff(context, node.ID);
+      },
+    },
+    {
+      lines: successor ? [`make ${successor.Description.Hostname} a manager`] : [],
+      async run() {
+        if (successor) {
+          print(`Making ${successor.Description.Hostname} a manager`);
+          await promote(client, successor.ID, successor.Description.Hostname);
+        }
+        const [own, added] = [sshTargetOf(node), successor && sshTargetOf(successor)];
+        changeContextHosts(context.globalOptions, (hosts) => [
+          ...hosts.filter((host) => !own || host !== targetUrl(own)),
+          ...(added ? [targetUrl(added)] : []),
+        ]);
+      },
+    },
+    {
+      lines: node.Spec.Role === "manager" ? [`make ${name} a worker`] : [],
+      async run() {
+        if (node.Spec.Role !== "manager" && !node.ManagerStatus) return;
+        print(`Making ${name} a worker`);
+        await demote(cluster, node.ID, name);
+      },
+    },
+    { lines: [`remove ${name} from the cluster`], run: () => remove(context, cluster, plan) },
+  ];
+}
+
+async function demote(cluster: Client, id: string, name: string): Promise<void> {
+  await changeNode(cluster, id, { Role: "worker" });
+  await waitUntilWell(
+    STEP_MS,
+    async () => ((await cluster.call("GET /nodes/:id", { params: { id } })).ManagerStatus ? "" : undefined),
+    (problem) =>
+      `${name} is still a manager${problem && ` (${problem})`}: see creel why node ${name}, and run the command again`,
+  );
+}
+
+async function remove({ client, print, warn }: Context, cluster: Client, plan: Retirement): Promise<void> {
+  const { node, name } = plan;
+  const [id, own] = [node.ID, sshTargetOf(node)];
   const machine = plan.otherManager
     ? client
     : own && node.Status.State === "ready" && new Client({ ssh: own });

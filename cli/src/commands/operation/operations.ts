@@ -4,7 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { ago } from "../../output/format.ts";
 import { formatList, type ListOptions, type ListView, listOptions } from "../../output/listing.ts";
-import { follow, subjectOf } from "./follow.ts";
+import { followOperations, subjectOf } from "./follow.ts";
 
 const view: ListView<VolumeOperation> = {
   fields: {
@@ -42,7 +42,7 @@ export function wait(command: Command, bind: Bind): void {
   command.argument("<number...>").action(
     bind(async (context: Context, ids: string[]) => {
       const read = (id: string) => context.client.call("GET /creel/operations/:id", { params: { id } });
-      await follow(context, await Promise.all(ids.map(read)));
+      await followOperations(context, await Promise.all(ids.map(read)));
     }),
   );
   examples(command, "creel operation wait $(creel volume move -d db-data node2)");

@@ -1,15 +1,14 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterPlugin, Privilege } from "@creel/shared/api/plugins";
 import { invalid } from "@creel/shared/errors";
 import { fullName } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { polled, until } from "../../live/follow.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { confirm } from "../prune.ts";
 
-const POLL_MS = 300;
 const WAIT_MS = 30 * 60_000;
 
 interface InstallOptions {
@@ -123,18 +122,17 @@ async function ask(warning: string, option: string): Promise<void> {
   if (!(await confirm(warning))) throw invalid("the plugin was not installed");
 }
 
-async function waitForNodes({ client, print }: Context, installed: ClusterPlugin): Promise<void> {
-  const { Name } = installed;
-  let nodes = installed.Nodes;
-  for (
-    const end = Date.now() + WAIT_MS;
-    nodes.some(({ State }) => State === "pending") && Date.now() < end;
-  ) {
-    await sleep(POLL_MS);
+async function waitForNodes({ client, print }: Context, { Name }: ClusterPlugin): Promise<void> {
+  const end = Date.now() + WAIT_MS;
+  const ask = async () => {
     const found = (await client.call("GET /creel/plugins")).find((plugin) => plugin.Name === Name);
     if (!found) throw invalid(`plugin ${Name} has been removed from the cluster meanwhile`);
-    nodes = found.Nodes;
-  }
+    return found.Nodes;
+  };
+  const nodes = await until(
+    polled(ask),
+    (all) => all.every(({ State }) => State !== "pending") || Date.now() > end,
+  );
   for (const { Hostname, State, Error: why } of nodes)
     print(`${Hostname}: ${State === "down" ? "down; it gets the plugin when it is back" : (why ?? State)}`);
   if (nodes.some(({ State }) => State === "failed" || State === "pending"))

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
-import { interruptible, poll } from "../operation/follow.ts";
+import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 
 /** `creel route renew` */
 export function renew(command: Command, bind: Bind): void {
@@ -16,22 +16,23 @@ export function renew(command: Command, bind: Bind): void {
         const { client, print } = context;
         const host = hostName(given) ?? given;
         await client.call("POST /creel/routes/renew", { body: { Host: host, Revoke: o.revoke } });
-        await interruptible(context, `the order goes on: see creel why route ${host}`, async (signal) => {
-          const { Failure, Issuer, NotAfter } = await poll(signal, async () => {
-            const routes = await client.call("GET /creel/routes", { query: {} });
-            const certificate = routes.find(
-              ({ Host, Certificate }) => Host === host && Certificate,
-            )?.Certificate;
-            // a new host has none in its first moments
-            if (!routes.some(({ Host }) => Host === host))
-              throw new DaemonError(404, `the route of ${host} was removed`);
-            return certificate?.Renewing ? undefined : certificate;
-          });
-          if (Failure)
-            throw invalid(`${host}: ${Failure.Message}; the next attempt is at ${Failure.RetryAt}`);
-          print(`${host} has a new certificate from ${Issuer}, until ${NotAfter.slice(0, 10)}`);
-          if (o.revoke) print("The one before is revoked.");
+        const ask = async () => {
+          const routes = (await client.call("GET /creel/routes", { query: {} })).filter(
+            ({ Host }) => Host === host,
+          );
+          if (routes.length === 0) throw new DaemonError(404, `the route of ${host} was removed`);
+          return routes.flatMap(({ Certificate }) => Certificate ?? []);
+        };
+        const [certificate] = await follow(context, {
+          afterwards: `the order goes on: see creel why route ${host}.`,
+          states: (signal) => polled(ask, { signal, outageMs: OUTAGE_MS }),
+          // a new host has none in its first moments
+          show: ([first]) => first !== undefined && !first.Renewing,
         });
+        const { Failure, Issuer, NotAfter = "" } = certificate ?? {};
+        if (Failure) throw invalid(`${host}: ${Failure.Message}; the next attempt is at ${Failure.RetryAt}`);
+        print(`${host} has a new certificate from ${Issuer}, until ${NotAfter.slice(0, 10)}`);
+        if (o.revoke) print("The one before is revoked.");
       }),
     );
   examples(command, "creel route renew shop.example", "creel route renew --revoke shop.example");

@@ -1,17 +1,15 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Rotation } from "@creel/shared/api/secrets";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { follow, polled } from "../../live/follow.ts";
 import { parseDuration } from "../../options/values.ts";
 import { humanDuration } from "../../output/format.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { readValue, type SecretOrConfigKind } from "./secret-or-config.ts";
 
-const POLL_MS = 200;
 const GIVE_UP_MS = 5 * 60_000;
-const INTERRUPTED = 130;
 
 interface Options {
   from: string;
@@ -58,41 +56,30 @@ async function waitForRotation(
   const limit = (o.timeout ?? GIVE_UP_MS * 1e6) / 1e6;
   const end = Date.now() + limit;
   const statusLines = new StatusLines(o.quiet ?? false);
-  const interrupt = new AbortController();
-  const stop = () => interrupt.abort();
-  process.once("SIGINT", stop);
   const fullName = `${kind} ${started.Name}`;
-  try {
-    for (
-      let rotation = started;
-      ;
-      rotation = await context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } })
-    ) {
-      if (rotation.To !== started.To || rotation.State === "completed") {
-        statusLines.finish([`${fullName} is at revision ${started.To}`, ...servicesOf(rotation)]);
-        return;
-      }
-      if (rotation.State === "undone") {
-        statusLines.finish([`${fullName} is back at revision ${rotation.Revision}`]);
-        context.warn(`The rotation of ${fullName} was undone: ${rotation.Message ?? "no reason was given"}`);
-        throw new Exit(1);
-      }
-      if (Date.now() > end) {
-        context.warn(
-          `The rotation of ${fullName} is not complete after ${humanDuration(limit).toLowerCase()}; it continues.`,
-        );
-        throw new Exit(1);
-      }
+  const isComplete = ({ To, State }: Rotation) => To !== started.To || State === "completed";
+  const ask = () => context.client.call(`GET /creel/${kind}s/:id/rotation`, { params: { id: started.ID } });
+  const last = await follow(context, {
+    afterwards: "the rotation continues.",
+    async *states(signal) {
+      yield started;
+      yield* polled(ask, { signal });
+    },
+    show(rotation) {
+      if (isComplete(rotation) || rotation.State === "undone" || Date.now() > end) return true;
       statusLines.show(`${fullName}: revision ${rotation.From} to ${rotation.To}`, servicesOf(rotation));
-      await delay(POLL_MS, undefined, { signal: interrupt.signal });
-    }
-  } catch (error) {
-    if (!interrupt.signal.aborted) throw error;
-    context.warn("Waiting was interrupted; the rotation continues.");
-    throw new Exit(INTERRUPTED);
-  } finally {
-    process.off("SIGINT", stop);
-  }
+      return false;
+    },
+  });
+  if (isComplete(last))
+    return statusLines.finish([`${fullName} is at revision ${started.To}`, ...servicesOf(last)]);
+  const isUndone = last.State === "undone";
+  if (isUndone) statusLines.finish([`${fullName} is back at revision ${last.Revision}`]);
+  const outcome = isUndone
+    ? `was undone: ${last.Message ?? "no reason was given"}`
+    : `is not complete after ${humanDuration(limit).toLowerCase()}; it continues.`;
+  context.warn(`The rotation of ${fullName} ${outcome}`);
+  throw new Exit(1);
 }
 
 function servicesOf({ Services }: Rotation): string[] {

@@ -1,9 +1,10 @@
 import { append } from "@creel/shared";
-import type { ServiceVerdict } from "@creel/shared/api/verdicts";
+import type { ServiceVerdict, Verdicts } from "@creel/shared/api/verdicts";
 import { isFailure } from "@creel/shared/verdict";
 import type { Command } from "commander";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { follow } from "../../live/follow.ts";
 import { followVerdicts } from "../../live/verdicts.ts";
 import { parseDuration } from "../../options/values.ts";
 import { StatusLines } from "../../output/status-lines.ts";
@@ -11,7 +12,6 @@ import { whyLines } from "../../output/why-lines.ts";
 import { convergedText, failureText, progressRow } from "./progress.ts";
 
 const GIVE_UP_MS = 60_000;
-const INTERRUPTED = 130;
 const MAX_CAUSES = 8;
 /** Of one request, so that its URL stays short. */
 const MAX_SERVICES = 200;
@@ -47,25 +47,11 @@ export async function waitFor(
   o: WaitOptions & { rollback?: boolean },
 ): Promise<void> {
   if (context.planning || (o.detach && !o.wait)) return;
-  const interrupt = new AbortController();
-  const stop = () => interrupt.abort();
-  process.once("SIGINT", stop);
-  try {
-    const causes: string[] = [];
-    for (let from = 0; from < ids.length; from += MAX_SERVICES)
-      append(
-        causes,
-        await followServices(context, ids.slice(from, from + MAX_SERVICES), o, interrupt.signal),
-      );
-    for (const cause of causes) context.warn(cause);
-    if (causes.length > 0) throw new Exit(1);
-  } catch (error) {
-    if (!interrupt.signal.aborted) throw error;
-    context.warn("Waiting was interrupted; the change continues: see creel service ps.");
-    throw new Exit(INTERRUPTED);
-  } finally {
-    process.off("SIGINT", stop);
-  }
+  const causes: string[] = [];
+  for (let from = 0; from < ids.length; from += MAX_SERVICES)
+    append(causes, await followServices(context, ids.slice(from, from + MAX_SERVICES), o));
+  for (const cause of causes) context.warn(cause);
+  if (causes.length > 0) throw new Exit(1);
 }
 
 /** Shows a line for each service until all have converged or failed; resolves with the causes of the failures. */
@@ -73,14 +59,13 @@ async function followServices(
   context: Context,
   ids: string[],
   o: WaitOptions & { rollback?: boolean },
-  signal: AbortSignal,
 ): Promise<string[]> {
   const timeout = o.timeout === undefined ? GIVE_UP_MS : Math.ceil(o.timeout / 1e6);
   const query = { service: ids, timeout, rollback: o.rollback ?? false };
   const lines = new StatusLines(o.quiet ?? false);
   const open = new Set(ids);
   const causes: string[] = [];
-  for await (const { Services } of followVerdicts(context.client, query, signal)) {
+  const show = async ({ Services }: Verdicts): Promise<boolean> => {
     for (const id of open) {
       const verdict = Services.find(({ ID }) => ID === id);
       if (verdict?.State === "converging") continue;
@@ -95,8 +80,10 @@ async function followServices(
     lines.showRows(
       Services.filter(({ ID }) => open.has(ID)).map((each) => progressRow(each, ids.length > 1)),
     );
-    if (open.size === 0) break;
-  }
+    return open.size === 0;
+  };
+  const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal);
+  await follow(context, { afterwards: "the change continues: see creel service ps.", states, show });
   return causes;
 }
 

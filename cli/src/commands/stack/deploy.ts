@@ -22,7 +22,7 @@ import {
   stackName,
   validStackName,
 } from "./files.ts";
-import { follow } from "./follow.ts";
+import { followDeployment } from "./follow.ts";
 import { pullOption } from "./images.ts";
 import { stackFilter } from "./objects.ts";
 import { checkOrphans, orphansOf } from "./orphans.ts";
@@ -216,7 +216,7 @@ async function run(
   warnOfIgnored(context, scope, changes);
   if (changes.length === 0) context.print(`Nothing to change in stack ${name}`);
   if (New || Deployment.State !== "completed")
-    return await follow(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
+    return await followDeployment(context, New ? Deployment : { ...Deployment, Warnings: [] }, o);
   await waitFor(context, await unready(context, name, prepared), o);
 }
 

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterVolume } from "@creel/shared/api/cluster-volumes";
 import { invalid } from "@creel/shared/errors";
 import { STACK_LABEL } from "@creel/shared/stack";
@@ -7,6 +6,7 @@ import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
+import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
 import {
   type FileOptions,
@@ -22,7 +22,6 @@ import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 
 /** How long the nodes may take to remove the containers that have a volume. */
 const IN_USE_MS = 60_000;
-const POLL_MS = 200;
 /** The rest of the name of a volume that keeps a path of the compose file, or an anonymous one. */
 const OF_PATH = /^[a-zA-Z0-9-]+-[0-9a-f]{6}(-sent|-\d+)?$/;
 
@@ -120,16 +119,15 @@ const isMadeFrom = (template: string, name: string) =>
   template.includes("{{") && name.startsWith(template.slice(0, template.indexOf("{{")));
 
 async function removeVolume({ client }: Context, { Name, NodeID }: ClusterVolume): Promise<void> {
-  for (const end = Date.now() + IN_USE_MS; ; await delay(POLL_MS)) {
-    try {
-      return void (await client.call("DELETE /creel/volumes/:name", {
-        params: { name: Name },
-        query: { node: NodeID },
-      }));
-    } catch (error) {
-      const status = error instanceof DaemonError ? error.status : 0;
-      if (status === 404) return;
-      if (status !== 409 || Date.now() > end) throw error;
-    }
-  }
+  const end = Date.now() + IN_USE_MS;
+  const remove = () =>
+    client.call("DELETE /creel/volumes/:name", { params: { name: Name }, query: { node: NodeID } }).then(
+      () => true,
+      (error: unknown) => {
+        const status = error instanceof DaemonError ? error.status : 0;
+        if (status !== 404 && (status !== 409 || Date.now() > end)) throw error;
+        return status === 404;
+      },
+    );
+  await until(polled(remove), (isGone) => isGone);
 }

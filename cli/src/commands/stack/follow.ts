@@ -1,15 +1,14 @@
 import type { Deployment, DeploymentStep } from "@creel/shared/api/stacks";
 import type { ServiceVerdict } from "@creel/shared/api/verdicts";
 import type { Context } from "../../context.ts";
-import { DaemonError, Exit } from "../../error.ts";
-import { currentVerdicts, followVerdicts, isRefusal } from "../../live/verdicts.ts";
+import { DaemonError, Exit, isRefusal } from "../../error.ts";
+import { follow } from "../../live/follow.ts";
+import { currentVerdicts, followVerdicts } from "../../live/verdicts.ts";
 import { StatusLines, type StatusRow } from "../../output/status-lines.ts";
 import { lastLogLines } from "../../rest/task-logs.ts";
 import { convergedText, progressRow } from "../service/progress.ts";
 import { type WaitOptions, waitFor } from "../service/wait.ts";
 import { stackFilter } from "./objects.ts";
-
-const INTERRUPTED = 130;
 
 const hasEnded = ({ State }: Deployment) => State === "completed" || State === "failed";
 
@@ -17,31 +16,17 @@ const hasEnded = ({ State }: Deployment) => State === "completed" || State === "
  * Shows a deployment until it has ended; with `detach`, until the services that wait for nothing have their specs. If it fails,
  * prints why and sets the exit status to 1. An interrupt ends the waiting, not the deployment.
  */
-export async function follow(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
+export async function followDeployment(context: Context, first: Deployment, o: WaitOptions): Promise<void> {
   const isDetached = o.detach && !o.wait;
-  const interrupt = new AbortController();
-  const stop = () => interrupt.abort();
   const display = new Display(context, Boolean(o.quiet || isDetached));
-  let deployment = first;
-  process.once("SIGINT", stop);
-  try {
-    display.show(deployment, []);
-    const query = { stack: first.Stack, deployment: first.Number };
-    const isOver = () => hasEnded(deployment) || (isDetached && hasBegun(deployment));
-    for await (const line of isOver() ? [] : followVerdicts(context.client, query, interrupt.signal)) {
-      if (!line.Deployment)
-        throw new DaemonError(404, `stack ${first.Stack} was removed during its deployment`);
-      deployment = line.Deployment;
-      display.show(deployment, line.Services);
-      if (isOver()) break;
-    }
-  } catch (error) {
-    if (!interrupt.signal.aborted) throw withAdvice(error, first.Stack);
-    context.warn(`Waiting was interrupted; the deployment continues: see creel why stack ${first.Stack}`);
-    throw new Exit(INTERRUPTED);
-  } finally {
-    process.off("SIGINT", stop);
-  }
+  const { deployment } = await follow(context, {
+    afterwards: `the deployment continues: see creel why stack ${first.Stack}`,
+    states: (signal) => statesOf(context, first, signal),
+    show({ deployment, verdicts }) {
+      display.show(deployment, verdicts);
+      return hasEnded(deployment) || Boolean(isDetached && hasBegun(deployment));
+    },
+  });
   if (isDetached && deployment.Behind)
     context.warn(`Deployment ${deployment.Number} begins when deployment ${deployment.Behind} has ended`);
   if (deployment.State !== "failed") {
@@ -61,13 +46,23 @@ function hasBegun({ State, Behind, Steps }: Deployment): boolean {
   return Behind !== undefined || (State === "running" && !Steps.some(isAboutToStart));
 }
 
-/** The error that ends the waiting. */
-function withAdvice(error: unknown, stack: string): unknown {
-  if (!(error instanceof DaemonError) || isRefusal(error)) return error;
-  return new DaemonError(
-    0,
-    `${error.message}; the managers carry the deployment on: see creel why stack ${stack}`,
-  );
+async function* statesOf(
+  { client }: Context,
+  first: Deployment,
+  signal: AbortSignal,
+): AsyncGenerator<{ deployment: Deployment; verdicts: ServiceVerdict[] }> {
+  const { Stack: stack, Number: deployment } = first;
+  yield { deployment: first, verdicts: [] };
+  try {
+    for await (const line of followVerdicts(client, { stack, deployment }, signal)) {
+      if (!line.Deployment) throw new DaemonError(404, `stack ${stack} was removed during its deployment`);
+      yield { deployment: line.Deployment, verdicts: line.Services };
+    }
+  } catch (error) {
+    if (!(error instanceof DaemonError) || isRefusal(error)) throw error;
+    const advice = `the managers carry the deployment on: see creel why stack ${stack}`;
+    throw new DaemonError(0, `${error.message}; ${advice}`);
+  }
 }
 
 const notesOf = ({ Steps }: Deployment) =>

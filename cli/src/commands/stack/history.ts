@@ -9,7 +9,7 @@ import { formatList, type ListOptions, listOptions } from "../../output/listing.
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
 import { changeLine, plannedLine } from "./changes.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
-import { failureLines, follow } from "./follow.ts";
+import { failureLines, followDeployment } from "./follow.ts";
 import { author } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
 
@@ -123,7 +123,7 @@ export function rollback(command: Command, bind: Bind): void {
               : `Nothing to change in stack ${name}`,
           );
           for (const change of New ? Deployment.Changes : []) context.print(changeLine(change));
-          if (New || Deployment.State !== "completed") await follow(context, Deployment, o);
+          if (New || Deployment.State !== "completed") await followDeployment(context, Deployment, o);
         },
       ),
     );

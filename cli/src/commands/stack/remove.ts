@@ -1,8 +1,8 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
+import { polled, until } from "../../live/follow.ts";
 import { unlessOlderDaemon, validStackName } from "./files.ts";
 import { fetchStackObjects, stackFilter } from "./objects.ts";
 
@@ -53,16 +53,14 @@ const order = (kind: string) => ["service", "secret", "config", "network"].index
 
 async function waitForTasks(context: Context, name: string): Promise<void> {
   const end = Date.now() + GIVE_UP_MS;
-  for (;;) {
+  const count = async () => {
     const tasks = await context.client.call("GET /tasks", { query: stackFilter(name) });
-    const left = tasks.filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
-    if (left === 0) return;
-    if (Date.now() > end) {
-      context.warn(
-        `${left} tasks of stack ${name} are still running after ${GIVE_UP_MS / 1000} s: see creel stack ps`,
-      );
-      throw new Exit(1);
-    }
-    await delay(POLL_MS);
-  }
+    return tasks.filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
+  };
+  const left = await until(polled(count, { everyMs: POLL_MS }), (left) => left === 0 || Date.now() > end);
+  if (left === 0) return;
+  context.warn(
+    `${left} tasks of stack ${name} are still running after ${GIVE_UP_MS / 1000} s: see creel stack ps`,
+  );
+  throw new Exit(1);
 }

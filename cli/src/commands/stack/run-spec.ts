@@ -13,7 +13,7 @@ import type { LoadedStack } from "../../compose/load.ts";
 import type { Service } from "../../compose/model.ts";
 import type { Context } from "../../context.ts";
 import { type FileOptions, loadFiles, projectOf } from "./files.ts";
-import { follow } from "./follow.ts";
+import { followDeployment } from "./follow.ts";
 import type { ImageOptions } from "./images.ts";
 import { fetchObjects, stackFilter } from "./objects.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
@@ -131,5 +131,5 @@ async function deployMissing(
   // standard output is the command's
   for (const warning of Warnings) context.warn(warning);
   for (const { Kind, Name } of Deployment.Changes) context.warn(`Creating ${Kind} ${Name}`);
-  await follow({ ...context, print: context.warn }, Deployment, { quiet: true });
+  await followDeployment({ ...context, print: context.warn }, Deployment, { quiet: true });
 }

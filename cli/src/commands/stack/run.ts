@@ -1,5 +1,4 @@
 import { randomBytes } from "node:crypto";
-import { setTimeout as delay } from "node:timers/promises";
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
 import { invalid } from "@creel/shared/errors";
@@ -10,6 +9,7 @@ import { type Bind, examples } from "../../command.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
+import { polled } from "../../live/follow.ts";
 import { environment } from "../../options/key-values.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
@@ -137,15 +137,15 @@ async function waitForTask(
   states: string[],
   signal: AbortSignal,
 ): Promise<Task> {
-  for (const start = Date.now(); ; await delay(POLL_MS, undefined, { signal })) {
-    const tasks = await client.call("GET /tasks", {
-      query: { filters: JSON.stringify({ service: [service] }) },
-    });
+  const start = Date.now();
+  const ask = () => client.call("GET /tasks", { query: { filters: JSON.stringify({ service: [service] }) } });
+  for await (const tasks of polled(ask, { signal, everyMs: POLL_MS })) {
     const task = tasks.find(({ Status }) => states.includes(Status.State));
     if (task) return task;
     const unplaced = tasks.find(({ Status }) => Status.State === "pending" && Status.Err);
     if (unplaced && Date.now() - start > UNPLACED_MS) throw invalid(unplaced.Status.Err!);
   }
+  throw signal.reason;
 }
 
 /** Resolves at the end of the container's output. */

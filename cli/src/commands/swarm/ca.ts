@@ -1,14 +1,12 @@
 import { readFileSync } from "node:fs";
-import { setTimeout as delay } from "node:timers/promises";
 import { invalid } from "@creel/shared/errors";
 import { pemOf } from "@creel/shared/text";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
+import { polled } from "../../live/follow.ts";
 import { parseDuration } from "../../options/values.ts";
 import { withSettings } from "./settings.ts";
-
-const POLL_MS = 200;
 
 interface CaOptions {
   rotate?: boolean;
@@ -59,8 +57,8 @@ async function rotate({ client }: Context, o: CaOptions): Promise<void> {
 
 /** Resolves when every node has a certificate of the new root and trusts only that root. */
 async function waitForRotation({ client, warn }: Context, quiet: boolean): Promise<void> {
-  for (let lastLine = ""; ; await delay(POLL_MS)) {
-    const swarm = await client.call("GET /swarm");
+  let lastLine = "";
+  for await (const swarm of polled(() => client.call("GET /swarm"))) {
     const expectedTls = JSON.stringify(swarm.TLSInfo);
     const nodes = await client.call("GET /nodes");
     const missing = nodes.filter(({ Description }) => JSON.stringify(Description.TLSInfo) !== expectedTls);

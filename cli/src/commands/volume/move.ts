@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { type FollowOptions, follow, followOptions } from "../operation/follow.ts";
+import { type FollowOptions, followOperations, followOptions } from "../operation/follow.ts";
 
 /** `creel volume move` */
 export function move(command: Command, bind: Bind): void {
@@ -22,7 +22,7 @@ export function move(command: Command, bind: Bind): void {
             params: { name },
             body,
           });
-          await follow(context, Operations, o);
+          await followOperations(context, Operations, o);
         },
       ),
     );
