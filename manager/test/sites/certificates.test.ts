@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createLogger } from "@creel/shared";
 import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
@@ -10,6 +11,7 @@ import { directoryOf } from "../../src/sites/authorities.ts";
 import { clusterCertificates } from "../../src/sites/cluster-certificates.ts";
 import { listRoutes } from "../../src/sites/list.ts";
 import { probeOf } from "../../src/sites/name-check.ts";
+import { parseCertificate } from "../../src/sites/secrets.ts";
 import type { Web } from "../../src/sites/web.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
@@ -80,6 +82,17 @@ describe("the certificates of routes", () => {
     await controller.run(context);
     assert.equal(certificate().Issuer, first.Issuer);
     assert.equal(Math.round((Date.parse(certificate().NotAfter) - sim.now) / DAY), 90);
+  });
+
+  it("are renewed after half of a life of under ten days", () => {
+    const selfSigned =
+      "req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=a -addext subjectAltName=DNS:a.example";
+    const daysUntilRenewal = [8, 12].map((days) => {
+      const pem = execFileSync("openssl", `${selfSigned} -days ${days}`.split(" "), { stdio: "pipe" });
+      const { notBefore, renewAt } = parseCertificate(pem.toString(), "a.example");
+      return Math.round((renewAt - notBefore) / DAY);
+    });
+    assert.deepEqual(daysUntilRenewal, [4, 8]);
   });
 
   it("are not ordered again before the time that the authority names, also by a new leader", async () => {

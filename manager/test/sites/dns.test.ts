@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { isRefusal } from "../../src/sites/acme/failure.ts";
+import { legoError } from "../../src/sites/acme/lego.ts";
+import { dnsDomainOf } from "../../src/sites/dns-domains.ts";
+
+describe("orders by DNS", () => {
+  const domain = DnsDomain.fromPartial({ provider: "duckdns", environment: { DUCKDNS_TOKEN: "a+b/c" } });
+  const failure = (stderr: string) => legoError({ code: 1, stdout: "", stderr }, domain) as Error;
+
+  it("take the provider of the longest domain that has the host", () => {
+    const settings = HttpSettings.fromPartial({
+      dnsDomains: [{ name: "a.example" }, { name: "b.a.example" }],
+    });
+    const names = ["a.example", "*.b.a.example", "ab.a.example", "ba.example", "*"];
+    assert.deepEqual(
+      names.map((host) => dnsDomainOf(settings, host)?.name),
+      ["a.example", "b.a.example", "a.example", undefined, undefined],
+    );
+  });
+
+  it("report lego's last words without the credentials, and do not take them for a refusal", () => {
+    const error = failure(
+      "2027/01/02 03:04:05 [INFO] begins\n2027/01/02 03:04:06 failed:\n\tGET /?token=a%2Bb%2Fc a+b/c\n",
+    );
+    assert.equal(
+      error.message,
+      "lego, with the provider duckdns, says: failed: GET /?token=$DUCKDNS_TOKEN $DUCKDNS_TOKEN",
+    );
+    assert.ok(!isRefusal(error));
+  });
+
+  it("wait as long as others after a refusal by the authority", () => {
+    for (const words of [
+      "403 :: urn:ietf:params:acme:error:unauthorized :: No TXT record",
+      "429 :: POST :: https://ca.test/new-order :: urn:ietf:params:acme:error:rateLimited :: too many",
+    ])
+      assert.ok(isRefusal(failure(`2027/01/02 03:04:06 [a.example] acme: error: ${words}\n`)), words);
+  });
+
+  it("say how to get lego", () => {
+    assert.match(String(legoError({ code: "ENOENT", syscall: "spawn lego" }, domain)), /apt install lego/);
+  });
+});
