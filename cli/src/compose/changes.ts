@@ -82,11 +82,29 @@ export function stackChanges(
   ];
 }
 
-/** Throws if an external object is missing. */
-export function checkExternal({ external }: StackSpecs, current: StackObjects): void {
+/** Throws if an external object is missing. `only`: the names of the services that are deployed; what only others use may be. */
+export function checkExternal(
+  { external, services }: StackSpecs,
+  current: StackObjects,
+  only?: string[],
+): void {
+  const needed = (names: string[]) =>
+    names.filter((name) => {
+      const users = services.filter(
+        ({
+          TaskTemplate: {
+            Networks,
+            ContainerSpec: { Secrets = [], Configs = [] },
+          },
+        }) =>
+          Networks.some(({ Target }) => Target === name) ||
+          [...Secrets, ...Configs].some((use) => (use.SecretName ?? use.ConfigName) === name),
+      );
+      return !only || users.length === 0 || users.some(({ Name }) => only.includes(Name));
+    });
   const missing = (kind: string, name: string) =>
     invalid(`${kind} "${name}" is declared as external, but could not be found: create it before the stack`);
-  for (const name of external.networks) {
+  for (const name of needed(external.networks)) {
     if (["host", "bridge", "none"].includes(name)) continue;
     const found = current.networks.filter((network) => network.Name === name);
     if (found.length === 0) throw missing("network", name);
@@ -99,7 +117,7 @@ export function checkExternal({ external }: StackSpecs, current: StackObjects): 
     ["secret", "secrets"],
     ["config", "configs"],
   ] as const)
-    for (const name of external[plural])
+    for (const name of needed(external[plural]))
       if (!current[plural].some(({ Spec }) => Spec.Name === name)) throw missing(kind, name);
 }
 

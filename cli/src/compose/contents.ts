@@ -12,13 +12,14 @@ export interface Contents {
 /** The cluster's limits for one secret and one config. */
 const MAX_BYTES = { secrets: 500 << 10, configs: 1000 << 10 };
 
-/** Reads the data of a stack's secrets and configs, without external ones. */
+/** Reads the data of a stack's secrets and configs, without external ones. `needed`: the services that are deployed, if not all are. */
 export function readContents(
   model: Model,
   positions: ReadonlyMap<string, SourcePosition>,
   read: (path: string) => Buffer,
   lookupFor: (key: string, variable: string) => string | undefined,
   problems: Problems,
+  needed?: Set<string>,
 ): Contents {
   const readAll = (kind: "secrets" | "configs") => {
     const found = new Map<string, Buffer>();
@@ -26,14 +27,13 @@ export function readContents(
       if (object.external) continue;
       const key = `${kind}.${name}`;
       const data = readData(object, read, (variable) => lookupFor(key, variable));
-      const isUsed = Object.values(model.services).some((service) =>
-        service[kind]?.some(({ source }) => source === name),
+      const users = Object.keys(model.services).filter((each) =>
+        model.services[each]?.[kind]?.some(({ source }) => source === name),
       );
-      if (
-        !isUsed &&
-        (typeof data === "string" || data.length === 0) &&
-        (object.file ?? object.environment) !== undefined
-      )
+      const isUsed = users.length > 0;
+      const isMissing = typeof data === "string" || data.length === 0;
+      if (isMissing && isUsed && needed && !users.some((each) => needed.has(each))) continue;
+      if (!isUsed && isMissing && (object.file ?? object.environment) !== undefined)
         problems.warnings.add(
           `${originOf(key, positions)}: ${key} is not created: ${typeof data === "string" ? data : "it is empty"}`,
         );

@@ -15,6 +15,8 @@ type Place = Pick<Environment, "env" | "folder">;
 /** The files of a project. */
 export interface FoundFiles {
   paths: string[];
+  /** In place of the first file's. */
+  folder: string | undefined;
   /** In place of `.env`. */
   envFiles: string[] | undefined;
   /** The `.env` of the current folder, if it counts beside that of the first compose file. */
@@ -23,19 +25,37 @@ export interface FoundFiles {
 }
 
 /** Completes what the command line says by the environment, `.env`, and the files that exist. */
-export function findFiles(given: { file?: string[]; envFile?: string[] }, place: Place): FoundFiles {
+export function findFiles(
+  given: { file?: string[]; envFile?: string[]; projectDirectory?: string },
+  place: Place,
+): FoundFiles {
+  const folder =
+    given.projectDirectory === undefined ? undefined : resolve(place.folder, given.projectDirectory);
+  if (folder && !existsSync(folder)) throw invalid(`the project's folder ${folder} does not exist`);
+  const ownEnvFile = resolve(folder ?? place.folder, ".env");
   const { COMPOSE_ENV_FILES: named, COMPOSE_DISABLE_ENV_FILE: disabled } = place.env;
   const envFiles =
     given.envFile ??
     (named ? named.split(",").map((path) => path.trim()) : isTrue(disabled) ? [] : undefined);
-  const found: FoundFiles = { paths: given.file ?? [], envFiles, ownEnvFile: undefined, warnings: [] };
+  const found: FoundFiles = {
+    paths: given.file ?? [],
+    folder,
+    envFiles,
+    ownEnvFile: undefined,
+    warnings: [],
+  };
   if (given.file) return found;
-  const variables = { ...variablesIn(envFiles ?? [".env"], place), ...place.env };
+  const variables = { ...variablesIn(envFiles ?? [ownEnvFile], place), ...place.env };
   if (variables.COMPOSE_FILE) {
     const paths = variables.COMPOSE_FILE.split(variables.COMPOSE_PATH_SEPARATOR || delimiter);
-    return { ...found, paths, ownEnvFile: envFiles ? undefined : resolve(place.folder, ".env") };
+    return { ...found, paths, ownEnvFile: envFiles ? undefined : ownEnvFile };
   }
-  const { paths, warnings } = findByName(place.folder);
+  const { paths, warnings } = findByName(folder ?? place.folder);
+  // docker compose reads it too. It is often a part's own, with values that are not for the cluster.
+  if (!folder && !envFiles && dirname(paths[0] ?? "") !== place.folder && existsSync(ownEnvFile))
+    warnings.push(
+      ".env of this folder is not used, only the one beside the compose file: to use it, name both with --env-file",
+    );
   return { ...found, paths: paths.map((path) => relative(place.folder, path)), warnings };
 }
 

@@ -18,6 +18,8 @@ export interface LoadOptions {
   services?: string[];
   /** The stack's name, if the command line has it. */
   project?: string | undefined;
+  /** The base of relative paths, in place of the first file's folder. */
+  folder?: string | undefined;
   /** Files with variables, in place of `.env`. */
   envFiles?: string[] | undefined;
   /** A file with variables that come before those of `.env`. */
@@ -64,6 +66,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   };
   const project = new Project(sources, {
     paths,
+    folder: o.folder,
     envFiles: o.envFiles?.map((path) => resolve(environment.folder, path)),
     ownEnvFile: o.ownEnvFile,
     name: o.project,
@@ -85,7 +88,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
   const { positions, localPaths } = sources;
   const contents: Contents = o.namesOnly
     ? { secrets: new Map(), configs: new Map() }
-    : readContents(model, positions, environment.read, project.lookupFor, problems);
+    : readContents(model, positions, environment.read, project.lookupFor, problems, needed);
   if (!o.namesOnly) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
   problems.throwIfAny();
   const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;

@@ -2,9 +2,11 @@ import { stringify } from "yaml";
 import type { Model } from "./model.ts";
 
 /** Writes a stack as one compose file. `isRaw`: variables were not substituted; otherwise each `$` is escaped. */
-export function render(model: Model, isRaw: boolean): string {
+export function render(model: Model, isRaw: boolean, format: "yaml" | "json" = "yaml"): string {
   const plain = Object.fromEntries(Object.entries(model).filter(([, value]) => !isEmpty(value)));
-  return stringify(isRaw ? plain : escaped(plain), {
+  const value = isRaw ? plain : escaped(plain);
+  if (format === "json") return `${JSON.stringify(value, undefined, 2)}\n`;
+  return stringify(value, {
     sortMapEntries: true,
     lineWidth: 0,
     aliasDuplicateObjects: false,

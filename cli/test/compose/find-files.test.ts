@@ -43,6 +43,23 @@ describe("the files of a project", () => {
     assert.throws(() => open({}, { COMPOSE_ENV_FILES: "three" }), /three: the file does not exist/);
   });
 
+  it("are looked for in --project-directory, which has the variables and is the base of paths", () => {
+    open({ "compose.yaml": FILE, ".env": "A=here", "app/compose.yaml": FILE, "app/.env": "B=there" });
+    for (const file of [undefined, ["compose.yaml"]]) {
+      const found = findFiles({ file, projectDirectory: "app" }, { env: {}, folder });
+      const stack = loadStack(found.paths, { read: (path) => readFileSync(path), env: {}, folder }, found);
+      assert.deepEqual([stack.model.services.a?.image, stack.folder], ["none-there", join(folder, "app")]);
+    }
+  });
+
+  it("do not include the .env of a folder below the project, which is said", () => {
+    assert.deepEqual(open({ "compose.yaml": FILE, ".env": "", "part/.env": "A=part" }).warnings, []);
+    assert.match(
+      findFiles({}, { env: {}, folder: join(folder, "part") }).warnings.join(),
+      /\.env of this folder is not used/,
+    );
+  });
+
   it("keep the values of a .env that names a compose file in another folder", () => {
     const files = { ".env": "COMPOSE_FILE=deploy/c.yaml\nA=own", "deploy/c.yaml": FILE };
     assert.equal(open(files).image, "own-none");

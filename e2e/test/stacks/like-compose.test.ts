@@ -133,6 +133,39 @@ volumes: {data: }`,
     await stack.ok("down");
   });
 
+  it("works on single services: up, restart with dependents, logs of one task, and a changed hook", async () => {
+    const stack = project("single", {
+      "app/compose.yaml": `services:
+  db: {${IDLE}, pre_start: [{command: "echo \${HOOK:-1}"}]}
+  web: {image: busybox, command: [sh, -c, "echo up; sleep 1000"], stop_signal: SIGKILL, ${quick("replicas: 2")}, depends_on: {db: {condition: service_started, restart: true}}}
+  other: {${IDLE}, networks: [missing], secrets: [unset]}
+  beside: {${IDLE}, network_mode: "service:other"}
+networks: {missing: {external: true}}
+secrets: {unset: {environment: UNSET}}`,
+      ".env": "COMPOSE_FILE=app/compose.yaml\nCOMPOSE_PROJECT_NAME=single",
+    });
+    await stack.ok("up", "-q", "web");
+    assert.match(await stack.ok("stack", "logs", "web.2"), /^web\.2 +\| up$/);
+    const web = await running("single_web");
+    await stack.ok("stack", "restart", "-q", "db");
+    assert.equal((await running("single_web")).filter((id) => !web.includes(id)).length, 2);
+    const plan = await stack.write({ "app/.env": "HOOK=2\nUNSET=set" }).run(["plan", "up", "db"]);
+    assert.match(plan.stdout, /single_db .*restarts with single_db-pre-start-1/);
+    const config = await stack.run([
+      "stack",
+      "config",
+      "--project-directory",
+      "app",
+      "--no-interpolate",
+      "--format",
+      "json",
+    ]);
+    assert.match(JSON.parse(config.stdout).services.db.pre_start[0].command.join(" "), /HOOK:-1/);
+    const alone = await stack.run(["plan", "up", "--no-deps", "beside"]);
+    assert.match(alone.stderr, /beside cannot start until other is deployed/);
+    await stack.ok("down");
+  });
+
   it("applies a change of a network or volume, or refuses it with commands that do", async () => {
     const stack = project("settings", {
       "compose.yaml": `services:

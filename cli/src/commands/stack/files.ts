@@ -18,6 +18,7 @@ export interface FileOptions {
   profile?: string[];
   envFile?: string[];
   project?: string;
+  projectDirectory?: string;
 }
 
 /** Collects file names, from several options or separated by commas. */
@@ -37,6 +38,10 @@ export function projectOptions(command: Command, fileFlags = "-f, --file"): Comm
       "-p, --project <name>",
       "name of the stack (default: from the file, or the name of its directory)",
     )
+    .option(
+      "--project-directory <path>",
+      "the folder that paths are relative to (default: that of the first file)",
+    )
     .option("--profile <name>", "also use the services of this profile", collect)
     .option(
       "--env-file <path>",
@@ -47,7 +52,10 @@ export function projectOptions(command: Command, fileFlags = "-f, --file"): Comm
 
 /** Reads the stack's files and prints warnings. */
 export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = {}): LoadedStack {
-  const { paths, envFiles, ownEnvFile, warnings } = findFiles(o, { env: process.env, folder: process.cwd() });
+  const { paths, folder, envFiles, ownEnvFile, warnings } = findFiles(o, {
+    env: process.env,
+    folder: process.cwd(),
+  });
   const stack = loadStack(
     paths,
     {
@@ -56,7 +64,7 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
       env: process.env,
       folder: process.cwd(),
     },
-    { profiles: o.profile ?? [], project: o.project, envFiles, ownEnvFile, ...more },
+    { profiles: o.profile ?? [], project: o.project, folder, envFiles, ownEnvFile, ...more },
   );
   if (!more.namesOnly) for (const warning of [...warnings, ...stack.warnings]) context.warn(warning);
   const isNameFromFurtherFile = ownEnvFile

@@ -1,13 +1,14 @@
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
+import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { lineSink } from "../service/logs.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
-import { findServices, shortName } from "./objects.ts";
+import { findServices, shortName, splitSlot } from "./objects.ts";
 
 const COLOURS = ["cyan", "yellow", "green", "magenta", "blue"] as const;
 /** While following, lines wait this long for earlier ones of other services. */
@@ -19,7 +20,10 @@ const MAX_WAITING = 200_000;
 export function logs(command: Command, bind: Bind): void {
   logOptions(
     projectOptions(
-      command.argument("[service...]", "by their names in the compose file (default: all)"),
+      command.argument(
+        "[service...]",
+        "by their names in the compose file; web.2 for a certain task (default: all)",
+      ),
       "--file",
     ),
   ).action(bind(run));
@@ -29,7 +33,16 @@ export function logs(command: Command, bind: Bind): void {
 async function run(context: Context, names: string[], o: FileOptions & LogOptions): Promise<void> {
   const { client } = context;
   const stack = await projectOf(context, o);
-  const services = await findServices(client, stack, names);
+  const deployed = (await findServices(client, stack, [])).map(({ Spec }) => Spec.Name);
+  // a service's own name may end with a number
+  const wanted = names.map((key) =>
+    deployed.includes(clusterName(stack, key)) ? { key, slot: undefined } : splitSlot(key),
+  );
+  const services = await findServices(
+    client,
+    stack,
+    wanted.map(({ key }) => key),
+  );
   if (services.length === 0) throw invalid(`stack ${stack} has no services`);
   const width = Math.max(...services.map(({ Spec }) => shortName(stack, Spec.Name).length + 2));
   const slots = new Map<string, Promise<number | undefined>>();
@@ -56,6 +69,7 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
       const [, time = "", details = "", text = line] = /^(\S+) (\S*) ?(.*)$/s.exec(line) ?? [];
       const task = /com\.docker\.swarm\.task\.id=(\w+)/.exec(details)?.[1];
       const slot = task && (await slotOf(task));
+      if (wanted[i]?.slot !== undefined && wanted[i].slot !== slot) return;
       const name = `${shortName(stack, Spec.Name)}${slot ? `.${slot}` : ""}`.padEnd(width);
       const parts = [
         paint(COLOURS[i % COLOURS.length]!, `${name} |`),

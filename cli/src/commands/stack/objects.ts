@@ -62,17 +62,23 @@ export async function findServices(client: Client, stack: string, names: string[
   });
 }
 
+/** The parts of `web.2`; `web` has no slot. */
+export function splitSlot(name: string): { key: string; slot: number | undefined } {
+  const [, key = name, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];
+  return { key, slot: slot === undefined ? undefined : Number(slot) };
+}
+
 /** The container of a service's first running task, or of the task `web.2`, with a client for requests about it. */
 export async function runningTask(
   client: Client,
   stack: string,
   name: string,
 ): Promise<{ client: Client; container: string }> {
-  const [, key = name, slot] = /^(.+)\.(\d+)$/.exec(name) ?? [];
+  const { key, slot } = splitSlot(name);
   const [service] = await findServices(client, stack, [key]);
   const filters = JSON.stringify({ service: [service!.ID], "desired-state": ["running"] });
   const [task] = (await client.call("GET /tasks", { query: { filters } }))
-    .filter(({ Status, Slot }) => Status.State === "running" && (slot === undefined || Slot === Number(slot)))
+    .filter(({ Status, Slot }) => Status.State === "running" && (slot === undefined || Slot === slot))
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
   if (!task) throw invalid(`${name} has no running task: see creel why service ${service!.Spec.Name}`);
   return { client: client.ofTask(task.ID), container: task.Status.ContainerStatus!.ContainerID };

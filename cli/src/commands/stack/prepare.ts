@@ -13,6 +13,7 @@ import { takePreStartJobs } from "../../compose/convert/pre-start.ts";
 import type { StackServiceSpec, StackSpecs } from "../../compose/convert/specs.ts";
 import { stackSpecs } from "../../compose/convert/stack.ts";
 import { shareVolumes } from "../../compose/convert/volumes-from.ts";
+import { joinedBy } from "../../compose/dependencies.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { boundPaths } from "../../compose/paths/mounted.ts";
 import { type Place, type PlaceOptions, placePaths } from "../../compose/paths/places.ts";
@@ -87,7 +88,12 @@ export async function prepare(
   const objects = await fetchObjects(context.client, name);
   const cluster = clusterPaths(name, paths, objects.services);
   const places = placePaths(name, stack, cluster, { ...o, keys });
-  checkExternal(stackSpecs(name, stack), objects);
+  checkExternal(
+    stackSpecs(name, stack),
+    objects,
+    keys.map((key) => clusterName(name, key)),
+  );
+  warnOfAbsentPartners(context, name, stack, keys, objects);
   const foreign = await foreignServices(context, name, stack);
   await checkIgnoredKeys(context, name, stack, keys, objects);
   await warnOfTraefikLabels(context, model, keys);
@@ -166,6 +172,23 @@ export async function prepare(
   await dropHostAccess(context, { services: services.map(({ Spec }) => Spec) });
   const body = deployBody(specs, services, values, keys.length < specs.services.length);
   return { body, services, values, places: [...places.values()], memory: paths.Memory, lookups, objects };
+}
+
+/** With `--no-deps`, a service may be deployed without the one in whose namespaces it runs. */
+function warnOfAbsentPartners(
+  { warn }: Context,
+  name: string,
+  { model }: LoadedStack,
+  keys: string[],
+  objects: StackObjects,
+): void {
+  const isThere = (key: string) =>
+    keys.includes(key) || objects.services.some(({ Spec }) => Spec.Name === clusterName(name, key));
+  for (const [key, service] of Object.entries(model.services).filter(([each]) => keys.includes(each)))
+    for (const [kind, other] of joinedBy(service, model.services).filter(([, each]) => !isThere(each)))
+      warn(
+        `WARNING: ${key} cannot start until ${other} is deployed, which its ${kind} names: run creel up ${other}`,
+      );
 }
 
 /** Gives the services with `use_api_socket` the user's credentials for registries, where docker compose puts them. */

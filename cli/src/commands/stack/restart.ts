@@ -2,26 +2,44 @@ import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
+import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
 import { restartServices } from "../service/restart.ts";
 import { type WaitOptions, waitOptions } from "../service/wait.ts";
 import { type FileOptions, projectOf, projectOptions } from "./files.ts";
 import { findServices } from "./objects.ts";
+import { filesInUse } from "./run-spec.ts";
 
 /** `creel stack restart` */
 export function restart(command: Command, bind: Bind): void {
   waitOptions(projectOptions(command))
     .argument("[service...]", "by their names in the compose file (default: all but jobs)")
+    .option("--no-deps", "do not restart the services that depend on them with restart: true")
     .action(
-      bind(async (context: Context, names: string[], o: FileOptions & WaitOptions) => {
+      bind(async (context: Context, names: string[], o: FileOptions & WaitOptions & { deps: boolean }) => {
         const stack = await projectOf(context, o);
         const found = await findServices(context.client, stack, names);
         if (found.length === 0) throw invalid(`stack ${stack} is not deployed`);
         const isJob = ({ Spec: { Mode } }: Service) => Mode.ReplicatedJob || Mode.GlobalJob;
         const services = names.length > 0 ? found : found.filter((each) => !isJob(each));
         if (services.length === 0) throw invalid(`stack ${stack} has only jobs: use creel job run`);
+        const dependents = o.deps && names.length > 0 ? restartedWith(context, names, o) : [];
         await restartServices(context, services, o);
+        const others = (await findServices(context.client, stack, [])).filter((each) => !isJob(each));
+        for (const key of dependents) {
+          const service = others.find(({ Spec }) => Spec.Name === clusterName(stack, key));
+          if (service) await restartServices(context, [service], o);
+        }
       }),
     );
   examples(command, "creel stack restart", "creel stack restart -p shop web worker");
+}
+
+/** The services that depend on these with `restart: true`, and those that so depend on them. `--project` alone has no files to say that. */
+function restartedWith(context: Context, names: string[], o: FileOptions): string[] {
+  const services = Object.entries(filesInUse(context, names[0] ?? "", o)?.model.services ?? {});
+  const found = new Set(names);
+  for (const name of found)
+    for (const [key, { depends_on }] of services) if (depends_on?.[name]?.restart) found.add(key);
+  return [...found].filter((key) => !names.includes(key));
 }

@@ -24,7 +24,7 @@ export type RunSpecOptions = FileOptions & Pick<ImageOptions, "pull"> & { build?
 
 /** The files of the project, unless `--project` alone names a stack, which may be another than this folder's. */
 export function filesInUse(context: Context, key: string, o: FileOptions): LoadedStack | undefined {
-  if (o.project !== undefined && !o.file) return undefined;
+  if (o.project !== undefined && !o.file && !o.projectDirectory) return undefined;
   const files = loadFiles(context, o, { namesOnly: true, profiles: ["*"] });
   return Object.hasOwn(files.model.services, key) ? files : undefined;
 }

@@ -9,12 +9,15 @@ import { keepAsText } from "./text.ts";
 /** A job, with the image that its hook names instead of the service's. */
 export type PreStartJob = DeployedService & { ownImage: string | undefined };
 
-/** The jobs of a service's hooks, in their order. The service is changed to wait for the last one. */
+/** The jobs of a service's hooks, in their order. The service is changed to wait for them, and to restart when one changes. */
 export function takePreStartJobs(service: DeployedService, model: Model, stack: string): PreStartJob[] {
   return (model.services[service.key]!.pre_start ?? []).map((hook, i) => {
     const Spec = jobSpec(clusterName(stack, `${service.key}-pre-start-${i + 1}`), service.Spec, hook);
     const job = { ...service, Spec, MayKeepRunning: false, MayEnd: false, ownImage: hook.image };
-    service.DependsOn = [...(service.DependsOn ?? []), { Service: Spec.Name, Condition: "completed" }];
+    service.DependsOn = [
+      ...(service.DependsOn ?? []),
+      { Service: Spec.Name, Condition: "completed", Restart: true },
+    ];
     return job;
   });
 }
