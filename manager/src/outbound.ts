@@ -21,7 +21,7 @@ export function agentFor(url: URL, proxies: Proxies, ca?: string): HttpAgent {
   return url.protocol === "https:" ? new HttpsAgent(options) : new HttpAgent(options);
 }
 
-/** The URL of the proxy, by Docker's rules, which differ from Node's; empty if there is none. */
+/** The URL of the proxy, by the engine's rules, which differ from Node's; empty if there is none. */
 export function proxyFor(url: URL, { httpProxy, httpsProxy, noProxy }: Proxies): string {
   const [proxy, usualPort] = url.protocol === "https:" ? [httpsProxy, "443"] : [httpProxy, "80"];
   const host = url.hostname.replace(/^\[|\]$/g, "");
@@ -36,12 +36,12 @@ export function withoutPasswords(text: string): string {
 }
 
 function covers(entry: string, host: string, port: string): boolean {
-  const [, name = entry, ownPort = port] = /^\[?([^:]*|.*(?=\]))\]?:(\d+)$/.exec(entry) ?? [];
+  const [, name = entry, ownPort = port] = /^\[?([^:\]]*|.*(?=\]))\]?(?::(\d+))?$/.exec(entry) ?? [];
   if (name === "" || ownPort !== port) return false;
   if (name === "*") return true;
   const [address = "", bits] = name.split("/");
   const version = isIP(address);
-  if (version === 0) return host === name || host.endsWith(`.${name.replace(/^\*?\./, "")}`);
+  if (version === 0) return !isIP(host) && (host === name || host.endsWith(`.${name.replace(/^\*?\./, "")}`));
   const [family, allBits] = version === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
   const length = Number(bits ?? allBits);
   if (isIP(host) !== version || !Number.isInteger(length) || length < 0 || length > allBits) return false;

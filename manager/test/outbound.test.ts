@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { webhookCaller } from "../src/alerts/webhook.ts";
@@ -15,6 +16,17 @@ describe("a manager's connections to the Internet", () => {
     for (const host of direct.split(" ")) assert.equal(proxyOf(host), "", host);
     for (const host of ["xa.test", "b.test", "c.test", "192.0.2.1", "[2001:db8::1]:8443"])
       assert.equal(proxyOf(host), "http://proxy:3128", host);
+  });
+
+  it("leave it out where the engine does", () => {
+    const cases = new URL("../../runtime-native/distribution/tests/no-proxy.txt", import.meta.url);
+    for (const line of readFileSync(cases, "utf8").trim().split("\n").slice(1)) {
+      const [noProxy = "", ...lists] = line.split("|");
+      const [direct = [], proxied = []] = lists.map((list): string[] => list.match(/\S+/g) ?? []);
+      const isDirect = (host: string) =>
+        proxyFor(new URL(`https://${host}/`), { httpProxy: "", httpsProxy: "proxy:3128", noProxy }) === "";
+      assert.deepEqual([...direct, ...proxied].filter(isDirect), direct, line);
+    }
   });
 
   it("go through the node's proxy", async () => {

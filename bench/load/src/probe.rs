@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Until stdin ends.
@@ -25,7 +25,7 @@ pub fn run() -> Result<(), String> {
 }
 
 fn wait_for(address: SocketAddr) {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while Instant::now() < until {
         if answers(address).unwrap_or(false) {
             println!("{address}");
@@ -33,7 +33,7 @@ fn wait_for(address: SocketAddr) {
         }
         thread::sleep(PAUSE);
     }
-    eprintln!("load: {address} has not answered in {} s", PATIENCE.as_secs());
+    eprintln!("load: {address} has not answered in {} s", TIMEOUT.as_secs());
 }
 
 fn answers(address: SocketAddr) -> io::Result<bool> {

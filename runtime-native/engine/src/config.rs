@@ -1,7 +1,6 @@
 //! The command line.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use lexopt::prelude::*;
@@ -9,7 +8,7 @@ use lexopt::prelude::*;
 use crate::log_level;
 use crate::logs::driver::Defaults;
 use crate::logs::options;
-use crate::network::{BridgeSettings, SubnetPool};
+use crate::network::{BridgeSettings, NetworkConfig, SubnetPool};
 
 use creel_runtime::user_namespace::IdMap;
 
@@ -25,9 +24,7 @@ pub struct Config {
     pub cgroup_parent: String,
     pub log_level: tracing::Level,
     pub storage_driver: Option<String>,
-    pub data_path_addr: Option<Ipv4Addr>,
-    pub data_path_port: u16,
-    pub bridges: BridgeSettings,
+    pub network: NetworkConfig,
     pub pidfile: Option<PathBuf>,
     /// Path of creel-shim; by default beside the engine.
     pub shim: Option<PathBuf>,
@@ -92,9 +89,11 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
         cgroup_parent: "/creel".into(),
         log_level: tracing::Level::INFO,
         storage_driver: None,
-        data_path_addr: None,
-        data_path_port: 4789,
-        bridges: BridgeSettings::default(),
+        network: NetworkConfig {
+            data_path_addr: None,
+            data_path_port: 4789,
+            bridges: BridgeSettings::default(),
+        },
         pidfile: None,
         shim: None,
         runtimes: Runtimes::new(&[], "")?,
@@ -125,22 +124,24 @@ pub fn parse(mut arguments: lexopt::Parser) -> Result<Command, String> {
                 }
                 Long("data-path-addr") => {
                     let address: String = arguments.value()?.parse()?;
-                    config.data_path_addr = match address.as_str() {
+                    config.network.data_path_addr = match address.as_str() {
                         "" => None,
                         text => Some(text.parse().map_err(|_| {
                             lexopt::Error::from(format!("--data-path-addr '{text}' is not an IPv4 address"))
                         })?),
                     };
                 }
-                Long("data-path-port") => config.data_path_port = arguments.value()?.parse()?,
+                Long("data-path-port") => config.network.data_path_port = arguments.value()?.parse()?,
                 Long("bip") => {
-                    config.bridges.bip = Some(BridgeSettings::parse_bip(&arguments.value()?.string()?)?)
+                    config.network.bridges.bip =
+                        Some(BridgeSettings::parse_bip(&arguments.value()?.string()?)?)
                 }
                 Long("default-address-pool") => config
+                    .network
                     .bridges
                     .pools
                     .extend(SubnetPool::parse(&arguments.value()?.string()?)?),
-                Long("mtu") => config.bridges.mtu = Some(arguments.value()?.parse()?),
+                Long("mtu") => config.network.bridges.mtu = Some(arguments.value()?.parse()?),
                 Long("pidfile") => config.pidfile = Some(arguments.value()?.into()),
                 Long("shim") => config.shim = Some(arguments.value()?.into()),
                 Long("userns-remap") => {

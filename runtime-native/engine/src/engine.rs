@@ -16,8 +16,9 @@ use crate::events::Events;
 use crate::ids;
 use crate::images::Images;
 use crate::logs::driver;
+use crate::managed_plugins::Plugins;
 use crate::network::Networks;
-use crate::plugin::{PluginAccess, PluginStore, Plugins};
+use crate::plugin::{PluginAccess, PluginStore};
 use crate::shutdown::Shutdown;
 use crate::start_limiter::StartLimiter;
 use crate::stream_socket::StreamSockets;
@@ -56,7 +57,7 @@ impl Engine {
         let index = Arc::new(ContainerIndex::default());
         let stream_sockets = Arc::new(StreamSockets::open(&config.exec_root.join("streams"))?);
 
-        let plugin_store = Arc::new(PluginStore::open(&config)?);
+        let plugin_store = Arc::new(PluginStore::open(root, &config.exec_root)?);
         let access = PluginAccess::open(root, plugin_store.clone())?;
         if !access.directory.is_installed(&config.log.driver) {
             driver::check_exists(&config.log.driver, &access.directory)?;
@@ -77,7 +78,9 @@ impl Engine {
         )?);
         let networks = Arc::new(
             Networks::open(
-                &config,
+                root,
+                &config.exec_root,
+                &config.network,
                 access.clone(),
                 index.clone(),
                 events.clone(),

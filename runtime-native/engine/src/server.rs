@@ -40,7 +40,7 @@ pub async fn run(config: Config) -> Result<()> {
     );
     let (quit, asked) = tokio::sync::oneshot::channel::<()>();
     let serve = Server::builder()
-        .add_routes(grpc::routes(engine.clone()))
+        .add_routes(grpc::services(engine.clone()))
         .serve_with_incoming_shutdown(UnixListenerStream::new(listener), async {
             let _ = asked.await;
         });

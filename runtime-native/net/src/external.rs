@@ -67,7 +67,7 @@ impl Controller {
         // Those on the link first: they may lead to the next hop of others.
         let (direct, others): (Vec<_>, Vec<_>) = link.routes.iter().partition(|(_, hop)| hop.is_none());
         for &(destination, hop) in direct.into_iter().chain(others) {
-            sandbox.links.add_route(Some(destination), hop, inner, None)?;
+            sandbox.links.add_ip_route(Some(destination), hop, inner, None)?;
         }
         Ok(())
     }

@@ -65,7 +65,7 @@ impl Controller {
             .find(|e| e.default_route)
             .map(|e| e.ifname.clone());
         let index = sandbox.links.index(&ifname.unwrap_or_default())?;
-        sandbox.links.add_route(None, gateway, index, None)?;
+        sandbox.links.add_ip_route(None, gateway, index, None)?;
         let publishing = sandbox.record.endpoints.iter().find(|e| !e.published.is_empty());
         if let Some(from) = publishing.map(|e| e.network_id.clone())
             && from != chosen
@@ -83,7 +83,7 @@ impl Controller {
         let ifname = endpoint.ifname.clone();
         let links = &mut self.sandboxes.get_mut(id).expect("it has endpoints").links;
         let index = links.index(&ifname)?;
-        links.add_route(None, Some(gateway), index, None)
+        links.add_ip_route(None, Some(gateway), index, None)
     }
 
     /// Gives the published ports of an endpoint that will be removed to the next one with a gateway.

@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::external::ExternalSpec;
 use crate::firewall::watch;
 use crate::host_listeners::{HostListener, host_listeners};
-use crate::host_routes::Route;
+use crate::host_routes::IpRoute;
 use crate::ingress_routes;
 use crate::link::Links;
 use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec, Update};
@@ -216,8 +216,8 @@ impl Host {
     }
 
     /// The routes of this node, which a new network should avoid.
-    pub fn routes(&self) -> Result<Vec<Route>> {
-        Links::open(&self.netns)?.routes()
+    pub fn ip_routes(&self) -> Result<Vec<IpRoute>> {
+        Links::open(&self.netns)?.ip_routes()
     }
 
     /// Sets the MTU for new endpoints of bridges without their own; none: that of the uplink, but at most 1500.

@@ -21,14 +21,14 @@ pub(crate) const ETHERNET_MTU: u32 = 1500;
 
 /// A route of the node that is no default route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Route {
+pub struct IpRoute {
     /// Its destination.
     pub subnet: Subnet,
     /// Whether the node is on that network itself, with no router between.
     pub on_link: bool,
 }
 
-impl Route {
+impl IpRoute {
     /// Whether a bridge cannot have this subnet. It may have a part of what is behind a router, as with Docker.
     pub fn excludes(&self, subnet: Subnet) -> bool {
         self.subnet.overlaps(&subnet) && (self.on_link || self.subnet.prefix >= subnet.prefix)
@@ -59,11 +59,11 @@ impl Links {
     }
 
     /// The namespace's IPv4 routes, without default routes and that of the ingress network.
-    pub fn routes(&mut self) -> Result<Vec<Route>> {
+    pub fn ip_routes(&mut self) -> Result<Vec<IpRoute>> {
         let parse = |p: Vec<u8>| {
             let attributes = Attributes::parse(&p[12..]);
             let bytes: [u8; 4] = attributes.get(RTA_DST)?.try_into().ok()?;
-            (attributes.u32(RTA_TABLE) != Some(ingress_routes::TABLE)).then(|| Route {
+            (attributes.u32(RTA_TABLE) != Some(ingress_routes::TABLE)).then(|| IpRoute {
                 subnet: Subnet::new(bytes.into(), p[1]),
                 on_link: p[6] == libc::RT_SCOPE_LINK,
             })

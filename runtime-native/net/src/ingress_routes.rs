@@ -77,7 +77,7 @@ pub(crate) fn update(
     for interface in interfaces {
         let index = links.index(&interface.name)?;
         let subnet = (interface.network, interface.prefix);
-        links.add_route(Some(subnet), None, index, Some(TABLE))?;
+        links.add_ip_route(Some(subnet), None, index, Some(TABLE))?;
     }
     let (foreign, mut present): (Vec<_>, Vec<_>) = rules(links, family)?
         .into_iter()

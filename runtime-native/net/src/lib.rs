@@ -24,6 +24,7 @@ mod ingress_filter;
 mod ingress_guard;
 mod ingress_routes;
 mod ingress_rules;
+mod ip_route;
 pub mod link;
 mod listening_ports;
 mod loopback_proxy;
@@ -43,7 +44,6 @@ mod reachability;
 mod record_store;
 mod restore;
 mod return_routes;
-mod route;
 mod sandbox;
 mod sandbox_table;
 mod shared_balancer;
@@ -61,7 +61,7 @@ pub use external::{ExternalLink, ExternalSpec};
 pub use gateway::gateway_order;
 pub use host::Host;
 pub use host_listeners::{HostListener, host_listeners};
-pub use host_routes::Route;
+pub use host_routes::IpRoute;
 pub use listening_ports::listening_ports;
 pub use model::{
     Backend, Balancer, BridgeSpec, DnsConfig, Endpoint, HostConfig, IngressPort, Ipv6Gateway, MacvlanMode,

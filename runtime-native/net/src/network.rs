@@ -379,7 +379,11 @@ pub(crate) fn ensure_bridge(host: &Netns, links: &mut Links, spec: &BridgeSpec) 
         }
         return Ok(link.index);
     }
-    let routed = if spec.no_ipv4 { Vec::new() } else { links.routes()? };
+    let routed = if spec.no_ipv4 {
+        Vec::new()
+    } else {
+        links.ip_routes()?
+    };
     if let Some(other) = routed.iter().find(|route| route.excludes(spec.subnet)) {
         let text = format!(
             "the subnet {} overlaps {}, which this node already has a route for",

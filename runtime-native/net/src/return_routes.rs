@@ -2,9 +2,9 @@
 
 use crate::address::Family;
 use crate::error::Result;
+use crate::ip_route::Selector;
 use crate::model::Protocol;
 use crate::network::Network;
-use crate::route::Selector;
 use crate::sandbox::Sandbox;
 use crate::sandbox_table::return_mark;
 use crate::sysctl;
@@ -51,7 +51,7 @@ impl Sandbox {
             let index = links.index(ifname)?;
             for node in nodes.difference(&record.nodes) {
                 let mark = return_mark(*node);
-                links.add_route(None, spec.address(family, *node), index, Some(mark))?;
+                links.add_ip_route(None, spec.address(family, *node), index, Some(mark))?;
                 links.add_rule(family, Selector::Mark(mark), mark)?;
             }
             // A UDP socket needs some route before its packet gets the mark, also in a sandbox without a default route.

@@ -88,7 +88,7 @@ pub(crate) fn start_routing(
         );
     }
     sysctl::write(netns, &settings)?;
-    links.add_route(
+    links.add_ip_route(
         Some((spec.subnet.network.into(), spec.subnet.prefix)),
         None,
         index,
@@ -109,7 +109,7 @@ pub(crate) fn start_routing(
     links.set_up(lo)?;
     links.add_address(lo, ipv6.gateway.into(), 128)?;
     let first = ipv6.address_like(spec.subnet, spec.subnet.network);
-    links.add_route(Some((first.into(), ipv6.prefix)), None, index, None)
+    links.add_ip_route(Some((first.into(), ipv6.prefix)), None, index, None)
 }
 
 fn subnets(spec: &OverlaySpec) -> impl Iterator<Item = (Family, Prefix)> {

@@ -47,7 +47,7 @@ impl VxlanFilter {
             length: 3,
             into: 0,
         };
-        let is_stranger = Expr::Lookup {
+        let is_foreign = Expr::Lookup {
             set: SENDERS,
             key: 0,
             into: None,
@@ -64,7 +64,7 @@ impl VxlanFilter {
                 vni,
                 known,
                 rules::source(Family::V4, 1),
-                is_stranger,
+                is_foreign,
                 drop,
             ],
         );

@@ -158,9 +158,9 @@ fn join(terminal: &OwnedFd, signals: &OwnedFd, pid: i32) -> io::Result<u8> {
             wanted(0, input_open && ended.is_none()),
         ];
         // After the exit of the process, its remaining output is still copied.
-        let patience = if ended.is_some() { 50 } else { -1 };
+        let timeout = if ended.is_some() { 50 } else { -1 };
         // SAFETY: the list has the length given.
-        let ready = unsafe { libc::poll(files.as_mut_ptr(), files.len() as libc::nfds_t, patience) };
+        let ready = unsafe { libc::poll(files.as_mut_ptr(), files.len() as libc::nfds_t, timeout) };
         if ready < 0 {
             let err = io::Error::last_os_error();
             if err.kind() == io::ErrorKind::Interrupted {

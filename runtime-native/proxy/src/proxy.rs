@@ -100,8 +100,8 @@ impl Proxy {
             .collect()
     }
 
-    /// Waits until a task that was removed from the entries has no requests, or for `patience`.
-    pub async fn drain(&self, task: &str, patience: Duration) {
+    /// Waits until a task that was removed from the entries has no requests, or for `timeout`.
+    pub async fn drain(&self, task: &str, timeout: Duration) {
         let is_busy = || {
             let withdrawn = lock(&self.withdrawn);
             withdrawn
@@ -109,7 +109,7 @@ impl Proxy {
                 .filter_map(Weak::upgrade)
                 .any(|upstream| upstream.has_requests_of(task))
         };
-        let end = Instant::now() + patience;
+        let end = Instant::now() + timeout;
         while is_busy() && Instant::now() < end {
             sleep(DRAIN_CHECK).await;
         }

@@ -1,4 +1,5 @@
 mod check;
+mod records;
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -6,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Uid};
-use serde::{Deserialize, Serialize};
 
+use self::records::{ContainerRecord, LayerRecord, RECORD, mark_synced, read_record, write_record};
 use crate::copy;
 use crate::digest::Digest;
 use crate::driver::{ContainerInfo, Discarded, LayerInfo, PrepareOptions, Resources, check_id};
@@ -42,75 +43,6 @@ struct State {
     containers: HashMap<String, ContainerInfo>,
     /// Containers whose record is missing or damaged.
     damaged: HashSet<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct LayerRecord {
-    chain: Digest,
-    parent: Option<Digest>,
-    depth: usize,
-    size: u64,
-    /// The boot in which the layer was unpacked, until it is synced to disk.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    unsynced: Option<String>,
-}
-
-impl From<LayerInfo> for LayerRecord {
-    fn from(info: LayerInfo) -> Self {
-        let LayerInfo {
-            chain,
-            parent,
-            depth,
-            size,
-        } = info;
-        Self {
-            chain,
-            parent,
-            depth,
-            size,
-            unsynced: None,
-        }
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct ContainerRecord {
-    id: String,
-    top: Option<Digest>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    temporary: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    without_base: bool,
-}
-
-impl From<ContainerRecord> for ContainerInfo {
-    fn from(record: ContainerRecord) -> Self {
-        let ContainerRecord {
-            id,
-            top,
-            temporary,
-            without_base,
-        } = record;
-        Self {
-            id,
-            top,
-            temporary,
-            without_base,
-        }
-    }
-}
-
-const RECORD: &str = "record.json";
-
-impl LayerRecord {
-    fn info(&self) -> LayerInfo {
-        LayerInfo {
-            chain: self.chain.clone(),
-            parent: self.parent.clone(),
-            depth: self.depth,
-            size: self.size,
-        }
-    }
 }
 
 impl Layout {
@@ -417,38 +349,6 @@ pub(crate) fn children(path: &Path) -> Result<Vec<PathBuf>> {
         .map_err(failed)?
         .map(|entry| Ok(entry.map_err(failed)?.path()))
         .collect()
-}
-
-fn read_record<T: for<'a> Deserialize<'a>>(directory: &Path) -> Result<T> {
-    let path = directory.join(RECORD);
-    let bytes = fs::read(&path).map_err(|e| StorageError::path("read", &path, e))?;
-    serde_json::from_slice(&bytes).map_err(|e| StorageError::path("read", &path, std::io::Error::from(e)))
-}
-
-/// Writes into a staged directory, so neither an atomic replacement nor a sync is needed.
-fn write_record<T: Serialize>(directory: &Path, record: &T) -> Result<()> {
-    let path = directory.join(RECORD);
-    let failed = |e| StorageError::path("write", &path, e);
-    let bytes = serde_json::to_vec(record).map_err(|e| failed(std::io::Error::from(e)))?;
-    fs::write(&path, bytes).map_err(failed)
-}
-
-/// Records that a layer has been synced to disk. It may have been removed meanwhile.
-fn mark_synced((directory, record): (PathBuf, LayerRecord)) {
-    let record = LayerRecord {
-        unsynced: None,
-        ..record
-    };
-    let new = directory.join(".record.json");
-    let written = serde_json::to_vec(&record)
-        .map_err(std::io::Error::from)
-        .and_then(|bytes| fs::write(&new, bytes))
-        .and_then(|()| fs::rename(&new, directory.join(RECORD)));
-    if let Err(error) = written
-        && error.kind() != std::io::ErrorKind::NotFound
-    {
-        tracing::warn!(%error, chain = %record.chain, "cannot record that a layer was synced to disk; it will be unpacked again after the next boot");
-    }
 }
 
 /// Copies the metadata of the root directory below, if there is one. Owner and mode are always root's and 0755, as with Docker.

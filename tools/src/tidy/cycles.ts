@@ -1,5 +1,9 @@
 import { posix } from "node:path";
 import type { Source } from "./files.ts";
+import { rustImports } from "./rust-imports.ts";
+
+const ENGINE = "runtime-native/engine/src";
+const IMPORTS = /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm;
 
 /** An import between two entries (files or folders) of the same folder. */
 interface Edge {
@@ -11,23 +15,19 @@ interface Edge {
 
 /**
  * Checks that the files and folders of each folder do not import each other in a circle, also by `import()`. So every folder can be read from
- * the bottom up.
+ * the bottom up. The same holds for the modules of the engine.
  */
 export function checkCycles(files: Source[]): string[] {
-  const edges = new Map<string, Edge[]>();
-  for (const { path, text } of files) {
-    if (!path.endsWith(".ts") || path.includes("/test/")) continue;
-    for (const match of text.matchAll(
-      /^\s*(?:import|export)\b[^;]*?from\s+"(\.[^"]+)"|\bimport\("(\.[^"]+)"\)/gm,
-    )) {
-      const target = posix.join(posix.dirname(path), match[1] ?? match[2] ?? "");
-      const edge = siblingsOf(path, target);
-      if (edge === undefined) continue;
-      const folder = posix.dirname(edge.from);
-      edges.set(folder, [...(edges.get(folder) ?? []), edge]);
-    }
-  }
-  return [...edges.values()].flatMap(cyclesAmong);
+  const imports = [...files.flatMap(typeScriptImports), ...rustImports(files, ENGINE)];
+  return cyclesAmong(imports.flatMap(([importer, imported]) => siblingsOf(importer, imported) ?? []));
+}
+
+function typeScriptImports({ path, text }: Source): [string, string][] {
+  if (!path.endsWith(".ts") || path.includes("/test/")) return [];
+  return [...text.matchAll(IMPORTS)].map(([, named, dynamic]) => [
+    path,
+    posix.join(posix.dirname(path), named ?? dynamic ?? ""),
+  ]);
 }
 
 /** The entries of the deepest common folder in which the two files are. */
@@ -35,7 +35,7 @@ function siblingsOf(importer: string, imported: string): Edge | undefined {
   const from = importer.split("/");
   const to = imported.split("/");
   const depth = from.findIndex((part, i) => part !== to[i]);
-  if (depth < 0) return undefined;
+  if (depth < 0 || depth === to.length) return undefined;
   const entry = (path: string[]) => path.slice(0, depth + 1).join("/");
   return { from: entry(from), to: entry(to), example: `${importer} imports ${imported}` };
 }

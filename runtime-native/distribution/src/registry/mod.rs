@@ -49,6 +49,7 @@ pub use error::{ErrorKind, RegistryError, Result};
 pub use login::Login;
 pub use manifest::{Document, ImageManifest, IndexEntry, Manifest, PLUGIN_CONFIG, Platform};
 pub use options::{RegistryAuth, RegistryOptions};
+pub use proxy::is_direct;
 pub use repository::Repository;
 pub use retry::Wait;
 pub use search::SearchResult;

@@ -12,7 +12,7 @@ use super::trust;
 /// Makes a client use the proxies of `options`, and never those of this process's environment.
 pub(super) fn with_proxies(builder: ClientBuilder, options: &RegistryOptions) -> Result<ClientBuilder> {
     let (http, https) = (address(&options.http_proxy)?, address(&options.https_proxy)?);
-    let exceptions = options.no_proxy.to_ascii_lowercase();
+    let exceptions = options.no_proxy.clone();
     let proxy = Proxy::custom(move |url| {
         let proxy = if url.scheme() == "https" { &https } else { &http };
         proxy.clone().filter(|_| !is_direct(url, &exceptions))
@@ -32,20 +32,24 @@ fn address(text: &str) -> Result<Option<Url>> {
     url.map(Some)
 }
 
-/// Whether a URL is on this machine, or matches an entry of `no-proxy`.
-fn is_direct(url: &Url, exceptions: &str) -> bool {
+/// Whether a URL is on this machine, or matches an entry of `no-proxy`. The managers follow the same cases: tests/no-proxy.txt.
+pub fn is_direct(url: &Url, exceptions: &str) -> bool {
+    let exceptions = exceptions.to_ascii_lowercase();
     let host = trust::without_port(url.host_str().unwrap_or_default());
     let address = host.parse::<IpAddr>().ok();
     let matches = |entry: &str| {
-        if let Ok(block) = entry.parse::<IpNet>() {
-            return address.is_some_and(|address| block.contains(&address));
-        }
         let name = trust::without_port(entry);
         let port = entry
             .rsplit_once(':')
             .filter(|_| name != entry && !entry.ends_with(']'));
         if port.is_some_and(|(_, port)| port.parse().ok() != url.port_or_known_default()) {
             return false;
+        }
+        if name == "*" {
+            return true;
+        }
+        if let Ok(block) = name.parse::<IpNet>() {
+            return address.is_some_and(|address| block.contains(&address));
         }
         if address.is_some() {
             return name.parse().ok() == address;
@@ -60,7 +64,7 @@ fn is_direct(url: &Url, exceptions: &str) -> bool {
         .split(',')
         .map(str::trim)
         .filter(|entry| !entry.is_empty());
-    trust::is_loopback(host) || entries.any(|entry| entry == "*" || matches(entry))
+    trust::is_loopback(host) || entries.any(matches)
 }
 
 /// Whether `host` is a subdomain of `domain`.
@@ -74,28 +78,10 @@ mod tests {
 
     #[test]
     fn exceptions_mean_what_they_mean_to_dockerd() {
-        for (exceptions, direct, proxied) in [
-            ("", "localhost:1 127.0.0.9 [::1]", "a.test 10.0.0.1"),
-            ("a.test", "a.test b.a.test:5000", "ba.test a.test.b"),
-            (".a.test", "b.a.test", "a.test"),
-            ("*.a.test", "c.b.a.test", "a.test"),
-            (
-                "a.test:5000, b.test:443",
-                "a.test:5000 b.test",
-                "a.test b.test:5000",
-            ),
-            (
-                "10.0.0.0/8,192.0.2.1:5000",
-                "10.1.2.3:1 192.0.2.1:5000",
-                "11.0.0.1 192.0.2.1",
-            ),
-            (
-                "fd00::1,[fd00::2]:5000,[fd00::3]",
-                "[fd00::1] [fd00::2]:5000 [fd00::3]",
-                "[fd00::2]",
-            ),
-            ("a.test,*", "b.test 10.0.0.1", ""),
-        ] {
+        for line in include_str!("../../tests/no-proxy.txt").lines().skip(1) {
+            let [exceptions, direct, proxied] = line.split('|').collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
             for (hosts, expected) in [(direct, true), (proxied, false)] {
                 for host in hosts.split_whitespace() {
                     let url = Url::parse(&format!("https://{host}/")).unwrap();

@@ -1,17 +1,23 @@
 //! A container as the engine holds it in memory.
 
+use std::collections::VecDeque;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
 
 use creel_shim::client::Shim;
+use creel_shim::protocol::AttachRequest;
+use serde::{Deserialize, Serialize};
+use tokio::net::UnixStream;
+use tokio::sync::oneshot;
 use tokio::sync::watch;
+use tokio::task::AbortHandle;
 
 use crate::blocking::blocking;
-use crate::container::process::attach::PendingAttach;
-use crate::container::process::health::Health;
 use crate::container::record::{ContainerDir, Definition, State, Status};
+use crate::definition::WatchedState;
 use crate::error::{EngineError, Result};
 use crate::logs::forward::Forwarder;
+use crate::proto::HealthResult;
 
 /// One container of the node.
 pub struct Container {
@@ -33,16 +39,28 @@ pub struct Container {
     definition_synced: tokio::sync::OnceCell<()>,
 }
 
-/// What callers that wait for a container watch.
-#[derive(Debug, Clone, Default)]
-pub struct WatchedState {
-    /// Number of exits that the engine has seen.
-    pub exits: u64,
-    pub has_process: bool,
-    pub restarting: bool,
-    pub exit_code: i32,
-    pub error: String,
-    pub removed: bool,
+/// A client that waits for the container's start.
+pub struct PendingAttach {
+    pub request: AttachRequest,
+    pub joined: oneshot::Sender<UnixStream>,
+}
+
+/// The health of a container.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HealthState {
+    /// `starting`, `healthy` or `unhealthy`; empty without a health check.
+    pub status: String,
+    pub failing_streak: i32,
+    /// The last results, oldest first.
+    pub log: VecDeque<HealthResult>,
+}
+
+/// The health of a container, and the task that checks it.
+#[derive(Default)]
+pub struct Health {
+    pub state: HealthState,
+    pub task: Option<AbortHandle>,
 }
 
 impl Container {

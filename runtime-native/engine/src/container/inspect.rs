@@ -54,7 +54,12 @@ impl Containers {
         let state = container.state();
         let merged = &definition.merged;
         let argv = merged.argv();
-        let health = container.health.lock().expect("no panic while locked").state();
+        let health = container
+            .health
+            .lock()
+            .expect("no panic while locked")
+            .state
+            .clone();
         let mounts = definition
             .mounts
             .iter()
@@ -90,7 +95,7 @@ impl Containers {
             }),
             endpoints: state.endpoints.iter().map(visible).collect(),
             ports: state.ports.clone(),
-            log_path: definition.visible_log_path(),
+            log_path: crate::logs::options::visible_path(&definition),
             restart_count: state.restart_count,
             storage_driver: definition.storage_driver.clone(),
             hostname_path: file("hostname"),

@@ -37,7 +37,7 @@ use crate::stream_socket::StreamSockets;
 use crate::user_namespaces::Remap;
 use crate::volume::Volumes;
 
-pub use handle::{Container, WatchedState};
+pub use handle::Container;
 pub use index::ContainerIndex;
 pub use lifecycle::wait::Condition;
 use process::exec_store::Execs;

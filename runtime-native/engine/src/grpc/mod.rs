@@ -25,7 +25,7 @@ type Reply<T> = Result<Response<T>, Status>;
 struct Service<Part>(Arc<Part>);
 
 /// All services of the engine.
-pub fn routes(engine: Arc<Engine>) -> Routes {
+pub fn services(engine: Arc<Engine>) -> Routes {
     const LARGEST: usize = 64 << 20;
 
     Routes::default()

@@ -4,7 +4,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response};
 
 use super::{Answers, Reply, Service, empty, run};
-use crate::plugin::Plugins;
+use crate::managed_plugins::Plugins;
 use crate::proto::{self, plugins_server};
 
 #[tonic::async_trait]

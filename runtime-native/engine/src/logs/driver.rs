@@ -1,4 +1,4 @@
-//! The log drivers: their names, options and entry formats.
+//! The log drivers: their names, defaults and entry formats.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -6,7 +6,6 @@ use creel_shim::log::local::{self, Decoded as LocalDecoded};
 use creel_shim::protocol::LogDriver;
 
 use super::entry::Entry;
-use super::forward::{fluentd, gelf, syslog};
 use super::json;
 use crate::error::{EngineError, Result};
 use crate::plugin::{Directory, kind};
@@ -76,18 +75,6 @@ pub fn check_exists(name: &str, plugins: &Directory) -> Result<()> {
     Err(EngineError::invalid(format!(
         "logger: no log driver named '{name}' is registered: {why}"
     )))
-}
-
-/// The options that a driver accepts, beside those of all drivers.
-pub fn options(driver: Driver) -> &'static [&'static str] {
-    match driver {
-        Driver::JsonFile => &["max-size", "max-file", "compress"],
-        Driver::Local => &["max-size", "max-file", "compress"],
-        Driver::None | Driver::Journald | Driver::Plugin => &[],
-        Driver::Fluentd => &fluentd::OPTIONS,
-        Driver::Gelf => &gelf::OPTIONS,
-        Driver::Syslog => &syslog::OPTIONS,
-    }
 }
 
 /// The path of a container's log in its directory. Drivers without local logs write nothing there.

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use creel_shim::protocol::LogConfig;
 use regex::Regex;
 
-use crate::container::record::Definition;
+use crate::definition::Definition;
 use crate::error::{EngineError, Result};
 use crate::logs::driver::Driver;
-use crate::logs::forward::{self, Destination, Origin};
+use crate::logs::forward::{self, Destination, Origin, fluentd, gelf, syslog};
 use crate::logs::{Source, driver, tag};
 use crate::option_values::{boolean, size};
 
@@ -62,6 +62,14 @@ pub fn files(definition: &Definition) -> Source {
     }
 }
 
+/// The log path that `inspect` shows: only json-file logs can be read by other programs.
+pub fn visible_path(definition: &Definition) -> String {
+    match driver::of(definition.spec.log.as_ref()) {
+        Driver::JsonFile => definition.log_path.clone(),
+        _ => String::new(),
+    }
+}
+
 /// Where the container's driver sends the log; none if it only keeps it on this node.
 pub fn destination(definition: &Definition) -> Result<Option<Destination>> {
     let log = definition.spec.log.clone().unwrap_or_default();
@@ -95,7 +103,7 @@ pub fn check(name: &str, options: &HashMap<String, String>) -> Result<LogConfig>
     for key in options.keys().map(String::as_str) {
         let known = driver == Driver::Plugin
             || COMMON.contains(&key)
-            || driver::options(driver).contains(&key)
+            || own_options(driver).contains(&key)
             || has_attributes && attributes.contains(&key);
         if !known {
             let text = format!("unknown log opt '{key}' for {name} log driver");
@@ -116,6 +124,18 @@ pub fn check(name: &str, options: &HashMap<String, String>) -> Result<LogConfig>
         attributes: BTreeMap::new(),
         buffer: buffer(options)?,
     })
+}
+
+/// The options that a driver accepts, beside those of all drivers.
+fn own_options(driver: Driver) -> &'static [&'static str] {
+    match driver {
+        Driver::JsonFile => &["max-size", "max-file", "compress"],
+        Driver::Local => &["max-size", "max-file", "compress"],
+        Driver::None | Driver::Journald | Driver::Plugin => &[],
+        Driver::Fluentd => &fluentd::OPTIONS,
+        Driver::Gelf => &gelf::OPTIONS,
+        Driver::Syslog => &syslog::OPTIONS,
+    }
 }
 
 /// The files of a log.

@@ -14,7 +14,7 @@ use super::entry::{Entry, Selection, Verdict};
 use super::files::Cursor;
 use super::watch::LogWatch;
 use crate::clock::now_nanos;
-use crate::container::WatchedState;
+use crate::definition::WatchedState;
 use crate::stream_socket::hung_up;
 
 const CHUNK: usize = 64 << 10;

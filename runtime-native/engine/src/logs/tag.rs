@@ -1,6 +1,6 @@
 //! Templates of the log option `tag`.
 
-use crate::container::record::Definition;
+use crate::definition::Definition;
 use crate::error::{EngineError, Result};
 use crate::ids;
 

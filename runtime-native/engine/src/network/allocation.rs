@@ -1,19 +1,21 @@
-//! Allocates the addresses of endpoints from their networks' pools.
+//! Allocates the addresses of endpoints from their networks' pools, a plugin, or nowhere.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use ipnet::Ipv4Net;
 
-use super::addresses::{self, Addresses, IpamDriver, prefix_of};
+use super::addresses::{Addresses, prefix_of};
 use super::drivers::{self, Connection};
 use super::endpoint::addresses_of;
+use super::entry::IpamDriver;
 use super::ipam::{AddressPool, parse_subnet6, to_ip_net};
+use super::ipam_plugin::IpamPlugin;
 use super::{
     Entry, IDENTITIES, IDENTITY_OF_GATEWAY, Networks, ipv6_of, parse_address, parse_address6, parse_subnet,
 };
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::plugin::{Held, PluginAccess};
+use crate::plugin::{Directory, Held, PluginAccess};
 use crate::proto::{Endpoint, Network, NetworkAttachment};
 
 /// The option with which addresses are given in turn, so that a released one is not used again at once.
@@ -23,7 +25,7 @@ impl Entry {
     /// A network on which only the gateways' and the auxiliary addresses are used.
     pub(super) fn new(record: Network, plugins: &PluginAccess) -> Self {
         let driver = drivers::by_name(&record.driver, plugins);
-        let ipam = addresses::by_name(record.ipam_driver.as_deref(), &plugins.directory);
+        let ipam = by_name(record.ipam_driver.as_deref(), &plugins.directory);
         let is_local = driver.connection() == Connection::LocalAddress && record.ipam_driver.is_none();
         let serial = record.ipam_options.get(SERIAL).is_some_and(|on| on == "true");
         let pool = |subnet, range| is_local.then(|| Mutex::new(AddressPool::new(subnet, range, serial)));
@@ -88,8 +90,44 @@ impl Entry {
     }
 }
 
+/// The name of the driver that leaves addresses to the network's plugin.
+pub(super) const NULL: &str = "null";
+
+/// The driver of this name; none: the engine's own.
+pub(super) fn by_name(name: Option<&str>, directory: &Arc<Directory>) -> Box<dyn IpamDriver> {
+    match name {
+        None => Box::new(OwnPools),
+        Some(NULL) => Box::new(Null),
+        Some(name) => Box::new(IpamPlugin {
+            name: name.to_owned(),
+            directory: directory.clone(),
+        }),
+    }
+}
+
+struct Null;
+
+#[tonic::async_trait]
+impl IpamDriver for Null {
+    async fn request_subnets(&self, network: &mut Network, _: &mut Held) -> Result<()> {
+        network.subnet = "0.0.0.0/0".into();
+        Ok(())
+    }
+
+    async fn allocate(
+        &self,
+        _: &Networks,
+        _: &Entry,
+        _: &NetworkAttachment,
+        _: &mut Addresses,
+        _: &mut Held,
+    ) -> Result<()> {
+        Ok(())
+    }
+}
+
 /// The engine's own address management.
-pub(super) struct OwnPools;
+struct OwnPools;
 
 #[tonic::async_trait]
 impl IpamDriver for OwnPools {

@@ -1,59 +1,18 @@
 //! Attaches containers to networks: each start creates a sandbox with an endpoint on each network.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use creel_net::netns::Netns;
-use creel_net::{DnsConfig, gateway_order};
+use creel_net::gateway_order;
 
-use super::connect::names;
+use super::connect::{AttachRequest, Attachment, PlannedEndpoint, names};
 use super::endpoint::{addresses_of, bound_ports, links};
 use super::interface::Interface;
 use super::{Entry, GATEWAY_BRIDGE, Networks, net_error, parse_address};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
-use crate::proto::{BoundPort, Endpoint, Network, NetworkAttachment, PortBinding};
-
-/// The networks, ports and names that a container needs at its start.
-pub struct AttachRequest {
-    pub container_id: String,
-    pub container_name: String,
-    pub hostname: String,
-    pub networks: Vec<NetworkAttachment>,
-    pub ports: Vec<PortBinding>,
-    pub dns: DnsConfig,
-    /// An existing network namespace for the sandbox; none: a new one is created.
-    pub namespace: Option<Netns>,
-}
-
-/// The result of an [`AttachRequest`].
-#[derive(Debug, Default)]
-pub struct Attachment {
-    pub sandbox: String,
-    pub path: PathBuf,
-    pub endpoints: Vec<Endpoint>,
-    pub gateway_endpoint: Option<Endpoint>,
-    pub ports: Vec<BoundPort>,
-}
-
-pub(super) struct PlannedEndpoint {
-    pub(super) entry: Arc<Entry>,
-    pub(super) wanted: NetworkAttachment,
-    pub(super) published: bool,
-    pub(super) hidden: bool,
-}
-
-impl PlannedEndpoint {
-    pub(super) fn gateway_priority(&self) -> i32 {
-        match self.wanted.gateway_priority {
-            _ if self.hidden => i32::MIN,
-            0 => self.wanted.default_route.into(),
-            priority => priority,
-        }
-    }
-}
+use crate::proto::{BoundPort, Endpoint, Network, NetworkAttachment};
 
 impl Networks {
     /// Returns an error if a network does not exist or cannot be combined with the others.

@@ -2,18 +2,59 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use creel_net::Mac;
+use creel_net::netns::Netns;
+use creel_net::{DnsConfig, Mac};
 
 use super::addresses::Addresses;
-use super::attach::PlannedEndpoint;
 use super::drivers::NewEndpoint;
 use super::endpoint::{bound_ports, describe, links, published};
 use super::interface::{Interface, Sysctl, set_sysctls};
-use super::{AttachRequest, Attachment, Entry, Networks, net_error};
+use super::{Entry, Networks, net_error};
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
+use crate::proto::{BoundPort, Endpoint, NetworkAttachment, PortBinding};
+
+/// The networks, ports and names that a container needs at its start.
+pub struct AttachRequest {
+    pub container_id: String,
+    pub container_name: String,
+    pub hostname: String,
+    pub networks: Vec<NetworkAttachment>,
+    pub ports: Vec<PortBinding>,
+    pub dns: DnsConfig,
+    /// An existing network namespace for the sandbox; none: a new one is created.
+    pub namespace: Option<Netns>,
+}
+
+/// The result of an [`AttachRequest`].
+#[derive(Debug, Default)]
+pub struct Attachment {
+    pub sandbox: String,
+    pub path: PathBuf,
+    pub endpoints: Vec<Endpoint>,
+    pub gateway_endpoint: Option<Endpoint>,
+    pub ports: Vec<BoundPort>,
+}
+
+pub(super) struct PlannedEndpoint {
+    pub(super) entry: Arc<Entry>,
+    pub(super) wanted: NetworkAttachment,
+    pub(super) published: bool,
+    pub(super) hidden: bool,
+}
+
+impl PlannedEndpoint {
+    pub(super) fn gateway_priority(&self) -> i32 {
+        match self.wanted.gateway_priority {
+            _ if self.hidden => i32::MIN,
+            0 => self.wanted.default_route.into(),
+            priority => priority,
+        }
+    }
+}
 
 impl Networks {
     pub(super) async fn attach_endpoint(

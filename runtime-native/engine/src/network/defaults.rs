@@ -46,7 +46,7 @@ impl Networks {
             free_subnet(
                 &self.settings.pools,
                 &taken,
-                &self.host.routes().map_err(net_error)?,
+                &self.host.ip_routes().map_err(net_error)?,
             )?
         } else {
             parse_subnet(&network.subnet)?

@@ -2,10 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use super::addresses::IpamDriver;
+use super::Networks;
+use super::addresses::Addresses;
 use super::drivers::{Connection, NetworkDriver, WayOut};
 use super::ipam::AddressPool;
-use crate::proto::Network;
+use crate::error::Result;
+use crate::plugin::Held;
+use crate::proto::{Network, NetworkAttachment};
 
 /// One network.
 pub struct Entry {
@@ -53,4 +56,23 @@ impl Entry {
     pub(super) fn needs_gateway_bridge(&self) -> bool {
         self.driver.way_out() == WayOut::GatewayBridge && !self.record.internal && !self.record.ingress
     }
+}
+
+/// Manages addresses. `held` gets what has to be given back when the network or the endpoint is removed.
+#[tonic::async_trait]
+pub(super) trait IpamDriver: Send + Sync {
+    /// Chooses the subnets and gateways of a new network, unless the engine does that.
+    async fn request_subnets(&self, _network: &mut Network, _held: &mut Held) -> Result<()> {
+        Ok(())
+    }
+
+    /// Adds the addresses of an endpoint: those that are wanted, or free ones.
+    async fn allocate(
+        &self,
+        networks: &Networks,
+        entry: &Entry,
+        wanted: &NetworkAttachment,
+        addresses: &mut Addresses,
+        held: &mut Held,
+    ) -> Result<()>;
 }

@@ -9,7 +9,7 @@ use crate::error::Result;
 impl Networks {
     /// The destinations of the host's routes, without the routes of Creel's own networks.
     pub fn host_routes(&self) -> Result<Vec<Subnet>> {
-        let routes = self.host.routes().map_err(net_error)?;
+        let routes = self.host.ip_routes().map_err(net_error)?;
         let mut routes: Vec<_> = routes.iter().map(|route| route.subnet).collect();
         for entry in self.all().iter().filter(|e| e.is_bridge()) {
             let own = parse_subnet(&entry.record.subnet).ok();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use creel_net::{Route, Subnet};
+use creel_net::{IpRoute, Subnet};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::error::{EngineError, ErrorCode, Result};
@@ -96,13 +96,13 @@ impl SubnetPool {
 
 /// The first subnet of the pools that overlaps neither `taken` nor a route. If there is none, it may be a part of what a
 /// router leads to: a VPN may have routes to all private addresses.
-pub fn free_subnet(pools: &[SubnetPool], taken: &[Subnet], routes: &[Route]) -> Result<Subnet> {
+pub fn free_subnet(pools: &[SubnetPool], taken: &[Subnet], routes: &[IpRoute]) -> Result<Subnet> {
     let pools = if pools.is_empty() {
         &SubnetPool::defaults()
     } else {
         pools
     };
-    let first = |in_the_way: fn(&Route, Subnet) -> bool| {
+    let first = |in_the_way: fn(&IpRoute, Subnet) -> bool| {
         let obstacle = |subnet| {
             let route = routes.iter().find(|route| in_the_way(route, subnet));
             route
@@ -112,7 +112,7 @@ pub fn free_subnet(pools: &[SubnetPool], taken: &[Subnet], routes: &[Route]) -> 
         pools.iter().find_map(|pool| pool.first(obstacle))
     };
     first(|route, subnet| route.subnet.overlaps(&subnet))
-        .or_else(|| first(Route::excludes))
+        .or_else(|| first(IpRoute::excludes))
         .ok_or_else(|| {
             EngineError::new(
                 ErrorCode::AddressPoolExhausted,

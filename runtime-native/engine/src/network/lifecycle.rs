@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::drivers::{self, Connection};
-use super::{Entry, GATEWAY_BRIDGE, Networks, addresses, net_error, store};
+use super::{Entry, GATEWAY_BRIDGE, Networks, allocation, net_error, store};
 use crate::blocking::blocking;
 use crate::clock::now_nanos;
 use crate::error::{EngineError, ErrorCode, Result};
@@ -116,7 +116,7 @@ impl Networks {
                 .driver
                 .clone_from(&self.plugins.directory.find(&wanted.driver)?.name);
         } else if driver.connection() != Connection::LocalAddress
-            || wanted.ipam_driver.as_deref() == Some(addresses::NULL)
+            || wanted.ipam_driver.as_deref() == Some(allocation::NULL)
         {
             let text = format!(
                 "a {} network cannot have the IPAM driver {}",
@@ -131,7 +131,7 @@ impl Networks {
                 "a network of a plugin needs IPv4",
             ));
         }
-        addresses::by_name(wanted.ipam_driver.as_deref(), &self.plugins.directory)
+        allocation::by_name(wanted.ipam_driver.as_deref(), &self.plugins.directory)
             .request_subnets(wanted, held)
             .await
     }

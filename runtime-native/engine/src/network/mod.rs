@@ -14,6 +14,7 @@ mod entry;
 mod host_routes;
 pub mod interface;
 mod ipam;
+mod ipam_plugin;
 mod lifecycle;
 mod link;
 mod reaper;
@@ -22,22 +23,21 @@ mod store;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 
 use creel_net::{Host, HostConfig, Ipv6Gateway, Subnet};
 
 use crate::blocking::blocking;
-use crate::config::Config;
-use crate::container::mounts::etc_files::HOST_RESOLV_CONF;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::events::Events;
 
 use crate::plugin::PluginAccess;
 use crate::proto::Network;
 use crate::start_limiter::StartLimiter;
-pub use attach::{AttachRequest, Attachment, addresses};
+pub use attach::addresses;
+pub use connect::{AttachRequest, Attachment};
 use data_path::DataPath;
 pub use describe::{NetworkUser, NetworkUsers};
 pub use endpoint::{addresses_of, visible};
@@ -48,6 +48,8 @@ pub use link::parse_link;
 use reaper::Reaper;
 pub use settings::BridgeSettings;
 
+/// The host's DNS servers.
+pub const HOST_RESOLV_CONF: &str = "/etc/resolv.conf";
 /// The default network of containers.
 pub const DEFAULT_BRIDGE: &str = "bridge";
 /// The bridge that connects containers on overlay networks to the outside.
@@ -62,6 +64,14 @@ const IDENTITIES: Subnet = Subnet {
     prefix: 8,
 };
 const IDENTITY_OF_GATEWAY: Ipv4Addr = Ipv4Addr::new(0, 0, 0, 1);
+
+/// What the command line says about networks.
+#[derive(Debug, Clone)]
+pub struct NetworkConfig {
+    pub data_path_addr: Option<Ipv4Addr>,
+    pub data_path_port: u16,
+    pub bridges: BridgeSettings,
+}
 
 /// All networks of the node.
 pub struct Networks {
@@ -104,7 +114,9 @@ pub(crate) fn protocol_name(text: &str) -> &str {
 impl Networks {
     /// Reads the records, creates the predefined networks, and has `host` create or restore each network.
     pub async fn open(
-        config: &Config,
+        data_root: &Path,
+        exec_root: &Path,
+        config: &NetworkConfig,
         plugins: PluginAccess,
         users: Arc<dyn NetworkUsers>,
         events: Arc<Events>,
@@ -115,10 +127,10 @@ impl Networks {
                 addr,
                 port: config.data_path_port,
             }),
-            None => DataPath::load(&config.data_root)?,
+            None => DataPath::load(data_root)?,
         };
         let host_config = HostConfig {
-            exec_root: config.exec_root.join("net"),
+            exec_root: exec_root.join("net"),
             underlay: data_path.map(|d| d.addr),
             vxlan_port: data_path.map_or(config.data_path_port, |d| d.port),
             resolv_conf: HOST_RESOLV_CONF.into(),
@@ -127,7 +139,7 @@ impl Networks {
         let opened =
             || Host::open(host_config).map_err(|e| EngineError::internal(format!("open the network: {e}")));
         let host = blocking(opened).await?;
-        let (dir, settings) = (config.data_root.join("networks"), config.bridges.clone());
+        let (dir, settings) = (data_root.join("networks"), config.bridges.clone());
         host.set_default_mtu(settings.mtu);
         let host = Arc::new(host);
         let reaper = Reaper::start(host.clone(), starts);
@@ -137,7 +149,7 @@ impl Networks {
             known.insert(record.id.clone(), Arc::new(Entry::new(record, &plugins)));
         }
         let networks = Self {
-            data_root: config.data_root.clone(),
+            data_root: data_root.to_owned(),
             dir,
             host,
             plugins,

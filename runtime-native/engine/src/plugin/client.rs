@@ -15,8 +15,8 @@ use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Answer, PluginDirs};
+use crate::dial::{Address, Duplex, Socket};
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::logs::forward::{Address, Connection, Duplex};
 
 const MEDIA_TYPE: &str = "application/vnd.docker.plugins.v1.2+json";
 const MAX_ANSWER: usize = 16 << 20;
@@ -26,14 +26,14 @@ const RECONNECT: Duration = Duration::from_millis(100);
 
 /// How long a call may take.
 #[derive(Clone, Copy)]
-pub struct Patience {
+pub struct Timeouts {
     /// Until a plugin that is starting accepts connections.
     pub connect: Duration,
     /// In all.
     pub total: Duration,
 }
 
-impl Patience {
+impl Timeouts {
     /// For those who only might need the plugin.
     pub const QUICK: Self = Self::seconds(0, 2);
     pub const USUAL: Self = Self::seconds(15, 30);
@@ -69,59 +69,59 @@ pub type Outcome = std::result::Result<Answer, (CallError, EngineError)>;
 /// The way to one plugin.
 pub struct Client {
     pub name: String,
-    pub(super) address: Address,
+    pub address: Address,
     /// In lower case. A plugin that runs by itself is asked for them.
-    pub(super) kinds: OnceLock<Vec<String>>,
+    pub kinds: OnceLock<Vec<String>>,
     /// Replaces the usual limits.
-    pub(super) timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     /// Of a managed plugin.
     pub dirs: Option<PluginDirs>,
 }
 
 impl Client {
     /// Calls a method, such as `VolumeDriver.Get`.
-    pub async fn call(&self, method: &str, body: Value, patience: Patience) -> Result<Answer> {
-        self.try_call(method, body, self.adjusted(patience))
+    pub async fn call(&self, method: &str, body: Value, timeouts: Timeouts) -> Result<Answer> {
+        self.try_call(method, body, self.adjusted(timeouts))
             .await
             .map_err(|(_, error)| error)
     }
 
     /// The same for a method that a plugin may lack: then the answer is empty.
     pub async fn call_optional(&self, method: &str, body: Value) -> Result<Answer> {
-        match self.try_call(method, body, self.adjusted(Patience::USUAL)).await {
+        match self.try_call(method, body, self.adjusted(Timeouts::USUAL)).await {
             Err((CallError::NotImplemented, _)) => Ok(Answer::default()),
             outcome => outcome.map_err(|(_, error)| error),
         }
     }
 
     /// The limits with the plugin's own time-out, which does not make quick calls longer.
-    pub fn adjusted(&self, patience: Patience) -> Patience {
+    pub fn adjusted(&self, timeouts: Timeouts) -> Timeouts {
         let total = self
             .timeout
-            .filter(|_| patience.total >= Patience::USUAL.total)
-            .unwrap_or(patience.total);
-        Patience {
-            connect: patience.connect.min(total),
+            .filter(|_| timeouts.total >= Timeouts::USUAL.total)
+            .unwrap_or(timeouts.total);
+        Timeouts {
+            connect: timeouts.connect.min(total),
             total,
         }
     }
 
     /// Calls a method with exactly these limits.
-    pub async fn try_call(&self, method: &str, body: Value, patience: Patience) -> Outcome {
+    pub async fn try_call(&self, method: &str, body: Value, timeouts: Timeouts) -> Outcome {
         let failed = |why, text: String| (why, self.error(method, text));
         let begun = Instant::now();
-        let stream = self.connect(patience.connect).await;
+        let stream = self.connect(timeouts.connect).await;
         let stream = stream.map_err(|e| {
             failed(
                 CallError::Unreachable,
                 format!("cannot connect to {}: {e}", self.address),
             )
         })?;
-        let (status, bytes) = match timeout_at(begun + patience.total, exchange(stream, method, &body)).await
+        let (status, bytes) = match timeout_at(begun + timeouts.total, exchange(stream, method, &body)).await
         {
             Ok(Ok(answered)) => answered,
             Ok(Err(error)) => return Err(failed(CallError::Unanswered, format!("no valid answer: {error}"))),
-            Err(_) => return Err((CallError::Unanswered, self.late(method, patience.total))),
+            Err(_) => return Err((CallError::Unanswered, self.late(method, timeouts.total))),
         };
         let parsed = match bytes.trim_ascii() {
             b"" | b"null" => Some(json!({})),
@@ -149,12 +149,12 @@ impl Client {
         )
     }
 
-    pub(super) fn late(&self, method: &str, limit: Duration) -> EngineError {
+    pub fn late(&self, method: &str, limit: Duration) -> EngineError {
         self.error(method, format_args!("no answer within {} s", limit.as_secs_f32()))
     }
 
     /// Connects, and tries again until the limit.
-    pub(super) async fn connect(&self, limit: Duration) -> io::Result<Box<dyn Duplex>> {
+    pub async fn connect(&self, limit: Duration) -> io::Result<Box<dyn Duplex>> {
         let end = Instant::now() + limit;
         loop {
             match connect(&self.address).await {
@@ -165,9 +165,9 @@ impl Client {
     }
 
     /// Asks a plugin that runs by itself what it implements, once.
-    pub(super) async fn activate(&self, patience: Patience) -> Result<&[String]> {
+    pub async fn activate(&self, timeouts: Timeouts) -> Result<&[String]> {
         if self.kinds.get().is_none() {
-            let answer = self.call("Plugin.Activate", json!({}), patience).await?;
+            let answer = self.call("Plugin.Activate", json!({}), timeouts).await?;
             let kinds = answer.list("Implements").into_iter();
             let _ = self.kinds.set(
                 kinds
@@ -197,8 +197,8 @@ async fn connect(address: &Address) -> io::Result<Box<dyn Duplex>> {
         let short = ShortPath::of(path).map_err(io::Error::other)?;
         return Ok(Box::new(UnixStream::connect(short.as_str()).await?));
     }
-    match Connection::open(address).await? {
-        Connection::Stream(stream) => Ok(stream),
+    match Socket::open(address).await? {
+        Socket::Stream(stream) => Ok(stream),
         _ => Err(io::ErrorKind::Unsupported.into()),
     }
 }

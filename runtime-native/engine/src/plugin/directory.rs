@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::legacy::{self, Found};
-use super::{Client, Patience, PluginStore};
+use super::{Client, PluginStore, Timeouts};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::AvailablePlugin;
 
@@ -76,9 +76,9 @@ impl Directory {
     }
 
     /// The plugin of this name, which must be of this kind.
-    pub async fn get(&self, name: &str, kind: &str, patience: Patience) -> Result<Arc<Client>> {
+    pub async fn get(&self, name: &str, kind: &str, timeouts: Timeouts) -> Result<Arc<Client>> {
         let client = self.find(name)?;
-        client.activate(patience).await?;
+        client.activate(timeouts).await?;
         if client.implements(kind) != Some(true) {
             return Err(EngineError::new(
                 ErrorCode::NoSuchPlugin,
@@ -115,7 +115,7 @@ impl Directory {
         {
             let answer = ask(client.clone());
             asking.spawn(async move {
-                client.activate(Patience::QUICK).await.ok()?;
+                client.activate(Timeouts::QUICK).await.ok()?;
                 match client.implements(kind)? {
                     true => Some(answer.await),
                     false => None,
@@ -132,7 +132,7 @@ impl Directory {
             if legacy.client.kinds.get().is_none() && legacy.asked.is_none_or(|at| at.elapsed() > ASK_AGAIN) {
                 legacy.asked = Some(Instant::now());
                 let client = legacy.client.clone();
-                tokio::spawn(async move { client.activate(Patience::USUAL).await.map(drop) });
+                tokio::spawn(async move { client.activate(Timeouts::USUAL).await.map(drop) });
             }
         }
         let describe = |client: Arc<Client>| {

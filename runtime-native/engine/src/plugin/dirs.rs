@@ -8,8 +8,8 @@ use std::path::{Component, Path, PathBuf};
 use rustix::mount::{MountPropagationFlags, UnmountFlags};
 use serde::{Deserialize, Serialize};
 
-use crate::container::mounts::propagation::mount_points_below;
 use crate::error::{EngineError, Result, storage_error};
+use crate::propagation::mount_points_below;
 use crate::proto::Mount;
 
 /// Where plugins create their sockets.
@@ -20,18 +20,18 @@ const SOCKETS: &str = "/run/docker/plugins";
 pub struct PluginDirs {
     pub rootfs: PathBuf,
     /// Below the exec root: its socket, and the pipes of logs.
-    pub(super) run: PathBuf,
+    pub run: PathBuf,
     /// The directory whose mounts both see. It is kept when the plugin is upgraded.
-    pub(super) propagated: PathBuf,
+    pub propagated: PathBuf,
     /// Where the plugin has that one; empty: nowhere.
-    pub(super) propagated_mount: String,
+    pub propagated_mount: String,
 }
 
 impl PluginDirs {
     /// Where plugins expect the pipes of logs.
     pub const LOGGING: &str = "/run/docker/logging";
 
-    pub(super) fn sockets(&self) -> PathBuf {
+    pub fn sockets(&self) -> PathBuf {
         self.run.join("sockets")
     }
 
@@ -41,7 +41,7 @@ impl PluginDirs {
     }
 
     /// The mounts of the plugin's container.
-    pub(super) fn mounts(&self) -> Vec<Mount> {
+    pub fn mounts(&self) -> Vec<Mount> {
         let bind = |source: &Path, target: &str, propagation: &str| Mount {
             r#type: "bind".into(),
             source: source.to_string_lossy().into_owned(),
@@ -87,7 +87,7 @@ impl PluginDirs {
     }
 
     /// Unmounts and removes what only a running plugin needs. Afterwards nothing is mounted in its directories. Blocks.
-    pub(super) fn clean_up(&self) -> Result<()> {
+    pub fn clean_up(&self) -> Result<()> {
         unmount_below(&self.propagated)?;
         creel_storage::remove_tree(&self.run).map_err(storage_error)
     }
@@ -101,7 +101,7 @@ impl PluginDirs {
         }
     }
 
-    pub(super) fn host_path(&self, path: &Path) -> Option<PathBuf> {
+    pub fn host_path(&self, path: &Path) -> Option<PathBuf> {
         let rest = path
             .strip_prefix(Path::new("/").join(&self.propagated_mount))
             .ok()?;
@@ -112,7 +112,7 @@ impl PluginDirs {
 }
 
 /// Unmounts everything in a directory, so that its removal cannot reach the content of volumes elsewhere.
-pub(super) fn unmount_below(dir: &Path) -> Result<()> {
+pub fn unmount_below(dir: &Path) -> Result<()> {
     for point in mount_points_below(dir)?.iter().rev() {
         let _ = rustix::mount::unmount(point, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
     }

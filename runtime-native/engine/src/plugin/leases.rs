@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client::Outcome;
-use super::{Answer, CallError, Client, Directory, Patience};
+use super::{Answer, CallError, Client, Directory, Timeouts};
 use crate::clock::now_nanos;
 use crate::error::{EngineError, Result};
 use crate::write_file::write_file;
@@ -68,19 +68,17 @@ impl Leases {
     pub(super) fn open(dir: PathBuf, directory: Arc<Directory>) -> Result<Self> {
         let mut all = BTreeMap::new();
         for file in fs::read_dir(&dir).into_iter().flatten().flatten() {
-            let id = file.file_name().to_string_lossy().parse();
-            match (
-                id,
-                serde_json::from_slice(&fs::read(file.path()).unwrap_or_default()),
-            ) {
-                (Ok(id), Ok(lease)) => drop(all.insert(
-                    id,
-                    Lease {
-                        is_inherited: true,
-                        ..lease
-                    },
-                )),
-                _ => drop(fs::remove_file(file.path())),
+            let path = file.path();
+            // An unfinished write: the lease is as it was before.
+            if path.extension().is_some_and(|extension| extension == "tmp") {
+                drop(fs::remove_file(path));
+                continue;
+            }
+            match read(&path) {
+                Ok((id, lease)) => drop(all.insert(id, lease)),
+                Err(error) => {
+                    tracing::error!(%error, ?path, "cannot read what a plugin keeps for this node; the file stays")
+                }
             }
         }
         Ok(Self {
@@ -194,7 +192,7 @@ impl Leases {
                 return;
             };
             let outcome = match self.directory.find(&plugin) {
-                Ok(client) => client.try_call(&method, body, Patience::BACKGROUND).await,
+                Ok(client) => client.try_call(&method, body, Timeouts::BACKGROUND).await,
                 Err(error) => Err((CallError::Unreachable, error)),
             };
             match outcome {
@@ -228,6 +226,13 @@ impl Leases {
     }
 }
 
+fn read(path: &Path) -> std::result::Result<(i64, Lease), Box<dyn std::error::Error>> {
+    let id = path.file_name().unwrap_or_default().to_string_lossy().parse()?;
+    let mut lease: Lease = serde_json::from_slice(&fs::read(path)?)?;
+    lease.is_inherited = true;
+    Ok((id, lease))
+}
+
 impl Held {
     /// Records something that a plugin keeps, and the call that ends it.
     pub fn add(&mut self, plugin: &Client, method: &str, body: Value) -> Result<()> {
@@ -255,9 +260,9 @@ impl Held {
         plugin: &Arc<Client>,
         call: (&'static str, Value),
         undo: (&str, Value),
-        patience: Patience,
+        timeouts: Timeouts,
     ) -> Result<Answer> {
-        self.try_acquire(plugin, call, undo, plugin.adjusted(patience))
+        self.try_acquire(plugin, call, undo, plugin.adjusted(timeouts))
             .await
             .map_err(|(_, error)| error)
     }
@@ -268,7 +273,7 @@ impl Held {
         plugin: &Arc<Client>,
         (method, body): (&'static str, Value),
         undo: (&str, Value),
-        limits: Patience,
+        limits: Timeouts,
     ) -> Outcome {
         let mut pending = self.leases.hold(&self.owner, &self.subject);
         if let Err(error) = pending.add(plugin, undo.0, undo.1) {
@@ -277,8 +282,8 @@ impl Held {
         let (sender, receiver) = oneshot::channel();
         let client = plugin.clone();
         tokio::spawn(async move {
-            let total = limits.total.max(Patience::BACKGROUND.total);
-            let outcome = client.try_call(method, body, Patience { total, ..limits }).await;
+            let total = limits.total.max(Timeouts::BACKGROUND.total);
+            let outcome = client.try_call(method, body, Timeouts { total, ..limits }).await;
             if outcome
                 .as_ref()
                 .is_err_and(|(why, _)| *why != CallError::Unanswered)
@@ -316,5 +321,27 @@ impl Drop for Held {
         if !self.ids.is_empty() {
             self.leases.end(|id, _| self.ids.contains(&id));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plugin::PluginStore;
+
+    #[test]
+    fn a_lease_that_cannot_be_read_is_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let (root, dir) = (root.path(), root.path().join("leases"));
+        fs::create_dir(&dir).unwrap();
+        fs::write(dir.join("1"), r#"{"plugin": "disks"}"#).unwrap();
+        fs::write(dir.join("2"), r#"{"plugin": "#).unwrap();
+        fs::write(dir.join("3.tmp"), "{").unwrap();
+        std::os::unix::fs::symlink("4", dir.join("4")).unwrap();
+        let directory = Directory::new(Arc::new(PluginStore::open(root, root).unwrap()));
+        let leases = Leases::open(dir.clone(), Arc::new(directory)).unwrap();
+        assert!(leases.uses("disks"));
+        let left = ["1", "2", "3.tmp", "4"].map(|name| dir.join(name).symlink_metadata().is_ok());
+        assert_eq!(left, [true, true, false, true]);
     }
 }

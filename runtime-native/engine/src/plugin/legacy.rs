@@ -6,8 +6,8 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use super::Answer;
+use crate::dial::{Address, TlsFiles};
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::logs::forward::{Address, TlsFiles};
 
 /// The directories with the extensions of their files, in the order in which they are searched.
 const PLACES: [(&str, &str); 5] = [
@@ -103,7 +103,7 @@ impl Found {
 }
 
 fn parse_url(url: &str, tls: Option<TlsFiles>) -> std::result::Result<Address, String> {
-    let host = |rest, port| crate::logs::forward::host_and_port("address", rest, port).map_err(|e| e.text);
+    let host = |rest, port| crate::dial::host_and_port("address", rest, port).map_err(|e| e.text);
     match (url.split_once("://"), tls) {
         (Some(("unix", path)), _) if path.starts_with('/') => Ok(Address::Unix(path.into())),
         (Some(("https", rest)), tls) => Ok(Address::Tls(host(rest, Some(443))?, tls.unwrap_or_default())),

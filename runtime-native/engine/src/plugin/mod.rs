@@ -1,4 +1,4 @@
-//! Docker's plugins. [`PluginAccess`] lets the other parts find and call them; [`Plugins`] installs and runs the managed ones.
+//! Docker's plugins. [`PluginAccess`] lets the other parts find and call them.
 
 mod answer;
 mod client;
@@ -6,7 +6,7 @@ mod directory;
 mod dirs;
 mod leases;
 mod legacy;
-mod managed;
+pub mod store;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use std::sync::Arc;
 use crate::error::Result;
 
 pub use answer::Answer;
-pub use client::{CallError, Client, Patience};
+pub use client::{CallError, Client, Timeouts};
 pub use directory::Directory;
 pub use dirs::PluginDirs;
 pub use leases::{Held, Leases};
-pub use managed::{PluginStore, Plugins};
+pub use store::PluginStore;
 
 /// The kinds of plugins that the engine uses itself.
 pub mod kind {

@@ -7,23 +7,23 @@ use super::driver::VolumeDriver;
 use super::plugin::PluginDriver;
 use super::{Volumes, local};
 use crate::error::{EngineError, Result};
-use crate::plugin::{Client, Patience, kind};
+use crate::plugin::{Client, Timeouts, kind};
 use crate::proto::{ListVolumesReply, ListVolumesRequest};
 
 impl Volumes {
-    fn plugin_driver(&self, name: &str, patience: Patience) -> PluginDriver {
+    fn plugin_driver(&self, name: &str, timeouts: Timeouts) -> PluginDriver {
         PluginDriver {
             name: name.to_owned(),
             plugins: self.plugins.clone(),
             records: self.records.clone(),
-            patience,
+            timeouts,
         }
     }
 
     /// The driver of a volume that this node has created or used.
     pub(super) fn driver_of(&self, volume: &str) -> Arc<dyn VolumeDriver> {
         match self.records.get(volume) {
-            Some(record) => Arc::new(self.plugin_driver(&record.driver, Patience::USUAL)),
+            Some(record) => Arc::new(self.plugin_driver(&record.driver, Timeouts::USUAL)),
             None => self.local.clone(),
         }
     }
@@ -40,7 +40,7 @@ impl Volumes {
         }
         let ask = |client: Arc<Client>| {
             let (driver, volume) = (
-                self.plugin_driver(&client.name, Patience::QUICK),
+                self.plugin_driver(&client.name, Timeouts::QUICK),
                 volume.to_owned(),
             );
             async move { driver.inspect(&volume).await.ok().map(|_| driver.name) }
@@ -54,7 +54,7 @@ impl Volumes {
             .flatten()
             .min()
         {
-            Some(plugin) => Arc::new(self.plugin_driver(&plugin, Patience::USUAL)),
+            Some(plugin) => Arc::new(self.plugin_driver(&plugin, Timeouts::USUAL)),
             None => self.local.clone(),
         }
     }
@@ -68,7 +68,7 @@ impl Volumes {
                 let found = self.plugins.directory.find(name);
                 let plugin = found
                     .map_err(|error| error.context(format_args!("error looking up volume plugin {name}")))?;
-                Arc::new(self.plugin_driver(&plugin.name, Patience::USUAL))
+                Arc::new(self.plugin_driver(&plugin.name, Timeouts::USUAL))
             }
         };
         let present = self.driver_of(volume);
@@ -98,7 +98,7 @@ impl Volumes {
             });
         }
         let ask = |client: Arc<Client>| {
-            let driver = self.plugin_driver(&client.name, Patience::QUICK);
+            let driver = self.plugin_driver(&client.name, Timeouts::QUICK);
             async move { driver.list(false).await.map(|volumes| (driver.name, volumes)) }
         };
         let (mut all, mut known, mut warnings) = (Vec::new(), self.records.all(), Vec::new());

@@ -11,7 +11,7 @@ use crate::blocking::blocking;
 use crate::clock::{now_nanos, parse_rfc3339};
 use crate::error::{EngineError, ErrorCode, Result, storage_error};
 use crate::ids;
-use crate::plugin::{Answer, CallError, Client, Patience, PluginAccess, kind};
+use crate::plugin::{Answer, CallError, Client, PluginAccess, Timeouts, kind};
 use crate::proto::Volume;
 
 const MOUNT: &str = "VolumeDriver.Mount";
@@ -22,7 +22,7 @@ pub(super) struct PluginDriver {
     pub(super) plugins: PluginAccess,
     pub(super) records: Arc<Records>,
     /// For reading.
-    pub(super) patience: Patience,
+    pub(super) timeouts: Timeouts,
 }
 
 impl PluginDriver {
@@ -30,7 +30,7 @@ impl PluginDriver {
         let found = self
             .plugins
             .directory
-            .get(&self.name, kind::VOLUME, self.patience)
+            .get(&self.name, kind::VOLUME, self.timeouts)
             .await;
         found.map_err(|error| error.context(format_args!("error looking up volume plugin {}", self.name)))
     }
@@ -38,7 +38,7 @@ impl PluginDriver {
     /// A plugin that does not say is of local scope.
     async fn scope(&self, client: &Client) -> String {
         let answer = client
-            .call("VolumeDriver.Capabilities", json!({}), Patience::QUICK)
+            .call("VolumeDriver.Capabilities", json!({}), Timeouts::QUICK)
             .await
             .unwrap_or_default();
         let is_global = answer
@@ -91,7 +91,7 @@ impl VolumeDriver for PluginDriver {
         };
         if is_new {
             let body = json!({ "Name": wanted.name, "Opts": wanted.options });
-            client.call("VolumeDriver.Create", body, Patience::LONG).await?;
+            client.call("VolumeDriver.Create", body, Timeouts::LONG).await?;
         }
         let name = wanted.name.clone();
         if is_new || self.records.get(&name).is_none() {
@@ -121,7 +121,7 @@ impl VolumeDriver for PluginDriver {
             .try_call(
                 "VolumeDriver.Get",
                 json!({ "Name": name }),
-                client.adjusted(self.patience),
+                client.adjusted(self.timeouts),
             )
             .await
         {
@@ -139,7 +139,7 @@ impl VolumeDriver for PluginDriver {
     async fn list(&self, _sizes: bool) -> Result<Vec<Volume>> {
         let client = self.client().await?;
         let listed = client
-            .call("VolumeDriver.List", json!({}), self.patience)
+            .call("VolumeDriver.List", json!({}), self.timeouts)
             .await?
             .list("Volumes");
         let scope = self.scope(&client).await;
@@ -153,7 +153,7 @@ impl VolumeDriver for PluginDriver {
         let client = self.client().await?;
         self.plugins.leases.settle(|lease| lease.subject == name).await;
         if let Err(error) = client
-            .call("VolumeDriver.Remove", json!({ "Name": name }), Patience::LONG)
+            .call("VolumeDriver.Remove", json!({ "Name": name }), Timeouts::LONG)
             .await
         {
             // Another node may have removed it.
@@ -177,7 +177,7 @@ impl VolumeDriver for PluginDriver {
                 &client,
                 (MOUNT, body.clone()),
                 ("VolumeDriver.Unmount", body),
-                Patience::LONG,
+                Timeouts::LONG,
             )
             .await;
         let mountpoint = answer
@@ -193,7 +193,7 @@ impl VolumeDriver for PluginDriver {
             )
         };
         held.keep(
-            tokio::time::timeout(client.adjusted(Patience::USUAL).total, checked)
+            tokio::time::timeout(client.adjusted(Timeouts::USUAL).total, checked)
                 .await
                 .map_err(silent)??,
         )

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use creel_distribution::registry::is_direct;
 use creel_storage::DiskReserve;
 use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions};
@@ -71,6 +72,10 @@ impl Git {
             ("http.lowSpeedLimit".to_owned(), "1".to_owned()),
             ("http.lowSpeedTime".to_owned(), "60".to_owned()),
         ];
+        // git reads no_proxy by rules of its own, which lack ports, `*.` and this machine.
+        if remote.starts_with("http") && remote.parse().is_ok_and(|url| is_direct(&url, &request.no_proxy)) {
+            settings.push((format!("http.{remote}.proxy"), String::new()));
+        }
         let basic = |text: &str| format!("basic {}", BASE64_STANDARD.encode(text));
         let token = request.auth.token.as_ref();
         let authorization = (request.auth.header.clone())

@@ -168,7 +168,7 @@ impl Tunnel {
             let text = format!("open UDP port {port} for encrypted networks: {error}");
             Error::new(error.kind, text)
         })?;
-        links.add_route(None, None, index, None)?;
+        links.add_ip_route(None, None, index, None)?;
         Ok(Interface {
             links,
             wireguard,

@@ -13,7 +13,7 @@ use creel_session::{ReceiveOptions, Received, Result, Session};
 use tokio::net::UnixListener;
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds the client once for each run; Go keeps what it has compiled.
 fn program() -> &'static Path {
@@ -62,7 +62,7 @@ impl Client {
                 _ => break,
             }
         }
-        let (stream, _) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
+        let (stream, _) = timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap();
         let session = Session::connect(stream, methods).await.unwrap();
         Self {
             session,
@@ -86,7 +86,7 @@ impl Client {
             ..options
         };
         let received = self.session.receive(&options, target, |_, _| {});
-        timeout(PATIENCE, received).await.expect("the transfer ends")
+        timeout(TIMEOUT, received).await.expect("the transfer ends")
     }
 
     pub fn kill(&mut self) {

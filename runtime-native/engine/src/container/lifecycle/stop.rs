@@ -11,10 +11,10 @@ use tokio::task::JoinSet;
 
 use crate::container::Container;
 use crate::container::Containers;
-use crate::container::WatchedState;
 use crate::container::errors::shim_error;
 use crate::container::record::{Definition, Status};
 use crate::container::spec::signals;
+use crate::definition::WatchedState;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::proto::StopRequest;
 

@@ -7,13 +7,11 @@ use std::path::Path;
 
 use crate::container::record::ContainerDir;
 use crate::error::{EngineError, Result};
-use crate::network::visible;
+use crate::network::{HOST_RESOLV_CONF, visible};
 use crate::proto::{Dns, Endpoint};
 
 /// The embedded DNS server, which answers in each sandbox on user-defined networks.
 const EMBEDDED: &str = "127.0.0.11";
-/// The host's DNS servers.
-pub const HOST_RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// Which DNS servers a container uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

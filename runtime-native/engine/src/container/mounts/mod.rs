@@ -2,7 +2,6 @@
 
 pub mod etc_files;
 pub mod images;
-pub mod propagation;
 mod resolve;
 pub mod secrets;
 pub mod subpaths;

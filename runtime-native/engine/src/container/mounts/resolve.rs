@@ -5,11 +5,11 @@ use std::path::{Component, Path, PathBuf};
 
 use creel_runtime::spec::MountInput;
 
-use crate::container::mounts::propagation;
 use crate::container::mounts::subpaths::{self, Subpaths};
 use crate::container::record::Definition;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::ids;
+use crate::propagation;
 use crate::proto::{ContainerSpec, ImageConfig, Mount};
 use crate::volume::{ANONYMOUS, Volumes};
 

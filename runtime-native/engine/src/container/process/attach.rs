@@ -10,18 +10,13 @@ use tokio::sync::oneshot;
 use crate::container::Container;
 use crate::container::Containers;
 use crate::container::errors::shim_error;
+use crate::container::handle::PendingAttach;
 use crate::container::record::Status;
 use crate::error::{EngineError, Result};
 use crate::logs::options;
 use crate::logs::{CopyUntil, Selection, copy_log};
 use crate::proto::{AttachRequest, StreamReply};
 use crate::stream_socket::{closed, join};
-
-/// A client that waits for the container's start.
-pub struct PendingAttach {
-    request: protocol::AttachRequest,
-    joined: oneshot::Sender<UnixStream>,
-}
 
 impl Container {
     /// Whether clients wait for its start.

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use crate::container::Container;
 use crate::container::Containers;
+use crate::dial::Address;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::logs::forward::{Address, Connection, Destination, Forwarder, Job};
+use crate::logs::forward::{Connection, Destination, Forwarder, Job};
 use crate::logs::options;
-use crate::plugin::Patience;
+use crate::plugin::Timeouts;
 
 /// The file in a container's directory with the position up to which its log has been sent.
 const RECORD: &str = "log-sent";
@@ -39,7 +40,7 @@ impl Containers {
         if !matches!(destination.address, Address::Plugin { .. }) {
             return Ok(None);
         }
-        match tokio::time::timeout(Patience::QUICK.total, destination.connect(&self.plugins)).await {
+        match tokio::time::timeout(Timeouts::QUICK.total, destination.connect(&self.plugins)).await {
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::InvalidInput => Err(EngineError::new(
                 ErrorCode::ContainerFailed,
                 format!("failed to initialize logging driver: {error}"),

@@ -1,16 +1,14 @@
 //! Runs the health checks of containers.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use creel_shim::client::ShimError;
-use serde::{Deserialize, Serialize};
-use tokio::task::AbortHandle;
 
 use crate::clock::{now_nanos, span};
 use crate::container::Container;
 use crate::container::Containers;
+use crate::container::handle::HealthState;
 use crate::container::record::Status;
 use crate::proto::{HealthResult, Healthcheck};
 use crate::write_file::write_file;
@@ -21,31 +19,6 @@ const MAX_OUTPUT: usize = 4096;
 const EXIT_GRACE: Duration = Duration::from_millis(100);
 /// The file in a container's directory that keeps the health state for a restarted engine.
 const STATE_FILE: &str = "health.json";
-
-/// The health of a container.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct HealthState {
-    /// `starting`, `healthy` or `unhealthy`; empty without a health check.
-    pub status: String,
-    pub failing_streak: i32,
-    /// The last results, oldest first.
-    pub log: VecDeque<HealthResult>,
-}
-
-/// The health of a container, and the task that checks it.
-#[derive(Default)]
-pub struct Health {
-    state: HealthState,
-    task: Option<AbortHandle>,
-}
-
-impl Health {
-    /// The current health.
-    pub fn state(&self) -> HealthState {
-        self.state.clone()
-    }
-}
 
 impl Containers {
     /// Starts the health checks of a container that was started, if it has any.

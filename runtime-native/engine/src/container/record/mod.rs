@@ -1,11 +1,10 @@
 //! The saved records of a container: its definition, which rarely changes, and its state, which is written at each
 //! change.
 
-mod definition;
 mod dir;
 mod state;
 mod state_file;
 
-pub use definition::{Definition, MergedConfig};
+pub use crate::definition::{Definition, MergedConfig};
 pub use dir::{ContainerDir, Loaded};
 pub use state::{Link, State, Status, UNKNOWN_EXIT_CODE};

@@ -11,13 +11,13 @@ use creel_runtime::user_namespace::IdMap;
 
 use crate::container::errors::runtime_error;
 use crate::container::mounts;
-use crate::container::mounts::propagation;
 use crate::container::mounts::secrets;
 use crate::container::mounts::subpaths::Subpaths;
 use crate::container::record::{ContainerDir, Definition};
 use crate::container::spec::merge;
 use crate::error::Result;
 use crate::init;
+use crate::propagation;
 use crate::proto::{BlkioDevice, Device, Resources};
 use crate::volume::Volumes;
 

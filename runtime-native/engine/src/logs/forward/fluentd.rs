@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use rmp::encode::{write_array_len, write_ext_meta, write_map_len, write_sint, write_str};
 
-use super::address::{TlsFiles, host_and_port, split};
-use super::{Address, Batch, Destination, Encoder, Message, Origin};
+use super::{Batch, Destination, Encoder, Message, Origin};
 use crate::clock::parse_duration;
+use crate::dial::{Address, TlsFiles, host_and_port, split};
 use crate::error::{EngineError, Result};
 use crate::ids;
 use crate::option_values::{boolean, size};

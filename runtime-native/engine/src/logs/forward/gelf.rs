@@ -8,9 +8,9 @@ use flate2::Compression;
 use flate2::write::{GzEncoder, ZlibEncoder};
 use serde_json::{Map, Value, json};
 
-use super::address::{host_and_port, split};
-use super::{Address, Batch, Destination, Encoder, Message, Origin};
+use super::{Batch, Destination, Encoder, Message, Origin};
 use crate::clock::rfc3339_nano;
+use crate::dial::{Address, host_and_port, split};
 use crate::error::{EngineError, Result};
 use crate::ids;
 

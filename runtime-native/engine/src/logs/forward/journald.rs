@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Address, Batch, Destination, Encoder, Message, Origin};
+use super::{Batch, Destination, Encoder, Message, Origin};
 use crate::clock::rfc3339_nano;
+use crate::dial::Address;
 use crate::ids;
 
 const SOCKET: &str = "/run/systemd/journal/socket";

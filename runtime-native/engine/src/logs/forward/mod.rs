@@ -1,7 +1,6 @@
 //! Log drivers that send to another program. They read what they send from the container's log on this node, so a receiver
 //! that is away or slow never holds up the container.
 
-mod address;
 mod connection;
 pub mod fluentd;
 pub mod gelf;
@@ -14,12 +13,12 @@ mod task;
 use std::collections::HashMap;
 use std::time::Duration;
 
-pub use address::{Address, TlsFiles, host_and_port};
-pub use connection::{Connection, Duplex};
+pub use connection::Connection;
 pub use message::{Batch, Encoder, Message, Origin, Partial};
 pub use task::{Forwarder, Job};
 
 use super::driver::Driver;
+use crate::dial::{Address, Socket};
 use crate::error::Result;
 use crate::plugin::PluginAccess;
 
@@ -46,7 +45,7 @@ impl Destination {
             Address::Plugin { name, info } => {
                 Ok(Connection::Plugin(plugin::Pipe::open(plugins, name, info).await?))
             }
-            address => Connection::open(address).await,
+            address => Socket::open(address).await.map(Connection::Socket),
         }
     }
 

@@ -13,11 +13,12 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
-use super::{Address, Batch, Destination, Encoder, Message};
+use super::{Batch, Destination, Encoder, Message};
 use crate::clock::rfc3339_nano;
-use crate::container::record::Definition;
+use crate::definition::Definition;
+use crate::dial::Address;
 use crate::ids;
-use crate::plugin::{CallError, Held, Patience, PluginAccess, PluginDirs, kind};
+use crate::plugin::{CallError, Held, PluginAccess, PluginDirs, Timeouts, kind};
 use crate::proto::LogConfig;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
@@ -71,10 +72,10 @@ impl Drop for Fifo {
 impl Pipe {
     /// Has a plugin read a new pipe. The error is `InvalidInput` if the plugin refuses.
     pub(super) async fn open(plugins: &PluginAccess, name: &str, info: &Value) -> io::Result<Self> {
-        let patience = Patience::BACKGROUND;
+        let timeouts = Timeouts::BACKGROUND;
         let plugin = plugins
             .directory
-            .get(name, kind::LOG, patience)
+            .get(name, kind::LOG, timeouts)
             .await
             .map_err(io::Error::other)?;
         let (dir, id) = (
@@ -94,7 +95,7 @@ impl Pipe {
             &plugin,
             start,
             ("LogDriver.StopLogging", json!({ "File": file })),
-            patience,
+            timeouts,
         ));
         // Plugins open the pipe before or after they answer, and wait for its other end.
         let (started, sender) = tokio::select! {
@@ -108,7 +109,7 @@ impl Pipe {
         })?;
         let sender = match sender {
             Some(sender) => sender,
-            None => timeout(Patience::USUAL.total, open_when_read(&fifo.0)).await??,
+            None => timeout(Timeouts::USUAL.total, open_when_read(&fifo.0)).await??,
         };
         Ok(Self {
             sender,

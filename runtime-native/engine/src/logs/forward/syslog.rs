@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 
-use super::address::{TlsFiles, host_and_port, split};
-use super::{Address, Batch, Destination, Encoder, Message, Origin};
+use super::{Batch, Destination, Encoder, Message, Origin};
 use crate::clock::rfc3339_nano;
+use crate::dial::{Address, TlsFiles, host_and_port, split};
 use crate::error::{EngineError, Result};
 
 pub const OPTIONS: [&str; 7] = [

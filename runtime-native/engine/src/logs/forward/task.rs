@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::{Connection, Destination, Message, Partial};
-use crate::container::WatchedState;
+use crate::definition::WatchedState;
 use crate::ids;
 use crate::logs::Source;
 use crate::logs::driver::{Decoded, decode};

@@ -12,7 +12,7 @@ use super::{Connection, NetworkDriver, NewEndpoint, WayOut};
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::network::addresses::{Addresses, parse_field, prefix_of, with_prefix};
 use crate::network::{ipv6_of, net_error};
-use crate::plugin::{Answer, Client, Directory, Held, Patience, kind};
+use crate::plugin::{Answer, Client, Directory, Held, Timeouts, kind};
 use crate::proto::Network;
 
 const CREATE_ENDPOINT: &str = "NetworkDriver.CreateEndpoint";
@@ -37,7 +37,7 @@ impl PluginDriver {
 
     async fn client(&self) -> Result<Arc<Client>> {
         self.directory
-            .get(&self.name, kind::NETWORK, Patience::USUAL)
+            .get(&self.name, kind::NETWORK, Timeouts::USUAL)
             .await
     }
 }
@@ -70,7 +70,7 @@ impl NetworkDriver for PluginDriver {
     async fn announce(&self, network: &Network, held: &mut Held) -> Result<()> {
         let client = self.client().await?;
         let capabilities = client
-            .call("NetworkDriver.GetCapabilities", json!({}), Patience::USUAL)
+            .call("NetworkDriver.GetCapabilities", json!({}), Timeouts::USUAL)
             .await?;
         if capabilities.text("Scope") != "local" {
             let text = format!(
@@ -106,7 +106,7 @@ impl NetworkDriver for PluginDriver {
             &client,
             ("NetworkDriver.CreateNetwork", body),
             undo,
-            Patience::USUAL,
+            Timeouts::USUAL,
         )
         .await
         .map(drop)
@@ -133,7 +133,7 @@ impl NetworkDriver for PluginDriver {
         });
         let undo = ("NetworkDriver.DeleteEndpoint", ids.clone());
         let given = held
-            .acquire(&client, (CREATE_ENDPOINT, create), undo, Patience::USUAL)
+            .acquire(&client, (CREATE_ENDPOINT, create), undo, Timeouts::USUAL)
             .await?
             .field("Interface");
         addresses.v4 = addresses.v4.or(parse_field::<Ipv4Net>(
@@ -161,7 +161,7 @@ impl NetworkDriver for PluginDriver {
                 &client,
                 (JOIN, join),
                 ("NetworkDriver.Leave", ids.clone()),
-                Patience::USUAL,
+                Timeouts::USUAL,
             )
             .await?;
         let link = ExternalLink {

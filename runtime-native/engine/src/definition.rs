@@ -1,8 +1,7 @@
-//! A container's definition, saved in `container.json`.
+//! A container's definition, saved in `container.json`, and the state that others watch.
 
 use serde::{Deserialize, Serialize};
 
-use crate::logs::driver::{self, Driver};
 use crate::plugin::PluginDirs;
 use crate::proto::{ContainerSpec, Healthcheck, Mount};
 
@@ -34,14 +33,6 @@ impl Definition {
     /// Whether users do not see the container.
     pub fn is_hidden(&self) -> bool {
         self.build || self.plugin.is_some()
-    }
-
-    /// The log path that `inspect` shows: only json-file logs can be read by other programs.
-    pub fn visible_log_path(&self) -> String {
-        match driver::of(self.spec.log.as_ref()) {
-            Driver::JsonFile => self.log_path.clone(),
-            _ => String::new(),
-        }
     }
 
     /// Whether the container runs or mounts the image with this id.
@@ -95,4 +86,16 @@ impl Definition {
             ..Self::default()
         }
     }
+}
+
+/// What callers that wait for a container watch.
+#[derive(Debug, Clone, Default)]
+pub struct WatchedState {
+    /// Number of exits that the engine has seen.
+    pub exits: u64,
+    pub has_process: bool,
+    pub restarting: bool,
+    pub exit_code: i32,
+    pub error: String,
+    pub removed: bool,
 }

@@ -79,7 +79,7 @@ impl Links {
     }
 
     /// Adds or replaces a route: `destination` is an address and a prefix length, none for the default route.
-    pub fn add_route(
+    pub fn add_ip_route(
         &mut self,
         destination: Option<(IpAddr, u8)>,
         gateway: Option<IpAddr>,

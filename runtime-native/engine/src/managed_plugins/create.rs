@@ -11,10 +11,10 @@ use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 
 use super::Plugins;
-use super::store::Content;
 use super::transfer::{MANIFEST, MAX_CONFIG};
 use crate::error::{EngineError, Result, storage_error};
 use crate::images::image_error;
+use crate::plugin::store::Content;
 use crate::progress::ProgressStream;
 use crate::proto::{Plugin, ProgressDone};
 

@@ -1,5 +1,8 @@
 //! The controller of a node's networks and sandboxes. One lock protects all of its state.
 
+mod data_path;
+mod sandboxes;
+
 use crate::address::Family;
 use crate::conntrack::ConntrackFlusher;
 use crate::dns::Dns;
@@ -8,22 +11,19 @@ use crate::firewall::HostFirewall;
 use crate::host_table::HostTable;
 use crate::ingress_routes;
 use crate::link::{Links, Peer as LinkPeer};
-use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
-use crate::netns::{self, Netns};
+use crate::model::{BridgeSpec, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
+use crate::netns::Netns;
 use crate::network::{Devices, Network, NetworkRecord, Spec, ensure_bridge};
 use crate::nft::Nft;
 use crate::overlay::{Overlay, Underlay};
 use crate::port_allocator::PortAllocator;
 use crate::record_store::RecordStore;
-use crate::sandbox::{PreparedNetns, Sandbox};
+use crate::sandbox::Sandbox;
 use crate::spoof_guard::SpoofGuard;
 use crate::tunnel::Tunnel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
 use std::time::Instant;
-
-const VXLAN_PORT: u16 = 4789;
 
 pub(crate) struct Controller {
     pub(crate) netns: Netns,
@@ -69,7 +69,7 @@ impl Controller {
             dns,
             conntrack: ConntrackFlusher::start()?,
             underlay: None,
-            vxlan_port: port_or_default(config.vxlan_port),
+            vxlan_port: data_path::port_or_default(config.vxlan_port),
             tunnel,
             networks: BTreeMap::new(),
             sandboxes: BTreeMap::new(),
@@ -151,71 +151,6 @@ impl Controller {
         let here = self.data_path()?;
         let network = self.networks.get_mut(id).expect("was just read");
         network.program(here, &self.silent_nodes)
-    }
-
-    /// This node's data-path address: the configured one, or else the source address of the default route.
-    pub(crate) fn data_path(&mut self) -> Result<Ipv4Addr> {
-        if let Some(address) = self.underlay {
-            return Ok(address);
-        }
-        let index = self.links.default_route_link()?;
-        let addresses = self.links.addresses()?;
-        let Some((_, address, _)) = addresses.into_iter().find(|(i, _, _)| Some(*i) == index) else {
-            let text = "this node has no default route: configure its data-path address";
-            return Err(Error::new(Kind::Invalid, text));
-        };
-        self.set_data_path(address, self.vxlan_port)?;
-        Ok(address)
-    }
-
-    pub(crate) fn set_data_path(&mut self, address: Ipv4Addr, port: u16) -> Result<()> {
-        let port = port_or_default(port);
-        if self.underlay == Some(address) && self.vxlan_port == port {
-            return Ok(());
-        }
-        if let Some(network) = self.networks.values().find(|n| n.is_overlay())
-            && self.vxlan_port != port
-        {
-            let text = format!(
-                "cannot change the data path's port while overlay network {} exists on this node",
-                network.record.spec.id()
-            );
-            return Err(Error::new(Kind::InUse, text));
-        }
-        self.records.save("node", "data-path", &address)?;
-        self.move_overlays(address)?;
-        self.underlay = Some(address);
-        self.vxlan_port = port;
-        Ok(())
-    }
-
-    /// Sends the packets of all overlays from another address. Their containers stay connected.
-    fn move_overlays(&mut self, address: Ipv4Addr) -> Result<()> {
-        if !self.networks.values().any(Network::is_overlay) {
-            return Ok(());
-        }
-        let port = self.vxlan_port;
-        self.tunnel.close()?;
-        for network in self.networks.values_mut() {
-            let (Spec::Overlay(spec), Devices::Overlay(overlay)) =
-                (&network.record.spec, &mut network.devices)
-            else {
-                continue;
-            };
-            let tunnel = match spec.encrypted {
-                true => Some(self.tunnel.ensure(&self.netns, &mut self.links, address, port)?),
-                false => None,
-            };
-            let underlay = Underlay {
-                tunnel,
-                address,
-                port,
-            };
-            overlay.move_to(spec, &mut self.links, underlay)?;
-            network.program(address, &self.silent_nodes)?;
-        }
-        self.update_tunnel()?;
-        self.rebuild_host_table()
     }
 
     pub(crate) fn create_bridge(&mut self, mut spec: BridgeSpec) -> Result<()> {
@@ -315,137 +250,9 @@ impl Controller {
         self.networks.keys().cloned().collect()
     }
 
-    pub(crate) fn create_sandbox(
-        &mut self,
-        id: &str,
-        dns: DnsConfig,
-        prepared: PreparedNetns,
-    ) -> Result<PathBuf> {
-        let path = self.records.netns_path(checked_id(id)?);
-        if self.sandboxes.contains_key(id) {
-            return Err(Error::new(Kind::Conflict, format!("sandbox {id} already exists")));
-        }
-        let sandbox = Sandbox::create(&path, id, dns, prepared)?;
-        self.sandboxes.insert(id.to_string(), sandbox);
-        self.save_sandbox(id).inspect_err(|_| {
-            let _ = self.delete_sandboxes(&[id.to_string()]);
-        })?;
-        Ok(path)
-    }
-
-    /// Parts of these sandboxes that can be deleted first, without the lock, because the kernel takes long: links on
-    /// the host without published ports, and the mount points of the namespaces.
-    pub(crate) fn early_deletions(&self, ids: &[String]) -> (Vec<String>, Vec<PathBuf>) {
-        let known = || ids.iter().filter_map(|id| self.sandboxes.get(id));
-        let on_host = |e: &&Endpoint| {
-            let network = self.networks.get(&e.network_id);
-            e.published.is_empty() && !network.is_some_and(Network::is_overlay)
-        };
-        let endpoints = known().flat_map(|sandbox| &sandbox.record.endpoints);
-        let links = endpoints.filter(on_host).map(veth_name).collect();
-        let namespaces = known().map(|sandbox| self.records.netns_path(&sandbox.record.id));
-        (links, namespaces.collect())
-    }
-
-    /// Returns the removed sandboxes. Dropping them takes the kernel a while, so the caller does it without the lock.
-    pub(crate) fn delete_sandboxes(&mut self, ids: &[String]) -> Result<Vec<Sandbox>> {
-        let mut links_by_network: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut endpoints = Vec::new();
-        for sandbox in ids.iter().filter_map(|id| self.sandboxes.get(id)) {
-            for endpoint in &sandbox.record.endpoints {
-                endpoints.push(endpoint.clone());
-                let link = veth_name(endpoint);
-                links_by_network
-                    .entry(endpoint.network_id.clone())
-                    .or_default()
-                    .push(link);
-            }
-        }
-        for endpoint in &endpoints {
-            self.close_ports(endpoint)?;
-            self.return_link(endpoint);
-        }
-        let mut on_host = Vec::new();
-        for (network, links) in links_by_network {
-            match self.networks.get_mut(&network).map(|n| &mut n.devices) {
-                Some(Devices::Overlay(overlay)) => overlay.links.delete_all(&links)?,
-                _ => on_host.extend(links),
-            }
-        }
-        self.links.delete_all(&on_host)?;
-        self.dns.stop(ids);
-        let mut removed = Vec::new();
-        for id in ids {
-            removed.extend(self.sandboxes.remove(id));
-            netns::remove(&self.records.netns_path(checked_id(id)?))?;
-            self.records.delete("sandboxes", id)?;
-        }
-        for network in endpoints.iter().map(|e| &e.network_id).collect::<BTreeSet<_>>() {
-            self.guard_network(network)?;
-            self.update_endpoint_names(network);
-        }
-        endpoints
-            .iter()
-            .for_each(|endpoint| self.flush_endpoint_connections(endpoint));
-        // The next container may get the address of a blocked one.
-        self.set_blocked(
-            self.blocked
-                .iter()
-                .filter(|id| !ids.contains(id))
-                .cloned()
-                .collect(),
-        )?;
-        Ok(removed)
-    }
-
-    /// Flushes connections that are translated to a removed endpoint. On a bridge only published ports cause
-    /// translation.
-    pub(crate) fn flush_endpoint_connections(&self, endpoint: &Endpoint) {
-        let network = self.networks.get(&endpoint.network_id);
-        let namespaces = match network.is_some_and(Network::is_overlay) {
-            true => self.namespaces_on(&endpoint.network_id),
-            false if endpoint.published.is_empty() => return,
-            false => vec![self.netns.clone()],
-        };
-        self.conntrack.flush(namespaces, endpoint.addresses().collect());
-    }
-
-    /// The namespaces that track connections on an overlay: the node's, the overlay's, and those of its sandboxes.
-    pub(crate) fn namespaces_on(&self, network: &str) -> Vec<Netns> {
-        let inside = self.sandboxes.values().filter(|s| s.endpoint(network).is_some());
-        let inside = inside.map(|s| s.netns.clone());
-        let overlay = self.networks.get(network).and_then(|n| match &n.devices {
-            Devices::Overlay(overlay) => Some(overlay.netns.clone()),
-            _ => None,
-        });
-        std::iter::once(self.netns.clone())
-            .chain(overlay)
-            .chain(inside)
-            .collect()
-    }
-
-    pub(crate) fn sandbox_ids(&self) -> Vec<String> {
-        self.sandboxes.keys().cloned().collect()
-    }
-
-    pub(crate) fn endpoints(&self, sandbox: &str) -> Result<Vec<Endpoint>> {
-        let found = self
-            .sandboxes
-            .get(sandbox)
-            .ok_or_else(|| Error::not_found("sandbox", sandbox))?;
-        Ok(found.record.endpoints.clone())
-    }
-
     pub(crate) fn save_network(&self, id: &str) -> Result<()> {
         match self.networks.get(id) {
             Some(network) => self.records.save("networks", id, &network.record),
-            None => Ok(()),
-        }
-    }
-
-    pub(crate) fn save_sandbox(&self, id: &str) -> Result<()> {
-        match self.sandboxes.get(id) {
-            Some(sandbox) => self.records.save("sandboxes", id, &sandbox.record),
             None => Ok(()),
         }
     }
@@ -476,10 +283,6 @@ pub(crate) fn short_id(parts: &[&str]) -> String {
         (h ^ u64::from(b)).wrapping_mul(0x100_0000_01b3)
     });
     format!("{hash:016x}")
-}
-
-fn port_or_default(port: u16) -> u16 {
-    if port == 0 { VXLAN_PORT } else { port }
 }
 
 fn checked_id(id: &str) -> Result<&str> {

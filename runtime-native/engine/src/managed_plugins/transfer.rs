@@ -10,13 +10,13 @@ use creel_image::{Descriptor, Reference, host_architecture};
 use creel_storage::Digest;
 
 use super::Plugins;
-use super::store::Content;
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result, storage_error};
 use crate::images::image_error;
 use crate::images::progress_queue::{ProgressQueue, transfer};
 use crate::images::registry::{client, credentials, registry_error};
 use crate::plugin::Answer;
+use crate::plugin::store::Content;
 use crate::progress::ProgressStream;
 use crate::proto::{self, Plugin, ProgressDone, progress::Kind};
 

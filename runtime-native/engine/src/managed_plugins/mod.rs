@@ -2,22 +2,19 @@
 
 mod create;
 mod lifecycle;
-mod store;
 mod transfer;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{Patience, PluginAccess};
 use crate::container::{Container, Containers};
 use crate::error::{EngineError, Result};
 use crate::name_locks::NameLocks;
+use crate::plugin::{PluginAccess, PluginStore, Timeouts};
 use crate::proto::{self, Plugin};
 use crate::stream_socket::StreamSockets;
 use crate::volume::Volumes;
-
-pub use store::PluginStore;
 
 /// The managed plugins of the node.
 pub struct Plugins {
@@ -79,7 +76,7 @@ impl Plugins {
             .get(
                 &request.name,
                 &request.kind,
-                Patience {
+                Timeouts {
                     connect: total,
                     total,
                 },
@@ -93,7 +90,7 @@ impl Plugins {
             .try_call(
                 &request.method,
                 body,
-                Patience {
+                Timeouts {
                     connect: total,
                     total,
                 },

@@ -18,11 +18,10 @@ use creel_image::Reference;
 use creel_storage::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::config::Config;
+use crate::dial::Address;
 use crate::error::{EngineError, ErrorCode, Result, storage_error};
 use crate::ids;
 use crate::images::image_error;
-use crate::logs::forward::Address;
 use crate::plugin::dirs::unmount_below;
 use crate::plugin::{Client, PluginDirs};
 use crate::proto::{Plugin, PluginProcess};
@@ -37,13 +36,13 @@ const PROPAGATED: &str = "propagated-mount";
 pub struct Record {
     pub plugin: Plugin,
     /// The name of the directory with its files.
-    pub(super) content: String,
+    pub content: String,
     /// How it runs, if it is enabled.
-    pub(super) process: Option<PluginProcess>,
+    pub process: Option<PluginProcess>,
 }
 
 impl Record {
-    pub(super) fn describe(&self) -> Plugin {
+    pub fn describe(&self) -> Plugin {
         Plugin {
             enabled: self.process.is_some(),
             ..self.plugin.clone()
@@ -59,15 +58,15 @@ pub struct PluginStore {
 }
 
 /// The files of a plugin while they are written. They are removed on drop, unless a record has them.
-pub(super) struct Content {
+pub struct Content {
     store: Arc<PluginStore>,
-    pub(super) id: String,
-    pub(super) name: String,
+    pub id: String,
+    pub name: String,
     is_new_plugin: bool,
 }
 
 /// `rclone:latest` for `rclone` and for `docker.io/library/rclone`.
-pub(super) fn full_name(name: &str) -> Result<String> {
+pub fn full_name(name: &str) -> Result<String> {
     Ok(Reference::parse(name)
         .map_err(image_error)?
         .with_default_tag()
@@ -76,10 +75,10 @@ pub(super) fn full_name(name: &str) -> Result<String> {
 
 impl PluginStore {
     /// Reads the records, and removes the files of installations that did not finish.
-    pub fn open(config: &Config) -> Result<Self> {
+    pub fn open(data_root: &Path, exec_root: &Path) -> Result<Self> {
         let store = Self {
-            root: config.data_root.join("plugins"),
-            exec_root: config.exec_root.join("plugins"),
+            root: data_root.join("plugins"),
+            exec_root: exec_root.join("plugins"),
             by_name: RwLock::default(),
         };
         for dir in fs::read_dir(&store.root).into_iter().flatten().flatten() {
@@ -110,7 +109,7 @@ impl PluginStore {
         left.iter().try_for_each(|entry| remove_dir(&entry.path()))
     }
 
-    pub(in crate::plugin) fn all(&self) -> Vec<Arc<Record>> {
+    pub fn all(&self) -> Vec<Arc<Record>> {
         self.by_name
             .read()
             .expect("no panic while locked")
@@ -119,7 +118,7 @@ impl PluginStore {
             .collect()
     }
 
-    pub(in crate::plugin) fn named(&self, name: &str) -> Option<Arc<Record>> {
+    pub fn named(&self, name: &str) -> Option<Arc<Record>> {
         self.by_name
             .read()
             .expect("no panic while locked")
@@ -128,7 +127,7 @@ impl PluginStore {
     }
 
     /// Finds a plugin by its name, or by a unique prefix of its id.
-    pub(super) fn find(&self, reference: &str) -> Result<Arc<Record>> {
+    pub fn find(&self, reference: &str) -> Result<Arc<Record>> {
         let mut found: Vec<_> = self.named(reference).into_iter().collect();
         if found.is_empty() && !reference.is_empty() {
             found.extend(
@@ -151,13 +150,13 @@ impl PluginStore {
     }
 
     /// The full form of a name that no plugin has.
-    pub(super) fn free_name(&self, name: &str) -> Result<String> {
+    pub fn free_name(&self, name: &str) -> Result<String> {
         let name = full_name(name)?;
         self.named(&name).map_or(Ok(name.clone()), |_| Err(exists(&name)))
     }
 
     /// Adds or replaces a record. Blocks.
-    pub(super) fn save(&self, record: Record) -> Result<()> {
+    pub fn save(&self, record: Record) -> Result<()> {
         let Plugin { id, name, .. } = &record.plugin;
         let mut all = self.by_name.write().expect("no panic while locked");
         if all.get(name).is_some_and(|other| other.plugin.id != *id) {
@@ -171,7 +170,7 @@ impl PluginStore {
     }
 
     /// Removes a plugin that does not run, with its files. Blocks.
-    pub(super) fn remove(&self, record: &Record) -> Result<()> {
+    pub fn remove(&self, record: &Record) -> Result<()> {
         let dir = self.root.join(&record.plugin.id);
         unmount_below(&dir)?;
         fs::remove_file(dir.join(RECORD))
@@ -183,7 +182,7 @@ impl PluginStore {
         remove_dir(&dir)
     }
 
-    pub(super) fn dirs(&self, record: &Record) -> PluginDirs {
+    pub fn dirs(&self, record: &Record) -> PluginDirs {
         let dir = self.root.join(&record.plugin.id);
         PluginDirs {
             rootfs: dir.join(&record.content).join("rootfs"),
@@ -198,7 +197,7 @@ impl PluginStore {
     }
 
     /// The way to a plugin, if it is enabled.
-    pub(in crate::plugin) fn client(&self, record: &Record) -> Option<Client> {
+    pub fn client(&self, record: &Record) -> Option<Client> {
         let (process, dirs) = (record.process.as_ref()?, self.dirs(record));
         Some(Client {
             name: record.plugin.name.clone(),
@@ -211,7 +210,7 @@ impl PluginStore {
     }
 
     /// The files that a record has now. If it has others when the result is dropped, they are removed.
-    pub(super) fn content_of(self: &Arc<Self>, record: &Record) -> Content {
+    pub fn content_of(self: &Arc<Self>, record: &Record) -> Content {
         Content {
             store: self.clone(),
             id: record.plugin.id.clone(),
@@ -221,7 +220,7 @@ impl PluginStore {
     }
 
     /// Creates the directories for the files of a new plugin, or for other files of the one with this id.
-    pub(super) fn new_content(self: &Arc<Self>, id: Option<String>) -> Result<Content> {
+    pub fn new_content(self: &Arc<Self>, id: Option<String>) -> Result<Content> {
         let content = Content {
             store: self.clone(),
             is_new_plugin: id.is_none(),
@@ -239,21 +238,21 @@ impl PluginStore {
 }
 
 impl Content {
-    pub(super) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.store.root.join(&self.id).join(&self.name).join(name)
     }
 
-    pub(super) fn blob(&self, digest: &Digest) -> PathBuf {
+    pub fn blob(&self, digest: &Digest) -> PathBuf {
         self.path("blobs").join(digest.hex())
     }
 
-    pub(super) fn put_blob(&self, bytes: &[u8]) -> Result<Digest> {
+    pub fn put_blob(&self, bytes: &[u8]) -> Result<Digest> {
         let digest = Digest::of(bytes);
         write_file(&self.blob(&digest), bytes, false).map(|()| digest)
     }
 
     /// Writes all files to disk, and then the record that has them. Blocks.
-    pub(super) fn commit(&self, plugin: Plugin) -> Result<()> {
+    pub fn commit(&self, plugin: Plugin) -> Result<()> {
         let dir = self.path("blobs");
         let synced = fs::File::open(&dir).and_then(|dir| Ok(rustix::fs::syncfs(dir)?));
         synced.map_err(|e| EngineError::io(format_args!("write {}", dir.display()), e))?;

@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
 use super::Plugins;
-use super::store::Record;
 use crate::blocking::blocking;
 use crate::container::Container;
 use crate::error::{EngineError, ErrorCode, Result};
-use crate::plugin::Patience;
+use crate::plugin::Timeouts;
+use crate::plugin::store::Record;
 use crate::proto::{EnablePluginRequest, EndPluginRequest, Plugin};
 
 /// The lines of a plugin's output that the error of a failed start has.
@@ -148,7 +148,7 @@ impl Plugins {
         let Some(client) = self.store.client(record) else {
             return Ok(());
         };
-        let limit: Duration = client.adjusted(Patience::USUAL).total;
+        let limit: Duration = client.adjusted(Timeouts::USUAL).total;
         let mut watched = container.watch();
         let exited = async {
             watched

@@ -1,4 +1,4 @@
-//! Addresses of receivers, as Docker's log options give them.
+//! Addresses of log receivers and plugins, as Docker's options give them.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,0 +1,80 @@
+//! The address and port from which this node sends the packets of overlays.
+
+use super::Controller;
+use crate::error::{Error, Kind, Result};
+use crate::network::{Devices, Network, Spec};
+use crate::overlay::Underlay;
+use std::net::Ipv4Addr;
+
+const VXLAN_PORT: u16 = 4789;
+
+impl Controller {
+    /// This node's data-path address: the configured one, or else the source address of the default route.
+    pub(crate) fn data_path(&mut self) -> Result<Ipv4Addr> {
+        if let Some(address) = self.underlay {
+            return Ok(address);
+        }
+        let index = self.links.default_route_link()?;
+        let addresses = self.links.addresses()?;
+        let Some((_, address, _)) = addresses.into_iter().find(|(i, _, _)| Some(*i) == index) else {
+            let text = "this node has no default route: configure its data-path address";
+            return Err(Error::new(Kind::Invalid, text));
+        };
+        self.set_data_path(address, self.vxlan_port)?;
+        Ok(address)
+    }
+
+    pub(crate) fn set_data_path(&mut self, address: Ipv4Addr, port: u16) -> Result<()> {
+        let port = port_or_default(port);
+        if self.underlay == Some(address) && self.vxlan_port == port {
+            return Ok(());
+        }
+        if let Some(network) = self.networks.values().find(|n| n.is_overlay())
+            && self.vxlan_port != port
+        {
+            let text = format!(
+                "cannot change the data path's port while overlay network {} exists on this node",
+                network.record.spec.id()
+            );
+            return Err(Error::new(Kind::InUse, text));
+        }
+        self.records.save("node", "data-path", &address)?;
+        self.move_overlays(address)?;
+        self.underlay = Some(address);
+        self.vxlan_port = port;
+        Ok(())
+    }
+
+    /// Sends the packets of all overlays from another address. Their containers stay connected.
+    fn move_overlays(&mut self, address: Ipv4Addr) -> Result<()> {
+        if !self.networks.values().any(Network::is_overlay) {
+            return Ok(());
+        }
+        let port = self.vxlan_port;
+        self.tunnel.close()?;
+        for network in self.networks.values_mut() {
+            let (Spec::Overlay(spec), Devices::Overlay(overlay)) =
+                (&network.record.spec, &mut network.devices)
+            else {
+                continue;
+            };
+            let tunnel = match spec.encrypted {
+                true => Some(self.tunnel.ensure(&self.netns, &mut self.links, address, port)?),
+                false => None,
+            };
+            let underlay = Underlay {
+                tunnel,
+                address,
+                port,
+            };
+            overlay.move_to(spec, &mut self.links, underlay)?;
+            network.program(address, &self.silent_nodes)?;
+        }
+        self.update_tunnel()?;
+        self.rebuild_host_table()
+    }
+}
+
+pub(super) fn port_or_default(port: u16) -> u16 {
+    if port == 0 { VXLAN_PORT } else { port }
+}
