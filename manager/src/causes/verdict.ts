@@ -174,8 +174,9 @@ function failedUpdateState({ updateStatus }: Service, expected?: Expectation): V
 function updateCause(view: StoreView, { updateStatus: status }: Service): VerdictCause {
   const task = status && view.record(failedTaskIdOf(status));
   if (task && status.failure && !endedByItself(task)) {
-    // it was given up while it ran: it had never been ready, or answered badly
-    const code = task.runningSince === 0 ? "unreachable" : "bad-answers";
+    // it was given up while it ran: it had never been ready, its route has missed it, or it answered badly
+    const code =
+      task.runningSince === 0 || status.portTrial?.taskId === task.id ? "unreachable" : "bad-answers";
     return { code, text: `${taskName(view, task)} ${status.failure}`, task };
   }
   return task ? endCause(view, task) : { code: "update-failed", text: status?.message ?? "" };

@@ -9,6 +9,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostAccessOf } from "@creel/shared/host-access";
 import { restoredSpec } from "../loops/actions.ts";
+import { withPortTrial } from "../loops/updater/port-trial.ts";
 import {
   findPortClash,
   isIngress,
@@ -82,13 +83,14 @@ export function updateService(request: UpdateService, context: RequestContext): 
   checkPublishedPorts(existing.id, resolved, view);
   const service: Service = { ...existing, spec: resolved, previousSpec: existing.spec };
   const rollback = request.rollback && !existing.jobStatus;
-  const updateStatus = rollback
+  const begun = rollback
     ? UpdateStatus.fromPartial({
         state: "rollback_started",
         message: "manually requested rollback",
         startedAt: clock.now(),
       })
     : undefined;
+  const updateStatus = withPortTrial(view, existing, resolved, clock.now(), begun);
   return {
     actions: [
       { kind: { $case: "putService", value: { service, ifVersion: request.version, updateStatus } } },

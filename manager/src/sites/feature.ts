@@ -9,6 +9,7 @@ import { removeDnsDomain, setDnsDomain } from "./dns-domains.ts";
 import { siteFindings } from "./failing.ts";
 import { FailureWatch } from "./failure-watch.ts";
 import { setMaintenance } from "./maintenance.ts";
+import { portTrials } from "./port-trials.ts";
 import { RouteQueries } from "./queries.ts";
 import { renewCertificate } from "./renew.ts";
 import { routeFindings } from "./status.ts";
@@ -28,6 +29,7 @@ export const sites = {
   controllers: ({ peers, web, orderByDns }) => ({
     "cluster certificates": clusterCertificates(),
     "site failures": new FailureWatch(peers),
+    "port trials": portTrials(peers),
     acme: new AcmeController(web, orderByDns),
   }),
   findings: ({ view, now }, services) => [...siteFindings(view, services, now), ...routeFindings(view, now)],

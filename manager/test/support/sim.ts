@@ -50,6 +50,8 @@ export class Sim {
   readonly brokenNodes = new Map<string, TaskState>();
   /** Images whose tasks complete as soon as they run. */
   readonly short = new Set<string>();
+  /** Tasks that get no further until they are stopped. */
+  readonly stalled = new Set<string>();
   readonly refusals: string[] = [];
   /** Called after each applied entry. */
   onApply: (view: StoreView, changed: ChangeSet) => void = () => {};
@@ -107,6 +109,12 @@ export class Sim {
         value: { nodeId: id, status: state, description, dataPathAddr: "" },
       },
     });
+  }
+
+  /** Lets the leader ask every node about its tasks. */
+  giveProxies(): void {
+    for (const { id, status, description } of this.view.nodes())
+      this.setNode(id, status, { ...description!, featureLevel: 3, port: 2377, proxyKey: id });
   }
 
   kill(id: string): void {
@@ -229,6 +237,7 @@ export class Sim {
     if (isFinished(task) || task.state < S.TASK_STATE_ASSIGNED) return undefined;
     const status = { ...task.toTask().status!, timestamp: this.now, message: "" };
     if (!isWanted(task)) return { ...status, state: S.TASK_STATE_SHUTDOWN };
+    if (this.stalled.has(task.id)) return undefined;
     const image = task.spec.container?.image ?? "";
     if (task.state === S.TASK_STATE_RUNNING && this.short.has(image))
       return { ...status, state: S.TASK_STATE_COMPLETE };

@@ -23,6 +23,7 @@ import { servicesToReconcile } from "../changed-services.ts";
 import type { Loop, LoopContext, LoopResult } from "../loop.ts";
 import { slotsOf } from "../slots.ts";
 import { type Failure, faultOf, isBadEnd, withdraw } from "./failures.ts";
+import { failureOfTrial, trialUntil, withoutOpenPorts } from "./port-trial.ts";
 import { isRollback, type UpdateSettings, updateSettings } from "./settings.ts";
 import {
   busyUntil,
@@ -71,6 +72,9 @@ function advance(view: StoreView, service: Service, context: LoopContext): LoopR
     // The status is set first: tasks created later are recognized as part of the update by their time.
     return !slots.some(isIncomplete) ? { actions: [] } : { actions: [start(service, context.now)] };
   }
+  // also with `continue`: no further task could do better
+  const unreachable = failureOfTrial(view, service);
+  if (unreachable) return { actions: pauseOrRollBack(view, service, settings, unreachable) };
   const failure =
     faultOf(view, probation) ?? failureOfSlots(service, settings, slots, probation, context.now);
   if (failure && settings.failureAction !== "continue") {
@@ -162,7 +166,10 @@ function finish(
   const failed = view.record(service.updateStatus?.taskId ?? "");
   const until = maxOf(
     slots.map((s) => busyUntil(s, watch)),
-    failed ? failed.updatedAt + VISIBLE_MS : 0,
+    Math.max(
+      failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + VISIBLE_MS : 0,
+      trialUntil(view, service),
+    ),
   );
   const wakeAt = minOf([until, ...slots.map((s) => s.unreachableUntil).filter((at) => at > now)]);
   if (until > now) return Number.isFinite(wakeAt) ? { actions: [], wakeAt } : { actions: [] };
@@ -170,7 +177,7 @@ function finish(
   return {
     actions: [
       setStatus(service, {
-        ...service.updateStatus!,
+        ...withoutOpenPorts(service.updateStatus!),
         state: rollback ? "rollback_completed" : "completed",
         completedAt: now,
         message: rollback ? "rollback completed" : "update completed",
@@ -185,8 +192,9 @@ function pauseOrRollBack(
   settings: UpdateSettings,
   { task: failed, text }: Failure,
 ): Action[] {
+  const isKept = failed.id === service.updateStatus?.portTrial?.taskId;
   const reason = text
-    ? `as a new task ${text}; see task ${failed.id}`
+    ? `as a ${isKept ? "" : "new "}task ${text}; see task ${failed.id}`
     : `due to failure or early termination of task ${failed.id}`;
   const status = { ...service.updateStatus!, taskId: failed.id, ...(text && { failure: text }) };
   if (settings.failureAction !== "rollback" || !service.previousSpec || status.restart) {
@@ -200,14 +208,17 @@ function pauseOrRollBack(
     ];
   }
   const started: UpdateStatus = {
-    ...status,
+    ...withoutOpenPorts(status),
     state: "rollback_started",
     message: `update rolled back ${reason}`,
   };
   // an older manager would drop the field
-  const isKept = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
+  const keepsField = nodesWithout(STORED_KINDS, view.nodes()).length === 0;
   return [
-    rollBack(service, isKept ? { ...started, failure: text ?? (failed.err || "its task ended") } : started),
+    rollBack(
+      service,
+      keepsField ? { ...started, failure: text ?? (failed.err || "its task ended") } : started,
+    ),
   ];
 }
 
