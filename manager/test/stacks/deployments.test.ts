@@ -84,6 +84,35 @@ describe("deployments", function () {
     assert.equal(sim.keyOf("web"), "new");
   });
 
+  it("undo a worker whose volume the site still uses with the same earlier image, but not one with another", () => {
+    const image = (name: string, digest: string, version: number) =>
+      `${name}@sha256:${digest.repeat(63)}${version}`;
+    for (const [digest, kept] of [
+      ["a", 1],
+      ["b", 2],
+    ] as const) {
+      const sim = new Cluster();
+      const labels = { "com.docker.stack.namespace": "s", "creel.http.hosts": "shop.internal" };
+      const update = { parallelism: 1, order: "start-first" };
+      const stack = (version: number) => [
+        service("worker", image("worker", digest, version), { container: volume }),
+        service("web", image("web", "a", version), {
+          container: volume,
+          labels,
+          update,
+          after: { worker: "healthy" },
+        }),
+      ];
+      sim.broken.set(image("web", "a", 2), TaskState.TASK_STATE_PREPARING);
+      sim.up(stack(1));
+      assert.equal(sim.up(stack(2)).state, "failed");
+      assert.deepEqual(
+        [sim.images("web"), sim.images("worker")],
+        [image("web", "a", 1), image("worker", digest, kept)],
+      );
+    }
+  });
+
   it("do not undo the others for a service that was broken before, or that says so", () => {
     const sim = new Cluster();
     const unplaced = service("old", "old:1", { task: { placement: { constraints: ["node.labels.x==y"] } } });

@@ -1,11 +1,18 @@
 import { CreelError, messageOf } from "@creel/shared";
-import { type Service, type ServiceSpec, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
+import { digestOf } from "@creel/shared/image-reference";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { writtenVolumes } from "@creel/shared/volume-mounts";
 import { currentTasks } from "../../causes/progress.ts";
 import { updateService } from "../../control/services.ts";
-import { isJob, isLive } from "../../store/mod.ts";
+import { isJob, isLive, servingTasks, type TaskRecord } from "../../store/mod.ts";
+import { checksOfService } from "../probation/judgement.ts";
 import { restoreValues, usesNewValue } from "./prepare.ts";
 import type { Round } from "./round.ts";
 
@@ -43,13 +50,36 @@ function reasonToStay(
   const runs = currentTasks(round.view, service).some(
     (each) => isLive(each) && each.state === TaskState.TASK_STATE_RUNNING,
   );
-  const hasData = writtenVolumes(task!.container!.mounts).length > 0;
+  const hasData = writtenVolumes(task!.container!.mounts).some(
+    (volume) => !isServedFrom(round, step, before, volume),
+  );
   return step.state !== "failed" &&
     runs &&
     hasData &&
     task!.container!.image !== before.task!.container!.image
     ? "it keeps the new spec, as its new image may have converted the data in its volumes"
     : undefined;
+}
+
+/**
+ * Whether another service's server still runs the earlier image on this volume, as the site does beside its worker. Then that image
+ * can read the data.
+ */
+function isServedFrom(
+  { view, deployment }: Round,
+  own: DeploymentStep,
+  before: ServiceSpec,
+  volume: string,
+): boolean {
+  // each service has its own tag for an image that several build
+  const imageOf = (task: TaskSpec | undefined) =>
+    digestOf(task?.container?.image ?? "") ?? task?.container?.image;
+  const isEarlierWriter = ({ spec }: TaskRecord) =>
+    imageOf(spec) === imageOf(before.task) && writtenVolumes(spec.container?.mounts ?? []).includes(volume);
+  return deployment.steps.some((step) => {
+    const other = step === own ? undefined : view.serviceByName(step.service);
+    return other && checksOfService(other.spec).length > 0 && servingTasks(view, other).some(isEarlierWriter);
+  });
 }
 
 /** Returns why that is not possible, if it is not. */
