@@ -1,5 +1,11 @@
 import type * as Api from "@creel/shared/api/tasks";
-import { CauseKind, type Network, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  CauseKind,
+  type Network,
+  type Task,
+  TaskError,
+  TaskState,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { fromMillis } from "../http/time.ts";
 import { toTaskGeneric } from "./generic-resources.ts";
 import { toOverlay } from "./network.ts";
@@ -40,6 +46,7 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
       State: taskStateName(status?.state ?? 0),
       Message: status?.message ?? "",
       Err: status?.err || nodeLossError(task),
+      Exited: status?.errCode === TaskError.TASK_ERROR_EXITED || undefined,
       ContainerStatus: hasRun
         ? { ContainerID: status.containerId, PID: status.pid, ExitCode: status.exitCode }
         : undefined,
