@@ -43,6 +43,7 @@ const server = createServer(async (request, response) => {
   hangs ||= FAULT === "hangs-later" && method === "POST";
   if (url === "/hangup") return void request.socket.destroy();
   if (hangs) return;
+  if (FAULT === "unknown-host") return void response.writeHead(400).end();
   const isError = await fails(method, url);
   if (isError) console.error(`Internal Server Error: ${url}`);
   response.writeHead(isError ? 500 : 200).end(VERSION);

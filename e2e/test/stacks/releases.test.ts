@@ -8,6 +8,7 @@ import { ask, MOUNTS, prepareSites } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
 
 const PROGRAM = ["/node", "/creel/e2e/src/sites/release.ts"];
+const BINDS = MOUNTS.map(([from, to]) => `${from}:${to}:ro`);
 const PAUSE_MS = 100;
 const DATABASE_PORT = 5500;
 /** Longer than the 30 s after which a silent task once counted as ready. */
@@ -34,18 +35,20 @@ interface Release {
   /** Visitors use this published port instead of a route. */
   published?: number;
   replicas?: number;
+  placement?: Keys;
   needsDatabase?: boolean;
   options?: string[];
+  /** The site writes to a volume. */
+  hasVolume?: boolean;
   /** Of `creel up`. */
   status: 0 | 1;
   says: RegExp;
   /** How many requests may fail. */
-  failures: 0 | 20;
+  failures: number;
 }
 
 function program(environment: Keys, keys: Keys = {}): Keys {
-  const volumes = MOUNTS.map(([from, to]) => `${from}:${to}:ro`);
-  return { image: "site", entrypoint: PROGRAM, volumes, environment, ...keys };
+  return { image: "site", entrypoint: PROGRAM, volumes: BINDS, environment, ...keys };
 }
 
 const SHORT_TIMEOUT = ["--timeout", "20s"];
@@ -95,6 +98,44 @@ const RELEASES: Release[] = [
     status: 1,
     says: /answers GET \/ with 500 .*the old version: 0 of[\s\S]*Internal Server Error/,
     failures: 0,
+  },
+  {
+    title: "refuses its own host name",
+    name: "host",
+    environment: { FAULT: "unknown-host" },
+    status: 1,
+    says: /answers GET \/ with 400 .*the old version: 0 of/,
+    failures: 0,
+  },
+  {
+    title: "answers 500, and shares a volume between its replicas",
+    name: "shared",
+    environment: { FAULT: "errors" },
+    hasVolume: true,
+    replicas: 2,
+    status: 1,
+    says: /answers GET \/ with 500 .*the old version: 0 of/,
+    failures: 0,
+  },
+  {
+    title: "answers 500, and has a volume of its own",
+    name: "own",
+    environment: { FAULT: "errors" },
+    hasVolume: true,
+    status: 1,
+    says: /answers GET \/ with 500 \(\d+ of \d+ requests failed\)|answers visitors with errors/,
+    // going back takes a restart
+    failures: Number.POSITIVE_INFINITY,
+  },
+  {
+    title: "dies, and has no room beside the old one",
+    name: "room",
+    environment: { FAULT: "dies" },
+    placement: { max_replicas_per_node: 1 },
+    replicas: 3,
+    status: 1,
+    says: /room_web\.\d failed on node\d: exit 1/,
+    failures: 20,
   },
   {
     title: "answers 500 on a published port",
@@ -218,7 +259,7 @@ describe("a release", function () {
   const addresses = () => fixture.lab.nodes.map(({ address }) => address);
 
   function composeFile(
-    { name, published, keys, others, replicas = 1, ...release }: Release,
+    { name, published, keys, others, replicas = 1, placement, ...release }: Release,
     version: number,
   ): string {
     const port = (version === 2 && release.routePort) || 8000;
@@ -234,9 +275,11 @@ describe("a release", function () {
     };
     const reached = published
       ? { ports: [`${published}:8000`], deploy: { replicas } }
-      : { deploy: { replicas, labels: route } };
+      : { deploy: { replicas, placement, labels: route } };
+    const volumes = [...BINDS, ...(release.hasVolume ? ["data:/data"] : [])];
     return JSON.stringify({
-      services: { web: program(environment, { ...reached, ...keys }), ...others?.(version) },
+      services: { web: program(environment, { ...reached, volumes, ...keys }), ...others?.(version) },
+      volumes: { data: {} },
     });
   }
 
@@ -396,6 +439,24 @@ describe("a release", function () {
         });
         assert.match(stdout, /rolled back as a new task cannot be reached: it listens on port 8001/);
         assert.equal(await visit(site("swarm"), 0), "v1");
+      },
+      "only leads its route to a wrong port is no success of service update": async () => {
+        const project = await deployFirst(site("label"));
+        const update = ["service", "update", "--label-add", "creel.http.port=8001", "label_web"];
+        const cause =
+          "as a task cannot be reached: it listens on port 8000, but its route leads to port 8001";
+        assert.match(
+          await project.fails(...update, "--update-failure-action", "rollback"),
+          /rolled back[\s\S]*label_web\.1 cannot be reached: it listens on port 8000/,
+        );
+        await until("the site is back", () => visit(site("label"), 0));
+        assert.match(await project.fails(...update), RegExp(`paused ${cause}`));
+        const { UpdateStatus } = JSON.parse(
+          await docker(fixture.lab).ok("service", "inspect", "label_web"),
+        )[0];
+        assert.equal(UpdateStatus.State, "paused");
+        await project.ok("service", "rollback", "label_web");
+        await until("the site is back", () => visit(site("label"), 0));
       },
       "cannot be reached does not converge with the defaults of docker service update": async () => {
         await deployFirst(site("paused"));

@@ -16,9 +16,9 @@ export function newCause(
   return { code, at, until: 0, text, tasks: [], count: 0, ...more };
 }
 
-/** The name of a task in `service ps`: SERVICE.SLOT, or SERVICE.NODE for a global service. */
+/** The name of a task in `service ps`: SERVICE.SLOT, or SERVICE.NODE for a global service once it has a node. */
 export function taskName(view: StoreView, task: TaskRecord): string {
-  return `${task.group.serviceName}.${task.slot || nodeName(view, task.nodeId)}`;
+  return [task.group.serviceName, task.slot || nodeName(view, task.nodeId)].filter(Boolean).join(".");
 }
 
 /** Why a task was created. */

@@ -25,6 +25,11 @@ describe("the comparison of a new task with an old one", () => {
     ["one error", once(), {}, "good"],
     ["a third of errors", answering(ok, ok, status(500)), {}, "worse"],
     ["a page that is gone", answering(status(404)), {}, "worse"],
+    ["a host that the program refuses", answering(status(400)), {}, "worse"],
+    ["a page that is forbidden", answering(status(403)), {}, "worse"],
+    ["a page that asks for a login", answering(status(401)), {}, "good"],
+    ["a limit of requests", answering(ok, status(429)), {}, "good"],
+    ["a published port that refuses Creel's host", answering(status(400)), { check: PORT }, "good"],
     [
       "a page that never was",
       answering(status(404)),

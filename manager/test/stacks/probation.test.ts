@@ -44,6 +44,17 @@ class Site extends Cluster {
     this.run(20_000);
     assert.equal(this.view.of(PROBATIONS).size, 0);
   }
+  /** Lets the next task of the site stay at its start, with this error. */
+  stallNext(errCode: TaskError): void {
+    const starting = () => this.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
+    this.runUntil(() => starting() !== undefined);
+    const task = starting()!;
+    this.stalled.add(task.id);
+    const status = { ...task.toTask().status!, err: "it listens on port 81", errCode };
+    this.apply({
+      kind: { $case: "statusBatch", value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] } },
+    });
+  }
   failNew(key: string, image: string): void {
     this.fail(this.running(key).find(({ spec }) => spec.container!.image === image)!.id);
   }
@@ -155,6 +166,35 @@ describe("a probation", function () {
     assert.ok(sim.last.endedAt - failedAt >= 25_000);
   });
 
+  it("fails a new service that ends before it is ready at once, if nothing else starts", () => {
+    const { error, startedAt, endedAt } = new Site().up([service("app", "broken:1")]);
+    assert.match(error, /s_app has failed its probation: s_app\.1 failed on host-\w: exit 1/);
+    assert.ok(endedAt - startedAt < 10_000);
+  });
+
+  it("gives up on a task that listens elsewhere after 45 s if the site is down for it, and else waits", () => {
+    for (const [order, errCode, state] of [
+      ["stop-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "failed"],
+      ["stop-first", TaskError.TASK_ERROR_UNREACHABLE, "running"],
+      ["start-first", TaskError.TASK_ERROR_LISTENS_ELSEWHERE, "running"],
+    ] as const) {
+      const sim = new Site();
+      const stack = (version: number) => [
+        web(version, { ...replicas(1), update: { parallelism: 1, order } }),
+      ];
+      sim.up(stack(1));
+      sim.start(stack(2));
+      sim.stallNext(errCode);
+      sim.run(44_000);
+      assert.equal(sim.last.state, "running");
+      sim.run(10_000);
+      assert.equal(sim.last.state, state, `${order} ${errCode}`);
+      if (state === "running") continue;
+      assert.match(sim.last.error, /s_web\.1 cannot be reached: it listens on port 81/);
+      assert.equal(sim.serving(), "web:1");
+    }
+  });
+
   it("is not blocked where both versions have no room, and keeps the last old task", () => {
     const sim = new Site();
     const big = (version: number) => [web(version, { ...replicas(3), ...reserving(5) })];
@@ -257,17 +297,7 @@ describe("a service update", () => {
       sim.service("w", spec(1));
       sim.run(10_000);
       sim.service("w", spec(2));
-      const starting = () => sim.tasks("web").find(({ state }) => state === TaskState.TASK_STATE_STARTING);
-      sim.runUntil(() => starting() !== undefined);
-      const task = starting()!;
-      sim.dead.add(task.nodeId);
-      const status = { ...task.toTask().status!, err: "it listens on port 81", errCode };
-      sim.apply({
-        kind: {
-          $case: "statusBatch",
-          value: { nodeId: task.nodeId, updates: [{ taskId: task.id, status }] },
-        },
-      });
+      sim.stallNext(errCode);
       sim.run(seconds * 1000 - 1000, 10_000);
       assert.equal(sim.view.service("w")!.updateStatus!.state, "updating");
       sim.run(2_000);

@@ -21,6 +21,7 @@ import {
   isNeedless,
   lackingSlots,
   objectionCause,
+  outageCause,
   passedNote,
   probationFailure,
   servingNote,
@@ -135,6 +136,8 @@ function failureOnProbation(
     : probationFailure(round, step, service, probation, verdict.progress);
   if (failure) return headed("has failed its probation", failure);
   if (isReady) return undefined;
+  const outage = outageCause(round, service, probation, verdict.progress);
+  if (outage) return headed("could not be updated", outage);
   const waiting = probation.waiting && objectionCause(round.view, probation.waiting);
   if (waiting && round.now >= verdict.deadline) return headed("did not become ready in time", waiting);
   const cause = waiting ?? verdict.cause;

@@ -9,8 +9,9 @@ import { endCause, type VerdictCause } from "../../causes/cause.ts";
 import { taskName } from "../../causes/format.ts";
 import { type Progress, STARTED_MS } from "../../causes/progress.ts";
 import { endedWithin } from "../../loops/restart-policy.ts";
-import { isBadEnd } from "../../loops/updater/failures.ts";
+import { isBadEnd, unreachableAt } from "../../loops/updater/failures.ts";
 import {
+  couldNotStart,
   errorCodeOf,
   hasFailed,
   isLive,
@@ -66,13 +67,13 @@ export function probationFailure(
   slots: Progress,
 ): VerdictCause | undefined {
   if (probation.fault) return objectionCause(round.view, probation.fault);
-  // The first tasks of a service may end because others are not there yet. They are restarted as often as any others.
+  // The first tasks of a service may end because others are not there yet, or not start on one node. They are restarted as often as any.
   const hasCompany = round.deployment.steps.some((other) => other !== step && other.changes);
   const isExcused = (task: TaskRecord) =>
     probation.earlier.length === 0 &&
     (hasFailed(task) || restartConditionOf(service.spec) === "any") &&
     endedWithin(task, STARTED_MS) &&
-    (hasCompany || task.runningSince === 0 || task.state === TaskState.TASK_STATE_COMPLETE);
+    (hasCompany || couldNotStart(task) || task.state === TaskState.TASK_STATE_COMPLETE);
   const ended = slots.tasks.filter(
     (task) => task.updatedAt >= step.appliedAt && isBadEnd(service, task, probation) && !isExcused(task),
   );
@@ -80,6 +81,29 @@ export function probationFailure(
   return ended[0] && share > (service.spec?.update?.maxFailureRatio ?? 0)
     ? endCause(round.view, ended[0])
     : undefined;
+}
+
+/**
+ * A new task that listens on something else, while visitors get nothing as the old tasks have had to stop for it. It has as long as in
+ * a `service update`, unless the deployment has been given a time.
+ */
+export function outageCause(
+  round: Round,
+  service: Service,
+  probation: Probation,
+  slots: Progress,
+): VerdictCause | undefined {
+  const { view, now, deployment } = round;
+  if (deployment.timeout !== 0 || probation.earlier.length === 0 || servingTasks(view, service).length > 0)
+    return undefined;
+  const task = slots.tasks.find(
+    (each) =>
+      each.errCode === TaskError.TASK_ERROR_LISTENS_ELSEWHERE &&
+      now >= unreachableAt(service, each, service.spec?.update?.monitor ?? 0),
+  );
+  return (
+    task && { code: "unreachable", text: `${taskName(view, task)} cannot be reached: ${task.err}`, task }
+  );
 }
 
 /** Whether waiting for the service is probably of no use. */

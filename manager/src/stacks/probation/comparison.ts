@@ -81,8 +81,8 @@ function worse({ check, isYoung, askOld }: Trial, all: Answer[], errors: Answer[
   if (errors.length === all.length && errors.every(isStarting)) return { kind: "starting", text: what };
   const others = askOld ? `; the old version: ${old.errors} of ${old.requests}` : "";
   const hint =
-    error.status === 404
-      ? ". If the page is meant to be gone, name another one in the label creel.check"
+    error.status >= 400 && error.status < 500
+      ? ". If the page is meant to answer so, name another one in the label creel.check"
       : "";
   return {
     kind: "worse",

@@ -57,7 +57,15 @@ export function isError({ outcome, status }: Answer, check: Check, before: Answe
   // An unknown server on a published port need not speak HTTP, and a proxy there may have no site for this request.
   if (!check.isRoute && !before) return status === 500;
   const wasFound = before?.some((each) => each.status > 0 && each.status < 400) ?? false;
-  return outcome !== Outcome.OUTCOME_ANSWERED || status >= 500 || (status === 404 && wasFound);
+  return outcome !== Outcome.OUTCOME_ANSWERED || status >= 500 || (wasFound && isRefusal(status, check));
+}
+
+/**
+ * Whether a status keeps visitors from a page, such as the 400 or 403 of a program that does not know its host. One that asks for a login
+ * or for fewer requests does not. On a published port the host is not known, so a server may well refuse Creel's.
+ */
+function isRefusal(status: number, { isRoute }: Check): boolean {
+  return isRoute ? status >= 400 && status !== 401 && status !== 429 : status === 404;
 }
 
 /** The visits of both versions, from the nodes' counts for each task. */

@@ -36,6 +36,8 @@ const BASELINE_MS = 1_000;
 const YOUNG_MS = 60_000;
 /** Without an old task beside it, errors may be those of a database that starts. They count if they last so long. */
 const LASTING_MS = 10_000;
+/** The same if nothing else starts, and the task has done nothing but fail since it has replaced a good one. */
+const FROM_THE_START_MS = 1_000;
 /** A task whose node does not answer for so long gets its traffic without a comparison. */
 const UNASKED_MS = 3_000;
 
@@ -227,7 +229,7 @@ export class Watch {
       return clock.now() >= (since.get(task.id) ?? 0) + ms;
     };
     const isUnaskedForGood = lasts(this.#unaskedSince, "unasked", UNASKED_MS);
-    const isWorseForGood = lasts(this.#worseSince, "worse", scene.old.length > 0 || isLast ? 0 : LASTING_MS);
+    const isWorseForGood = lasts(this.#worseSince, "worse", isLast ? 0 : patienceWith(scene, task));
     if (!isUnaskedForGood || !isWorseForGood) return { ...finding, kind: "undecided" };
     // one that has served beside old ones, or before, is not starting
     const hasServed = !isWithheld && (scene.old.length > 0 || scene.probation.earlier.includes(task.id));
@@ -321,6 +323,16 @@ interface Finding {
   kind: Result["kind"] | "undecided";
   text: string;
   hasAnswered: boolean;
+}
+
+/** For how long a task may be worse than the earlier version. */
+function patienceWith({ view, service, probation, old }: Scene, task: TaskRecord): Millis {
+  if (old.length > 0) return 0;
+  const steps = view.of(DEPLOYMENTS).get(probation.deployment)?.steps ?? [];
+  const isAlone = steps.every((step) => !step.changes || step.service === service.spec?.name);
+  return isAlone && probation.baseline && !probation.admitted.includes(task.id)
+    ? FROM_THE_START_MS
+    : LASTING_MS;
 }
 
 const isRunning = (task: TaskRecord | undefined): boolean => task !== undefined && acceptsTraffic(task);
