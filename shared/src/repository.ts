@@ -13,6 +13,11 @@ export function shownRepository(location: string): string {
   return location.replace(/(:\/\/[^/:@]*):[^/]*@/, "$1:***@");
 }
 
+/** Whether two ids are those of one key: restic 0.14 prints only their first eight digits, and later releases all. */
+export function isSameKey(a = "", b = ""): boolean {
+  return a.slice(0, 8) === b.slice(0, 8);
+}
+
 /** Throws unless restic can be given this repository. */
 export function checkRepository(repository: Repository): void {
   const { location, password, env, sshKey, sshKnownHosts } = repository;

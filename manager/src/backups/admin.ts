@@ -14,7 +14,7 @@ import { type Operation, Phase, type Repository, type Step } from "@creel/shared
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
-import { checkRepository } from "@creel/shared/repository";
+import { checkRepository, isSameKey } from "@creel/shared/repository";
 import type { NodeConnector } from "@creel/shared/tls";
 import { createdOn, ended, isActive, notStartedText, operationsIn } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
@@ -126,14 +126,16 @@ export class VolumeAdmin {
     const warnings = await Promise.all(
       others.map(async (node) => {
         const other = (found: string) =>
-          found === repository.keyId ? "" : "it has another repository at this location";
+          isSameKey(found, repository.keyId) ? "" : "it has another repository at this location";
         const cause = await open(node.id).then(other, messageOf);
         return cause && `volumes on ${hostnameOf(node)} cannot be backed up: ${cause}`;
       }),
     );
     await this.#write((view) => {
       const old = configIn(view);
-      const outdated = old?.repository?.keyId === repository.keyId ? [] : view.of(BACKUP_RECORDS).list();
+      const outdated = isSameKey(old?.repository?.keyId, repository.keyId)
+        ? []
+        : view.of(BACKUP_RECORDS).list();
       const put = BACKUP_CONFIGS.put(
         { ...configOf(view), repository, password: request.Password },
         old?.meta?.version ?? ABSENT,
@@ -190,7 +192,9 @@ export class VolumeAdmin {
       const config = requireConfig(view);
       if (config.repository?.keyId !== old.repository?.keyId)
         throw new CreelError("conflict", { message: "the repository was changed meanwhile" });
-      const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter((id) => !current.includes(id));
+      const formerKeyIds = [...config.formerKeyIds, ...formerIds].filter(
+        (id) => !current.some((each) => isSameKey(each, id)),
+      );
       return [BACKUP_CONFIGS.put({ ...config, repository, password, formerKeyIds }, config.meta?.version)];
     });
     return await this.#start(() => [draft("backup"), draft("verify")]);

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { Prune, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { isSameKey } from "@creel/shared/repository";
 import { failure, type StepContext } from "./environment.ts";
 import {
   BACKUP,
@@ -73,7 +74,9 @@ export async function removeKeys(
   repository: Repository,
   ids: string[],
 ): Promise<Partial<StepResult>> {
-  const keys = (await keysOf(context, repository)).filter(({ id, current }) => !current && ids.includes(id));
+  const keys = (await keysOf(context, repository)).filter(
+    ({ id, current }) => !current && ids.some((each) => isSameKey(each, id)),
+  );
   const appendOnly = await isRefused(async () => {
     for (const { id } of keys) await removing(context, repository, ["key", "remove", id]);
   });
