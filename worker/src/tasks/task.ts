@@ -1,66 +1,21 @@
 import { isCreelError, messageOf, sleep } from "@creel/shared";
 import { type Task, TaskError, TaskState, type TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Container, ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
-import { joinedServices } from "@creel/shared/stack";
+import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { isNamedVolume, writtenVolumes } from "@creel/shared/volume-mounts";
+import { CONTAINER_GONE, type End, failed, shutdownBefore, type Trouble } from "./ends.ts";
 import type { RunnerEnvironment } from "./environment.ts";
-import { unhealthyText } from "./health.ts";
-import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
-import { joinedContainers } from "./neighbours.ts";
 import { Preparation } from "./preparation.ts";
 import { Readiness } from "./readiness.ts";
 import { secretAndConfigKeys } from "./secret-files.ts";
-import { graceSeconds, isLoadBalanced } from "./spec.ts";
+import { graceSeconds } from "./spec.ts";
+import { Supervision } from "./supervision.ts";
 import { hasEnded, type Intent, previousUserText } from "./volumes.ts";
 
-/** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
-const DRAIN_MS = 500;
-/** The exit code of a process that was killed with SIGKILL. */
-const SIGKILLED = 137;
 /** How often a task looks whether the previous user of its volume has ended. */
 const VOLUME_POLL_MS = 100;
 
 const UNWANTED = Symbol("the task is to stop");
-
-/** How a container's process has ended. */
-interface Exit {
-  exitCode: number;
-  trouble: Trouble;
-}
-
-/** What is wrong with a task: a code for the managers, and a text for people. */
-interface Trouble {
-  code: TaskError;
-  text: string;
-}
-
-const CONTAINER_GONE: Trouble = {
-  code: TaskError.TASK_ERROR_CONTAINER_GONE,
-  text: "the task's container no longer exists",
-};
-const NEIGHBOUR_ENDED: Trouble = {
-  code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
-  text: "the task whose namespaces it shares has ended",
-};
-
-/** How a task has ended; `exitCode` only if its process has run. */
-interface End {
-  state: TaskState;
-  message: string;
-  trouble?: Trouble;
-  exitCode?: number;
-}
-
-const shutdownBefore = (step: string): End => ({
-  state: TaskState.TASK_STATE_SHUTDOWN,
-  message: `shutdown before it was ${step}`,
-});
-const failed = (message: string, trouble: Trouble): End => ({
-  state: TaskState.TASK_STATE_FAILED,
-  message,
-  trouble,
-});
 
 /**
  * Runs one task: prepares, starts, watches and stops its container. The task's state only moves forward, and each new state
@@ -82,7 +37,6 @@ export class TaskRunner {
   #pid = 0;
   #removed = false;
   #changed: () => void = () => {};
-  #stopping: Promise<void> | undefined;
   #ending = false;
   #ended = false;
   /** Whether the task's container had ended before the worker's start. */
@@ -186,7 +140,24 @@ export class TaskRunner {
       if (this.#writesVolumes) await this.#waitForVolumes();
       end = await throttled(() => this.#start());
     }
-    return end ?? (await this.#watch());
+    if (end) return end;
+    const supervision = new Supervision(this.#env, this.#containerId, {
+      task: () => this.#task,
+      state: () => this.#state,
+      isUnwanted: () => this.#isUnwanted,
+      isEnding: () => this.#ending,
+      hadEnded: this.hadEnded,
+      readiness: this.#readiness,
+      nextChange: () => this.#nextChange(),
+      changed: () => this.#changed(),
+      onPid: (pid) => {
+        this.#pid = pid;
+      },
+      report: this.#report.bind(this),
+      log: this.#log.bind(this),
+      stopContainer: this.#stopContainer.bind(this),
+    });
+    return await supervision.watch();
   }
 
   get #awaitsManagers(): boolean {
@@ -219,19 +190,6 @@ export class TaskRunner {
     }
     this.#report(TaskState.TASK_STATE_READY, "prepared");
     return undefined;
-  }
-
-  /** Ends the task when a container ends whose namespaces it is in. Its successor joins that one's. */
-  async #endWithNeighbours(): Promise<void> {
-    const { engine, calls } = this.#env;
-    const own = await calls.insist("inspect", this.#containerId, () =>
-      engine.inspectContainer(this.#containerId),
-    );
-    if (!own) return;
-    await Promise.race(
-      joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
-    );
-    if (!this.#ending) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
   }
 
   /** Starts the container, unless the task ends. */
@@ -277,132 +235,11 @@ export class TaskRunner {
     }
   }
 
-  /** Observes the running container until it exits. */
-  async #watch(): Promise<End> {
-    const { engine, calls } = this.#env;
-    const id = this.#containerId;
-    let exit: Exit | undefined;
-    const wait = calls
-      .insist("wait for", id, () => engine.waitContainer(id))
-      .then((result) => {
-        exit = result
-          ? { exitCode: result.exitCode, trouble: { code: TaskError.TASK_ERROR_EXITED, text: result.error } }
-          : { exitCode: -1, trouble: CONTAINER_GONE };
-      });
-    // it only fails when the task or the worker stops
-    if (joinedServices(this.#task.spec?.container).length > 0) this.#endWithNeighbours().catch(() => {});
-    while (exit === undefined) {
-      const change = this.#nextChange();
-      if (this.#isUnwanted) this.#stopping ??= this.#stop();
-      else await this.#checkContainer();
-      await Promise.race([change, wait]);
-    }
-    await this.#stopping;
-    const { exitCode, trouble } = exit as Exit;
-    if (trouble.text !== "" || !(await this.#wasOutOfMemory(exitCode))) return this.#endOf(exit);
-    return this.#endOf({
-      exitCode,
-      trouble: { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" },
-    });
-  }
-
-  /** Whether the kernel is known to have killed the container for exceeding its memory limit. */
-  async #wasOutOfMemory(exitCode: number): Promise<boolean> {
-    if (exitCode !== SIGKILLED) return false;
-    // the exit is reported also without its cause
-    const container = await this.#env.engine.inspectContainer(this.#containerId).catch(() => undefined);
-    return container?.state?.oomKilled ?? false;
-  }
-
-  /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
-  async #checkContainer(): Promise<void> {
-    const { engine, calls } = this.#env;
-    const id = this.#containerId;
-    const state = (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state;
-    if (state?.status !== "running") return;
-    this.#pid = state.pid;
-    if (state.health === "unhealthy") {
-      this.#stopping ??= this.#stopUnhealthy(state);
-    } else if (
-      this.#state < TaskState.TASK_STATE_RUNNING &&
-      this.#hooksHaveRun() &&
-      state.health !== "starting"
-    ) {
-      if (await this.#readiness.isReady(this.#task, id, state.health === "healthy"))
-        this.#report(TaskState.TASK_STATE_RUNNING, "started");
-    }
-  }
-
-  #postStart: "running" | "done" | undefined;
-
-  /** Whether the hooks after the start have succeeded. The first call starts them. */
-  #hooksHaveRun(): boolean {
-    const hooks = this.#task.spec?.container?.runOptions?.postStart ?? [];
-    if (hooks.length === 0 || this.#postStart === "done") return true;
-    if (this.#postStart === "running") return false;
-    this.#postStart = "running";
-    const { engine, calls } = this.#env;
-    const id = this.#containerId;
-    void runHooks(this.#env, id, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
-      if (failure === "") this.#postStart = "done";
-      // one that has ended with its container has not failed
-      else if (
-        (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
-      )
-        this.#stopping ??= this.#stop({
-          code: TaskError.TASK_ERROR_HOOK_FAILED,
-          text: `post_start ${failure}`,
-        });
-      this.#changed();
-    });
-    return false;
-  }
-
-  /** Why the worker has stopped the task by itself. */
-  #stoppedFor: Trouble | undefined;
-
-  /** Reports the task as unhealthy first, which removes it from all load balancers. */
-  #stopUnhealthy({ healthLog }: ContainerState): Promise<void> {
-    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
-    if (this.#state === TaskState.TASK_STATE_RUNNING) this.#report(this.#state, "unhealthy", trouble);
-    return this.#stop(trouble);
-  }
-
-  async #stop(trouble?: Trouble): Promise<void> {
-    this.#stoppedFor = trouble;
-    this.#readiness.end();
-    const drained = this.#env.proxy?.drain(this.#task.id, trouble ? 0 : graceSeconds(this.#task) * 1000);
-    if (isLoadBalanced(this.#task) && this.#state === TaskState.TASK_STATE_RUNNING && !trouble) {
-      await sleep(this.#env.clock, DRAIN_MS);
-    }
-    if (drained) await drained;
-    const hooks = this.#task.spec?.container?.runOptions?.preStop ?? [];
-    const failure =
-      hooks.length > 0 &&
-      (await runHooks(this.#env, this.#containerId, hooks, graceSeconds(this.#task) * 1000));
-    if (failure) this.#log("warn", {}, `pre_stop ${failure}`);
-    await this.#stopContainer(graceSeconds(this.#task));
-  }
-
   /** Resolves when the container does not run. */
   async #stopContainer(grace: number): Promise<void> {
     const { engine, calls } = this.#env;
     const id = this.#containerId;
     await calls.insist("stop", id, () => engine.stopContainer(id, grace));
-  }
-
-  #endOf({ exitCode, trouble }: Exit): End {
-    if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
-    // also if restored managers want it to run again
-    if (this.#isUnwanted || this.#stopping)
-      return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
-    if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
-    // A machine that shuts down stops creeld first, and a server then ends with 0. It has not done its work, and has to come back.
-    const mayBeServer =
-      this.#task.jobIteration === 0 && (this.#task.spec?.restart?.condition || "any") === "any";
-    return this.hadEnded && mayBeServer
-      ? { state: TaskState.TASK_STATE_SHUTDOWN, message: "ended while creeld did not run", exitCode }
-      : { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
   }
 
   #report(state: TaskState, message: string, trouble?: Trouble, exitCode = 0): void {
@@ -459,10 +296,4 @@ export class TaskRunner {
 /** Whether the worker has found no container of the task, or one that was only created. */
 function neverStarted(existing: Container | undefined): boolean {
   return (existing?.state?.status ?? "created") === "created";
-}
-
-/** The end of a task whose process has run. Its error reads as in Docker. */
-function failedExit(exitCode: number, { code, text }: Trouble): End {
-  const exit = `task: non-zero exit (${exitCode})`;
-  return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };
 }

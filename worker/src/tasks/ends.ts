@@ -1,0 +1,45 @@
+import { TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+
+/** How a container's process has ended. */
+export interface Exit {
+  exitCode: number;
+  trouble: Trouble;
+}
+
+/** What is wrong with a task: a code for the managers, and a text for people. */
+export interface Trouble {
+  code: TaskError;
+  text: string;
+}
+
+/** Someone has removed it. */
+export const CONTAINER_GONE: Trouble = {
+  code: TaskError.TASK_ERROR_CONTAINER_GONE,
+  text: "the task's container no longer exists",
+};
+
+/** How a task has ended; `exitCode` only if its process has run. */
+export interface End {
+  state: TaskState;
+  message: string;
+  trouble?: Trouble;
+  exitCode?: number;
+}
+
+/** The end of a task that is stopped before this step. */
+export const shutdownBefore = (step: string): End => ({
+  state: TaskState.TASK_STATE_SHUTDOWN,
+  message: `shutdown before it was ${step}`,
+});
+/** The end of a task that has failed. */
+export const failed = (message: string, trouble: Trouble): End => ({
+  state: TaskState.TASK_STATE_FAILED,
+  message,
+  trouble,
+});
+
+/** The end of a task whose process has run. Its error reads as in Docker. */
+export function failedExit(exitCode: number, { code, text }: Trouble): End {
+  const exit = `task: non-zero exit (${exitCode})`;
+  return { ...failed("failed", { code, text: text === "" ? exit : `${exit}: ${text}` }), exitCode };
+}

@@ -1,0 +1,188 @@
+import { sleep } from "@creel/shared";
+import { type Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ContainerState } from "@creel/shared/gen/engine/v1/container.ts";
+import { joinedServices } from "@creel/shared/stack";
+import { CONTAINER_GONE, type End, type Exit, failedExit, type Trouble } from "./ends.ts";
+import type { RunnerEnvironment } from "./environment.ts";
+import { unhealthyText } from "./health.ts";
+import { POST_START_TIMEOUT_MS, runHooks } from "./hooks.ts";
+import { joinedContainers } from "./neighbours.ts";
+import type { Readiness } from "./readiness.ts";
+import { graceSeconds, isLoadBalanced } from "./spec.ts";
+
+/** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
+const DRAIN_MS = 500;
+/** The exit code of a process that was killed with SIGKILL. */
+const SIGKILLED = 137;
+const NEIGHBOUR_ENDED: Trouble = {
+  code: TaskError.TASK_ERROR_NEIGHBOUR_ENDED,
+  text: "the task whose namespaces it shares has ended",
+};
+
+/** What a supervision needs of its task's runner. */
+export interface Runner {
+  task(): Task;
+  state(): TaskState;
+  isUnwanted(): boolean;
+  isEnding(): boolean;
+  readonly hadEnded: boolean;
+  readonly readiness: Readiness;
+  nextChange(): Promise<void>;
+  changed(): void;
+  onPid(pid: number): void;
+  report(state: TaskState, message: string, trouble?: Trouble): void;
+  log(level: "warn", fields: object, message: string): void;
+  stopContainer(grace: number): Promise<void>;
+}
+
+/** A task from the start of its container to its exit: readiness, health, hooks and the stop. */
+export class Supervision {
+  readonly #env: RunnerEnvironment;
+  readonly #containerId: string;
+  readonly #runner: Runner;
+  #postStart: "running" | "done" | undefined;
+  #stopping: Promise<void> | undefined;
+  /** Why the worker has stopped the task by itself. */
+  #stoppedFor: Trouble | undefined;
+
+  constructor(env: RunnerEnvironment, containerId: string, runner: Runner) {
+    this.#env = env;
+    this.#containerId = containerId;
+    this.#runner = runner;
+  }
+
+  /** Observes the running container until it exits. */
+  async watch(): Promise<End> {
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    let exit: Exit | undefined;
+    const wait = calls
+      .insist("wait for", id, () => engine.waitContainer(id))
+      .then((result) => {
+        exit = result
+          ? { exitCode: result.exitCode, trouble: { code: TaskError.TASK_ERROR_EXITED, text: result.error } }
+          : { exitCode: -1, trouble: CONTAINER_GONE };
+      });
+    // it only fails when the task or the worker stops
+    if (joinedServices(this.#runner.task().spec?.container).length > 0)
+      this.#endWithNeighbours().catch(() => {});
+    while (exit === undefined) {
+      const change = this.#runner.nextChange();
+      if (this.#runner.isUnwanted()) this.#stopping ??= this.#stop();
+      else await this.#checkContainer();
+      await Promise.race([change, wait]);
+    }
+    await this.#stopping;
+    const { exitCode, trouble } = exit as Exit;
+    if (trouble.text !== "" || !(await this.#wasOutOfMemory(exitCode))) return this.#endOf(exit);
+    return this.#endOf({
+      exitCode,
+      trouble: { code: TaskError.TASK_ERROR_OUT_OF_MEMORY, text: "out of memory" },
+    });
+  }
+
+  /** Ends the task when a container ends whose namespaces it is in. Its successor joins that one's. */
+  async #endWithNeighbours(): Promise<void> {
+    const { engine, calls } = this.#env;
+    const own = await calls.insist("inspect", this.#containerId, () =>
+      engine.inspectContainer(this.#containerId),
+    );
+    if (!own) return;
+    await Promise.race(
+      joinedContainers(own).map((id) => calls.insist("wait for", id, () => engine.waitContainer(id))),
+    );
+    if (!this.#runner.isEnding()) this.#stopping ??= this.#stop(NEIGHBOUR_ENDED);
+  }
+
+  /** Whether the kernel is known to have killed the container for exceeding its memory limit. */
+  async #wasOutOfMemory(exitCode: number): Promise<boolean> {
+    if (exitCode !== SIGKILLED) return false;
+    // the exit is reported also without its cause
+    const container = await this.#env.engine.inspectContainer(this.#containerId).catch(() => undefined);
+    return container?.state?.oomKilled ?? false;
+  }
+
+  /** Reports the task as RUNNING once its container is ready, and stops it when it becomes unhealthy. */
+  async #checkContainer(): Promise<void> {
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    const state = (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state;
+    if (state?.status !== "running") return;
+    this.#runner.onPid(state.pid);
+    if (state.health === "unhealthy") {
+      this.#stopping ??= this.#stopUnhealthy(state);
+    } else if (
+      this.#runner.state() < TaskState.TASK_STATE_RUNNING &&
+      this.#hooksHaveRun() &&
+      state.health !== "starting"
+    ) {
+      if (await this.#runner.readiness.isReady(this.#runner.task(), id, state.health === "healthy"))
+        this.#runner.report(TaskState.TASK_STATE_RUNNING, "started");
+    }
+  }
+
+  /** Whether the hooks after the start have succeeded. The first call starts them. */
+  #hooksHaveRun(): boolean {
+    const hooks = this.#runner.task().spec?.container?.runOptions?.postStart ?? [];
+    if (hooks.length === 0 || this.#postStart === "done") return true;
+    if (this.#postStart === "running") return false;
+    this.#postStart = "running";
+    const { engine, calls } = this.#env;
+    const id = this.#containerId;
+    void runHooks(this.#env, id, hooks, POST_START_TIMEOUT_MS).then(async (failure) => {
+      if (failure === "") this.#postStart = "done";
+      // one that has ended with its container has not failed
+      else if (
+        (await calls.insist("inspect", id, () => engine.inspectContainer(id)))?.state?.status === "running"
+      )
+        this.#stopping ??= this.#stop({
+          code: TaskError.TASK_ERROR_HOOK_FAILED,
+          text: `post_start ${failure}`,
+        });
+      this.#runner.changed();
+    });
+    return false;
+  }
+
+  /** Reports the task as unhealthy first, which removes it from all load balancers. */
+  #stopUnhealthy({ healthLog }: ContainerState): Promise<void> {
+    const trouble = { code: TaskError.TASK_ERROR_UNHEALTHY, text: unhealthyText(healthLog.at(-1)) };
+    if (this.#runner.state() === TaskState.TASK_STATE_RUNNING)
+      this.#runner.report(this.#runner.state(), "unhealthy", trouble);
+    return this.#stop(trouble);
+  }
+
+  async #stop(trouble?: Trouble): Promise<void> {
+    const grace = () => graceSeconds(this.#runner.task());
+    this.#stoppedFor = trouble;
+    this.#runner.readiness.end();
+    const drained = this.#env.proxy?.drain(this.#runner.task().id, trouble ? 0 : grace() * 1000);
+    if (
+      isLoadBalanced(this.#runner.task()) &&
+      this.#runner.state() === TaskState.TASK_STATE_RUNNING &&
+      !trouble
+    ) {
+      await sleep(this.#env.clock, DRAIN_MS);
+    }
+    if (drained) await drained;
+    const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];
+    const failure = hooks.length > 0 && (await runHooks(this.#env, this.#containerId, hooks, grace() * 1000));
+    if (failure) this.#runner.log("warn", {}, `pre_stop ${failure}`);
+    await this.#runner.stopContainer(grace());
+  }
+
+  #endOf({ exitCode, trouble }: Exit): End {
+    if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
+    // also if restored managers want it to run again
+    if (this.#runner.isUnwanted() || this.#stopping)
+      return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
+    if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
+    // A machine that shuts down stops creeld first, and a server then ends with 0. It has not done its work, and has to come back.
+    const mayBeServer =
+      this.#runner.task().jobIteration === 0 &&
+      (this.#runner.task().spec?.restart?.condition || "any") === "any";
+    return this.#runner.hadEnded && mayBeServer
+      ? { state: TaskState.TASK_STATE_SHUTDOWN, message: "ended while creeld did not run", exitCode }
+      : { state: TaskState.TASK_STATE_COMPLETE, message: "finished", exitCode };
+  }
+}
