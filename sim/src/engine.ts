@@ -18,7 +18,7 @@ export class SimulatedEngine {
   readonly containers = new Map<string, Container>();
   readonly #networks = new Map<string, Network>();
   /** When each volume was created; they outlive their containers. */
-  readonly #volumes = new Map<string, number>();
+  readonly volumes = new Map<string, number>();
   /** Restarts that are under way, by container. As in the engine, a stop waits for them. */
   readonly #restarts = new Map<string, Promise<void>>();
   readonly #stopping = new Set<string>();
@@ -85,7 +85,7 @@ export class SimulatedEngine {
 
   /** Creates a volume, unless it exists. */
   createVolume(name: string): void {
-    if (!this.#volumes.has(name)) this.#volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
+    if (!this.volumes.has(name)) this.volumes.set(name, Math.ceil(this.#time.now / 1000) + 1);
   }
 
   /** Ends all processes. */
@@ -116,8 +116,8 @@ export class SimulatedEngine {
             engineVersion: "0.1.0",
             plugins: ["Log/json-file", "Network/bridge", "Network/host", "Network/overlay", "Volume/local"],
             port: 2377,
-            volumes: [...this.#volumes.keys()],
-            volumesCreatedAt: [...this.#volumes.values()],
+            volumes: [...this.volumes.keys()],
+            volumesCreatedAt: [...this.volumes.values()],
             engineId: this.#machine,
             proxyKey: this.#machine,
             featureLevel: FEATURE_LEVEL,
@@ -151,7 +151,7 @@ export class SimulatedEngine {
       isListening: () => call(1, () => true),
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
       findVolume: () => call(1, () => undefined),
-      volumeCreatedAt: (name) => call(1, () => this.#volumes.get(name)),
+      volumeCreatedAt: (name) => call(1, () => this.volumes.get(name)),
       networks: () => call(1, () => [...this.#networks.values()]),
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),
       removeNetwork: (id) => call(5, () => void this.#networks.delete(id)),

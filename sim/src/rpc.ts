@@ -126,6 +126,8 @@ export class SimulatedServer implements NodeServer {
 export class RpcTransport {
   readonly #servers = new Map<string, SimulatedServer>();
   readonly network: Network;
+  /** Lets a test add services whenever a daemon starts. */
+  onListen: (server: SimulatedServer) => void = () => {};
 
   constructor(network: Network) {
     this.network = network;
@@ -133,6 +135,7 @@ export class RpcTransport {
 
   listen(addr: string, server: SimulatedServer): void {
     this.#servers.set(addr, server);
+    this.onListen(server);
   }
 
   /** Whether a connection from the machine to `addr` comes about. */
@@ -146,11 +149,16 @@ export class RpcTransport {
       open: <Server>(service: ServiceDefinition, addr: string, expected: ExpectedPeer, timeoutMs: number) => {
         const calls: Record<string, unknown> = {};
         for (const [name, method] of Object.entries(service)) {
-          calls[name] = (request: unknown, limits: CallOptions = {}) =>
+          const call = (request: unknown, limits: CallOptions = {}) =>
             this.#unary(process, identity(), addr, expected, method as Method, request, {
               timeoutMs,
               ...limits,
             });
+          // a stream of answers has only its last one
+          async function* stream(request: unknown, limits?: CallOptions) {
+            yield await call(request, limits);
+          }
+          calls[name] = method.responseStream ? stream : call;
         }
         return { calls, close: () => {} } as unknown as NodeConnection<Server>;
       },
@@ -190,19 +198,23 @@ export class RpcTransport {
     expected: ExpectedPeer,
     method: Method,
     request: unknown,
-    { timeoutMs }: CallOptions,
+    { timeoutMs, signal }: CallOptions,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const { clock, machine } = process;
       const fail = () => reject(new CreelError("remote_unreachable", { addr, message: "no connection" }));
       if (timeoutMs)
         clock.after(timeoutMs, () => reject(new CreelError("timeout", { what: addr, ms: timeoutMs })));
+      signal?.addEventListener("abort", () => reject(signal.reason));
       const server = this.#find(addr, expected);
       if (!server) {
         const blocked = !this.network.reaches(machine, hostOf(addr));
         clock.after(blocked ? CONNECT_TIMEOUT_MS : this.network.delay(), fail);
         return;
       }
+      // a stream may last for hours, and its connection's pings notice a server that has gone
+      const ping = (): unknown => clock.after(CONNECT_TIMEOUT_MS, server.process.alive ? ping : fail);
+      if (method.responseStream) ping();
       const toServer = this.network.pipe(process, server.process, fail);
       // if the response is lost, the call ends with the caller's timeout
       const toClient = this.network.pipe(server.process, process, () => {});

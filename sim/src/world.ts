@@ -28,6 +28,7 @@ export class World {
   readonly trace = new Trace(this.time);
   readonly random: Random;
   readonly network: Network;
+  readonly rpc: RpcTransport;
   readonly logChecker: LogChecker;
   readonly machines: Machine[];
   /** What the managers have sent to webhooks. */
@@ -43,6 +44,7 @@ export class World {
     const fork = () => seededRandom(this.random.next() * 2 ** 32);
     const fail = (reason: string) => this.fail(reason);
     this.network = new Network(this.time, fork());
+    this.rpc = new RpcTransport(this.network);
     this.logChecker = new LogChecker(this.trace, fail);
     const logStream = { write: (line: string) => this.#traceLog(line) };
     const env: Environment = {
@@ -50,7 +52,7 @@ export class World {
       random: fork(),
       trace: this.trace,
       network: this.network,
-      rpc: new RpcTransport(this.network),
+      rpc: this.rpc,
       raft: new RaftTransport(this.network),
       logChecker: this.logChecker,
       logger: pino({ level: "info", base: null, timestamp: false }, logStream),

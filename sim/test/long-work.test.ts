@@ -1,0 +1,161 @@
+import assert from "node:assert/strict";
+import type { Manager } from "@creel/manager";
+import type { OperationsStarted } from "@creel/shared/api/cluster-volumes";
+import type { ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import { Availability, NodeRole, NodeSpec, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { OPERATIONS } from "@creel/shared/kinds/backups";
+import { whyNotConverged } from "../src/checks/convergence.ts";
+import type { Machine } from "../src/machine.ts";
+import { World } from "../src/world.ts";
+import { VolumeSteps } from "./volume-steps.ts";
+
+const TICK_MS = 100;
+const TIMEOUT_MS = 20 * 60_000;
+const SEEDS = process.env.CREEL_TEST_LONG ? Array.from({ length: 40 }, (_, i) => i + 1) : [1, 2];
+
+/** A cluster with a database that writes all the time. */
+class Database {
+  readonly world: World;
+  readonly steps: VolumeSteps;
+  /** What its volume must have. */
+  writes = 0;
+  /** The content of a backup that is being restored, until it has started with that. */
+  restored: number | undefined;
+
+  constructor(seed: number) {
+    this.world = new World(seed, { managers: 3, workers: 1 });
+    this.steps = new VolumeSteps(this.world);
+  }
+
+  get home(): Machine | undefined {
+    return this.world.machines.find(({ engine }) => engine.running().length > 0);
+  }
+
+  get leader(): Manager {
+    return this.world.leader() ?? assert.fail("there is no leader");
+  }
+
+  async until(what: string, isDone: () => boolean): Promise<void> {
+    const { world } = this;
+    for (const end = world.time.now + TIMEOUT_MS; !isDone(); this.#write()) {
+      await world.advance(TICK_MS);
+      const failure = world.failure ?? (world.time.now > end ? `timed out: ${what}` : undefined);
+      if (failure) assert.fail(`${failure}\n${world.trace.lines.slice(-40).join("\n")}`);
+    }
+  }
+
+  pass(ms: number): Promise<void> {
+    const end = this.world.time.now + ms;
+    return this.until("time", () => this.world.time.now >= end);
+  }
+
+  settle(): Promise<void> {
+    return this.until("the database runs", () => this.home !== undefined && !whyNotConverged(this.world));
+  }
+
+  async call<T>(request: Promise<T>): Promise<T> {
+    const result = await this.world.waitFor(request, 60_000);
+    return result ?? assert.fail(this.world.failure ?? "no answer");
+  }
+
+  async control(kind: ControlRequest["kind"]): Promise<void> {
+    await this.call(this.leader.control({ kind }));
+  }
+
+  /** Kills the daemon of the leader or of another machine a moment from now, and starts it again. */
+  async disturb(): Promise<void> {
+    const { world } = this;
+    await this.pass(world.randomInt(0, 4_000));
+    const leader = world.machines.find(({ manager }) => manager?.leading);
+    const victim = (world.chance(0.5) && leader) || world.pick(world.machines);
+    victim.kill();
+    await this.pass(world.randomInt(500, 12_000));
+    victim.start();
+  }
+
+  /** Carries an operation through. A disturbed one may fail, and must then succeed undisturbed. */
+  async operate(
+    start: (backups: Manager["features"]["backups"]) => Promise<OperationsStarted>,
+  ): Promise<void> {
+    for (const isDisturbed of [true, false]) {
+      const id = (await this.call(start(this.leader.features.backups))).Operations[0]?.ID ?? "";
+      if (isDisturbed) await this.disturb();
+      const operation = () => this.world.view()?.of(OPERATIONS).get(id);
+      await this.until(`operation ${id} ends`, () => (operation()?.phase ?? 0) >= Phase.PHASE_SUCCEEDED);
+      const { phase, message } = operation() ?? {};
+      await this.pass(10_000);
+      await this.settle();
+      if (phase === Phase.PHASE_SUCCEEDED) return;
+      assert.ok(isDisturbed, `${message}`);
+    }
+  }
+
+  #write(): void {
+    const [home, second] = this.world.machines.flatMap((machine) =>
+      machine.engine.running().map(() => machine),
+    );
+    assert.equal(second?.name, undefined, "the database runs twice");
+    if (!home) return;
+    const found = this.steps.contents.get(`${home.name}/data`) ?? 0;
+    if (found === this.restored) this.restored = undefined;
+    else assert.equal(found, this.writes, `the data on ${home.name}`);
+    this.writes = found + 1;
+    this.steps.contents.set(`${home.name}/data`, this.writes);
+  }
+}
+
+describe("long work under faults", function () {
+  this.timeout(120_000);
+
+  for (const seed of SEEDS)
+    it(`backs up, moves, restores and retires without losing a write (seed ${seed})`, async () => {
+      const db = new Database(seed);
+      const { world } = db;
+      await world.setUp();
+      const mounts = [{ type: "volume", source: "data", target: "/data" }];
+      const mode = { $case: "replicated", value: { replicas: 1 } } as const;
+      const spec = ServiceSpec.fromPartial({
+        name: "db",
+        task: { container: { image: "db:1", mounts } },
+        mode,
+      });
+      await db.control({ $case: "createService", value: { spec } });
+      await db.pass(15_000);
+      await db.call(db.leader.features.backups.init({ Repository: "/backups", Password: "secret" }));
+
+      await db.operate((backups) => backups.run("backup", ["data"]));
+      const first = db.home;
+      await db.operate((backups) => backups.move("data", {}));
+      assert.notEqual(db.home?.name, first?.name);
+
+      const snapshot = db.steps.snapshots.find(({ volume }) => volume === "data") ?? assert.fail("no backup");
+      db.restored = snapshot.content;
+      await db.operate((backups) => backups.restore({ Volume: "data", Snapshot: snapshot.id }));
+      assert.ok(snapshot.content > 0);
+      assert.equal(db.restored, undefined, "it has started with the backup's data");
+
+      // the requests of `creel node retire`
+      const retired = db.home ?? assert.fail("the database does not run");
+      const { id } = retired;
+      await db.operate((backups) => backups.move("data", { from: db.home?.id ?? id }));
+      const change = { availability: Availability.AVAILABILITY_DRAIN, role: NodeRole.NODE_ROLE_WORKER };
+      const node = db.leader.view().node(id);
+      const drained = NodeSpec.fromPartial({ ...node?.spec, ...change });
+      await db.control({
+        $case: "updateNode",
+        value: { id, version: node?.meta?.version ?? 0, spec: drained },
+      });
+      await db.until(
+        "it is a worker",
+        () => !retired.manager && world.view()?.node(id)?.manager === undefined,
+      );
+      await db.until("there is a leader", () => world.leader() !== undefined);
+      retired.powerOff();
+      await db.control({ $case: "removeNode", value: { id, force: true } });
+      const written = db.writes;
+      await db.pass(30_000);
+      assert.ok(db.writes >= written + 290, "the database has run all the time");
+      world.end();
+    });
+});

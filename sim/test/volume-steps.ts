@@ -1,0 +1,100 @@
+import { CreelError, toGrpc } from "@creel/shared";
+import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  NodeVolumesService,
+  type RepositorySnapshot,
+  type Step,
+  type StepReport,
+  StepResult,
+} from "@creel/shared/gen/cluster/v1/volumes.ts";
+import type { Machine } from "../src/machine.ts";
+import type { World } from "../src/world.ts";
+
+const STEP_MS = 400;
+
+/** The nodes' steps on volumes, and their repository. A volume's content is the number of writes that it has had. */
+export class VolumeSteps {
+  readonly #world: World;
+  /** By `MACHINE/VOLUME`, and for scratch volumes by `MACHINE/VOLUME/OPERATION`. */
+  readonly contents = new Map<string, number>();
+  readonly snapshots: (RepositorySnapshot & { content: number })[] = [];
+  readonly #versions = new Map<string, number>();
+  readonly #installed = new Set<string>();
+
+  constructor(world: World) {
+    this.#world = world;
+    world.rpc.onListen = (server) => {
+      const { machine, clock } = server.process;
+      const doStep = ({ request }: { request: Step }, done: (error: unknown, report?: StepReport) => void) =>
+        clock.after(STEP_MS, () => {
+          try {
+            done(null, {
+              progress: "",
+              result: StepResult.fromPartial(this.#do(world.machine(machine), request)),
+            });
+          } catch (error) {
+            done(toGrpc(error));
+          }
+        });
+      server.add(NodeVolumesService, { do: doStep as never }, { do: [NodeRole.NODE_ROLE_MANAGER] });
+    };
+  }
+
+  #do({ name, engine }: Machine, { kind, operationId, version }: Step): Partial<StepResult> {
+    const { contents, snapshots } = this;
+    if (version < (this.#versions.get(`${name}/${operationId}`) ?? 0))
+      throw new CreelError("conflict", { message: "a later step has begun" });
+    this.#versions.set(`${name}/${operationId}`, version);
+    const scratch = (volume: string): string => `${name}/${volume}/${operationId}`;
+    const remove = (volume: string): void => {
+      engine.volumes.delete(volume);
+      contents.delete(`${name}/${volume}`);
+    };
+    const store = (as: RepositorySnapshot | undefined): RepositorySnapshot[] => {
+      const content = contents.get(`${name}/${as?.volume}`) ?? 0;
+      const id = String(snapshots.length + 1).padStart(8, "0");
+      if (as) snapshots.push({ ...as, id, time: Math.round(this.#world.time.now), method: "pause", content });
+      return snapshots.slice(-1);
+    };
+    switch (kind?.$case) {
+      case "openRepository":
+        return { message: "key" };
+      case "listSnapshots":
+        return { snapshots };
+      case "backUpVolumes":
+        return { snapshots: kind.value.volumes.flatMap(({ as }) => store(as)) };
+      case "backUpState":
+        return { snapshots: store(kind.value.as) };
+      case "unpack": {
+        const { snapshot, volume } = kind.value;
+        contents.set(scratch(volume), snapshots.find(({ id }) => id === snapshot?.id)?.content ?? -1);
+        return {};
+      }
+      case "offer": {
+        const bytes = contents.get(`${name}/${kind.value.volume}`) ?? 0;
+        const at = Math.round(this.#world.time.now);
+        return { offered: { ticket: "", at, bytes, changed: Buffer.alloc(0), allChanged: true, labels: {} } };
+      }
+      case "copy":
+        contents.set(scratch(kind.value.volume), kind.value.offered?.bytes ?? -1);
+        return {};
+      case "install": {
+        const { volumes } = kind.value;
+        for (const volume of volumes.filter((each) => !this.#installed.has(scratch(each)))) {
+          this.#installed.add(scratch(volume));
+          engine.createVolume(volume);
+          contents.set(`${name}/${volume}`, contents.get(scratch(volume)) ?? -1);
+        }
+        return { numbers: Object.fromEntries(volumes.map((each) => [each, engine.volumes.get(each) ?? 0])) };
+      }
+      case "tidy":
+        for (const volume of kind.value.uninstall) if (this.#installed.has(scratch(volume))) remove(volume);
+        return {};
+      case "release":
+        for (const volume of kind.value.volumes) remove(volume.name);
+        return {};
+      default:
+        return {};
+    }
+  }
+}
