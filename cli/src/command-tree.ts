@@ -35,62 +35,108 @@ const nearMiss = (name: string, example: string, advice: string): CommandEntry =
   hidden: true,
 });
 
-const container = {
-  list: () => import("./commands/container/list.ts"),
-  lifecycle: () => import("./commands/container/lifecycle.ts"),
-  run: () => import("./commands/container/run.ts"),
-  exec: () => import("./commands/container/exec.ts"),
-  files: () => import("./commands/container/files.ts"),
-  cp: () => import("./commands/container/cp/cp.ts"),
-  stats: () => import("./commands/container/stats.ts"),
-  top: () => import("./commands/container/top.ts"),
-  update: () => import("./commands/container/update.ts"),
-  logs: () => import("./commands/container/logs.ts"),
-  inspect: () => import("./commands/container/inspect.ts"),
-};
-const image = {
-  list: () => import("./commands/image/list.ts"),
-  images: () => import("./commands/image/images.ts"),
-  pull: () => import("./commands/image/pull.ts"),
-  archive: () => import("./commands/image/archive.ts"),
-};
-const buildCommand = command(
-  "build",
-  "build an image from a Dockerfile",
-  async () => (await import("./commands/build/build.ts")).build,
-);
-const buildCache = () => import("./commands/build/cache.ts");
-const login = () => import("./commands/registry/login.ts");
-const networks = () => import("./commands/network/networks.ts");
-const volumes = () => import("./commands/volume/volumes.ts");
-const nodes = () => import("./commands/node/nodes.ts");
-const plugins = () => import("./commands/plugin/plugins.ts");
-const pluginPulls = () => import("./commands/plugin/install.ts");
-const services = () => import("./commands/service/services.ts");
+/** Stands for a file of commands: each of its names is a function that loads the file, and returns that export. */
+function lazy<File extends object>(load: () => Promise<File>): { [K in keyof File]: () => Promise<File[K]> } {
+  return new Proxy({} as never, { get: (_, name) => async () => Reflect.get(await load(), name) });
+}
+
+const planned = (load: CommandEntry["load"]) => async () =>
+  (await import("./commands/plan/planned.ts")).planOnly(await load());
+
 const secretsAndConfigs = () => import("./commands/secrets-and-configs/commands.ts");
-const swarm = () => import("./commands/swarm/swarm.ts");
-const swarmCa = () => import("./commands/swarm/ca.ts");
-const swarmLock = () => import("./commands/swarm/lock.ts");
-const swarmSettings = () => import("./commands/swarm/settings.ts");
-const planning = () => import("./commands/plan/planned.ts");
-const grants = () => import("./commands/user/grants.ts");
-const users = () => import("./commands/user/users.ts");
-const why = () => import("./commands/why/why.ts");
-const alerts = () => import("./commands/alert/alerts.ts");
-const dnsDomains = () => import("./commands/route/dns.ts");
-const routes = () => import("./commands/route/routes.ts");
-const contexts = () => import("./commands/context/contexts.ts");
-const contextFiles = () => import("./commands/context/transfer.ts");
-const stacks = () => import("./commands/stack/stacks.ts");
-const stackHistory = () => import("./commands/stack/history.ts");
-const stackDeploy = () => import("./commands/stack/deploy.ts");
-const backups = () => import("./commands/cluster/backup.ts");
-const volumeBackups = () => import("./commands/backup/backups.ts");
-const backupSettings = () => import("./commands/backup/settings.ts");
-const operations = () => import("./commands/operation/operations.ts");
-const jobList = () => import("./commands/job/list.ts");
-const jobRun = () => import("./commands/job/run.ts");
-const labs = () => import("./commands/cluster/labs.ts");
+const alerts = lazy(() => import("./commands/alert/alerts.ts"));
+const volumeBackups = lazy(() => import("./commands/backup/backups.ts"));
+const backupRestore = lazy(() => import("./commands/backup/restore.ts"));
+const backupSettings = lazy(() => import("./commands/backup/settings.ts"));
+const backupStatus = lazy(() => import("./commands/backup/status.ts"));
+const build = lazy(() => import("./commands/build/build.ts"));
+const buildCache = lazy(() => import("./commands/build/cache.ts"));
+const backups = lazy(() => import("./commands/cluster/backup.ts"));
+const clusterCreate = lazy(() => import("./commands/cluster/create.ts"));
+const labs = lazy(() => import("./commands/cluster/labs.ts"));
+const clusterRebalance = lazy(() => import("./commands/cluster/rebalance.ts"));
+const clusterRecover = lazy(() => import("./commands/cluster/recover.ts"));
+const clusterUpgrade = lazy(() => import("./commands/cluster/upgrade.ts"));
+const completionCandidates = lazy(() => import("./commands/completion/candidates.ts"));
+const completion = lazy(() => import("./commands/completion/completion.ts"));
+const containerCp = lazy(() => import("./commands/container/cp/cp.ts"));
+const containerExec = lazy(() => import("./commands/container/exec.ts"));
+const containerFiles = lazy(() => import("./commands/container/files.ts"));
+const containerInspect = lazy(() => import("./commands/container/inspect.ts"));
+const containerLifecycle = lazy(() => import("./commands/container/lifecycle.ts"));
+const containerList = lazy(() => import("./commands/container/list.ts"));
+const containerLogs = lazy(() => import("./commands/container/logs.ts"));
+const containerRun = lazy(() => import("./commands/container/run.ts"));
+const containerStats = lazy(() => import("./commands/container/stats.ts"));
+const containerTop = lazy(() => import("./commands/container/top.ts"));
+const containerUpdate = lazy(() => import("./commands/container/update.ts"));
+const contexts = lazy(() => import("./commands/context/contexts.ts"));
+const contextFiles = lazy(() => import("./commands/context/transfer.ts"));
+const dashboard = lazy(() => import("./commands/dashboard/dashboard.ts"));
+const doctor = lazy(() => import("./commands/doctor/doctor.ts"));
+const imageArchive = lazy(() => import("./commands/image/archive.ts"));
+const imageImages = lazy(() => import("./commands/image/images.ts"));
+const imageList = lazy(() => import("./commands/image/list.ts"));
+const imagePull = lazy(() => import("./commands/image/pull.ts"));
+const imageVerify = lazy(() => import("./commands/image/verify.ts"));
+const inspect = lazy(() => import("./commands/inspect.ts"));
+const jobList = lazy(() => import("./commands/job/list.ts"));
+const jobPause = lazy(() => import("./commands/job/pause.ts"));
+const jobRun = lazy(() => import("./commands/job/run.ts"));
+const networkList = lazy(() => import("./commands/network/list.ts"));
+const networks = lazy(() => import("./commands/network/networks.ts"));
+const nodeAdd = lazy(() => import("./commands/node/add.ts"));
+const nodeList = lazy(() => import("./commands/node/list.ts"));
+const nodes = lazy(() => import("./commands/node/nodes.ts"));
+const nodeRetire = lazy(() => import("./commands/node/retire.ts"));
+const nodeSetAddress = lazy(() => import("./commands/node/set-address.ts"));
+const operations = lazy(() => import("./commands/operation/operations.ts"));
+const pluginPulls = lazy(() => import("./commands/plugin/install.ts"));
+const pluginList = lazy(() => import("./commands/plugin/list.ts"));
+const plugins = lazy(() => import("./commands/plugin/plugins.ts"));
+const login = lazy(() => import("./commands/registry/login.ts"));
+const registrySearch = lazy(() => import("./commands/registry/search.ts"));
+const routeConvert = lazy(() => import("./commands/route/convert.ts"));
+const dnsDomains = lazy(() => import("./commands/route/dns.ts"));
+const routeMaintenance = lazy(() => import("./commands/route/maintenance.ts"));
+const routeRenew = lazy(() => import("./commands/route/renew.ts"));
+const routes = lazy(() => import("./commands/route/routes.ts"));
+const serviceList = lazy(() => import("./commands/service/list.ts"));
+const serviceLogs = lazy(() => import("./commands/service/logs.ts"));
+const serviceRestart = lazy(() => import("./commands/service/restart.ts"));
+const services = lazy(() => import("./commands/service/services.ts"));
+const serviceStats = lazy(() => import("./commands/service/stats.ts"));
+const stackDeploy = lazy(() => import("./commands/stack/deploy.ts"));
+const stackDown = lazy(() => import("./commands/stack/down.ts"));
+const stackExec = lazy(() => import("./commands/stack/exec.ts"));
+const stackHistory = lazy(() => import("./commands/stack/history.ts"));
+const stackLogs = lazy(() => import("./commands/stack/logs.ts"));
+const stackPortForward = lazy(() => import("./commands/stack/port-forward.ts"));
+const stackRemove = lazy(() => import("./commands/stack/remove.ts"));
+const stackRestart = lazy(() => import("./commands/stack/restart.ts"));
+const stackRun = lazy(() => import("./commands/stack/run.ts"));
+const stacks = lazy(() => import("./commands/stack/stacks.ts"));
+const status = lazy(() => import("./commands/status/status.ts"));
+const swarmCa = lazy(() => import("./commands/swarm/ca.ts"));
+const swarmLock = lazy(() => import("./commands/swarm/lock.ts"));
+const swarmSettings = lazy(() => import("./commands/swarm/settings.ts"));
+const swarm = lazy(() => import("./commands/swarm/swarm.ts"));
+const systemDf = lazy(() => import("./commands/system/df.ts"));
+const systemDialStdio = lazy(() => import("./commands/system/dial-stdio.ts"));
+const systemEvents = lazy(() => import("./commands/system/events.ts"));
+const systemInfo = lazy(() => import("./commands/system/info.ts"));
+const systemPrune = lazy(() => import("./commands/system/prune.ts"));
+const systemVersion = lazy(() => import("./commands/system/version.ts"));
+const userAudit = lazy(() => import("./commands/user/audit.ts"));
+const grants = lazy(() => import("./commands/user/grants.ts"));
+const users = lazy(() => import("./commands/user/users.ts"));
+const volumeAdopt = lazy(() => import("./commands/volume/adopt.ts"));
+const volumeCp = lazy(() => import("./commands/volume/cp.ts"));
+const volumeMove = lazy(() => import("./commands/volume/move.ts"));
+const volumes = lazy(() => import("./commands/volume/volumes.ts"));
+const why = lazy(() => import("./commands/why/why.ts"));
+
+const buildCommand = command("build", "build an image from a Dockerfile", build.build);
 
 /** The commands of `creel secret` and `creel config`, which are the same. */
 const secretOrConfigGroup = (name: "secret" | "config", summary: string): CommandGroup => ({
@@ -124,116 +170,64 @@ const secretOrConfigGroup = (name: "secret" | "config", summary: string): Comman
 
 /** Commands that exist at the top level and below `container`. */
 const containerCommands: CommandEntry[] = [
-  command(
-    "attach",
-    "attach to a running container's input and output",
-    async () => (await container.run()).attach,
-  ),
-  command("commit", "create an image from a container", async () => (await container.files()).commit),
-  command("cp", "copy files between a container and this machine", async () => (await container.cp()).cp),
-  command("create", "create a container", async () => (await container.run()).create),
-  command("diff", "list the files that a container has changed", async () => (await container.files()).diff),
-  command("exec", "run a command in a running container", async () => (await container.exec()).exec),
-  command(
-    "export",
-    "write a container's files to an archive",
-    async () => (await container.files()).exportFiles,
-  ),
-  command("kill", "send a signal to containers", async () => (await container.lifecycle()).kill),
-  command("logs", "show the logs of a container", async () => (await container.logs()).logs),
-  command("pause", "pause all processes of containers", async () => (await container.lifecycle()).pause),
-  command("port", "show the published ports of a container", async () => (await container.inspect()).port),
-  command("rename", "rename a container", async () => (await container.lifecycle()).rename),
-  command("restart", "restart containers", async () => (await container.lifecycle()).restart),
-  command("rm", "remove containers", async () => (await container.lifecycle()).rm),
-  command("run", "create and start a container", async () => (await container.run()).run),
-  command("start", "start containers", async () => (await container.run()).start),
-  command("stats", "show the resource usage of containers", async () => (await container.stats()).stats),
-  command(
-    "stop",
-    "stop containers with their stop signal, then with SIGKILL",
-    async () => (await container.lifecycle()).stop,
-  ),
-  command(
-    "top",
-    "list the processes of a container, or watch the whole cluster",
-    async () => (await container.top()).top,
-  ),
-  command("unpause", "resume paused containers", async () => (await container.lifecycle()).unpause),
-  command(
-    "update",
-    "change limits and restart policies of containers",
-    async () => (await container.update()).update,
-  ),
-  command(
-    "wait",
-    "wait until containers exit, and print their exit codes",
-    async () => (await container.lifecycle()).wait,
-  ),
+  command("attach", "attach to a running container's input and output", containerRun.attach),
+  command("commit", "create an image from a container", containerFiles.commit),
+  command("cp", "copy files between a container and this machine", containerCp.cp),
+  command("create", "create a container", containerRun.create),
+  command("diff", "list the files that a container has changed", containerFiles.diff),
+  command("exec", "run a command in a running container", containerExec.exec),
+  command("export", "write a container's files to an archive", containerFiles.exportFiles),
+  command("kill", "send a signal to containers", containerLifecycle.kill),
+  command("logs", "show the logs of a container", containerLogs.logs),
+  command("pause", "pause all processes of containers", containerLifecycle.pause),
+  command("port", "show the published ports of a container", containerInspect.port),
+  command("rename", "rename a container", containerLifecycle.rename),
+  command("restart", "restart containers", containerLifecycle.restart),
+  command("rm", "remove containers", containerLifecycle.rm),
+  command("run", "create and start a container", containerRun.run),
+  command("start", "start containers", containerRun.start),
+  command("stats", "show the resource usage of containers", containerStats.stats),
+  command("stop", "stop containers with their stop signal, then with SIGKILL", containerLifecycle.stop),
+  command("top", "list the processes of a container, or watch the whole cluster", containerTop.top),
+  command("unpause", "resume paused containers", containerLifecycle.unpause),
+  command("update", "change limits and restart policies of containers", containerUpdate.update),
+  command("wait", "wait until containers exit, and print their exit codes", containerLifecycle.wait),
 ];
 const imageCommands: CommandEntry[] = [
   buildCommand,
-  command("history", "list the layers of an image", async () => (await image.list()).history),
-  command(
-    "import",
-    "create an image from a tar archive of a file system",
-    async () => (await image.archive()).importImage,
-  ),
-  command("load", "load images from an archive", async () => (await image.archive()).load),
-  command("pull", "download an image from a registry", async () => (await image.pull()).pull),
-  command("push", "upload an image to a registry", async () => (await image.pull()).push),
-  command("save", "write images to an archive", async () => (await image.archive()).save),
-  command("tag", "give an image another name", async () => (await image.images()).tag),
+  command("history", "list the layers of an image", imageList.history),
+  command("import", "create an image from a tar archive of a file system", imageArchive.importImage),
+  command("load", "load images from an archive", imageArchive.load),
+  command("pull", "download an image from a registry", imagePull.pull),
+  command("push", "upload an image to a registry", imagePull.push),
+  command("save", "write images to an archive", imageArchive.save),
+  command("tag", "give an image another name", imageImages.tag),
 ];
 const info = command(
   "info",
   "show information about the daemon, its machine and its cluster",
-  async () => (await import("./commands/system/info.ts")).info,
+  systemInfo.info,
 );
-const events = command(
-  "events",
-  "show events as they happen",
-  async () => (await import("./commands/system/events.ts")).events,
-);
+const events = command("events", "show events as they happen", systemEvents.events);
 
 /** Commands at the top level. */
 export const topLevelCommands: CommandEntry[] = [
   ...containerCommands,
   ...imageCommands,
-  command("ps", "list containers", async () => (await container.list()).ls),
-  command("images", "list images", async () => (await image.list()).ls),
-  command("rmi", "remove images", async () => (await image.images()).rm),
-  command(
-    "inspect",
-    "show details of objects of any kind",
-    async () => (await import("./commands/inspect.ts")).inspect,
-  ),
+  command("ps", "list containers", containerList.ls),
+  command("images", "list images", imageList.ls),
+  command("rmi", "remove images", imageImages.rm),
+  command("inspect", "show details of objects of any kind", inspect.inspect),
   info,
   events,
-  command("audit", "show who has changed what", async () => (await import("./commands/user/audit.ts")).audit),
-  command(
-    "dashboard",
-    "show the cluster in a browser",
-    async () => (await import("./commands/dashboard/dashboard.ts")).dashboard,
-  ),
-  command(
-    "status",
-    "tell whether all is well in the cluster, and what is not",
-    async () => (await import("./commands/status/status.ts")).status,
-  ),
-  command("login", "log in to a registry", async () => (await login()).login),
-  command("logout", "remove the credentials for a registry", async () => (await login()).logout),
-  command(
-    "search",
-    "search images in a registry",
-    async () => (await import("./commands/registry/search.ts")).search,
-  ),
-  command("up", "deploy a compose file to the cluster", async () => (await stackDeploy()).up),
-  command(
-    "down",
-    "remove a deployed compose file",
-    async () => (await import("./commands/stack/down.ts")).down,
-  ),
+  command("audit", "show who has changed what", userAudit.audit),
+  command("dashboard", "show the cluster in a browser", dashboard.dashboard),
+  command("status", "tell whether all is well in the cluster, and what is not", status.status),
+  command("login", "log in to a registry", login.login),
+  command("logout", "remove the credentials for a registry", login.logout),
+  command("search", "search images in a registry", registrySearch.search),
+  command("up", "deploy a compose file to the cluster", stackDeploy.up),
+  command("down", "remove a deployed compose file", stackDown.down),
   nearMiss(
     "deploy",
     "creel up",
@@ -241,34 +235,18 @@ export const topLevelCommands: CommandEntry[] = [
   ),
   nearMiss("rollback", "creel stack rollback", "use creel stack rollback, or creel service rollback SERVICE"),
   {
-    ...command("scale", "set the number of replicas of services", async () => (await services()).scale),
+    ...command("scale", "set the number of replicas of services", services.scale),
     hidden: true,
   },
-  command(
-    "port-forward",
-    "reach a port of a service from this machine",
-    async () => (await import("./commands/stack/port-forward.ts")).portForward,
-  ),
-  command(
-    "version",
-    "show the versions of this command and of the daemon",
-    async () => (await import("./commands/system/version.ts")).version,
-  ),
-  command(
-    "doctor",
-    "check whether a node meets all requirements",
-    async () => (await import("./commands/doctor/doctor.ts")).doctor,
-  ),
-  command(
-    "completion",
-    "print a shell's completion script",
-    async () => (await import("./commands/completion/completion.ts")).completion,
-  ),
+  command("port-forward", "reach a port of a service from this machine", stackPortForward.portForward),
+  command("version", "show the versions of this command and of the daemon", systemVersion.version),
+  command("doctor", "check whether a node meets all requirements", doctor.doctor),
+  command("completion", "print a shell's completion script", completion.completion),
   {
     name: "__complete",
     summary: "complete a command line",
     hidden: true,
-    load: async () => (await import("./commands/completion/candidates.ts")).candidates,
+    load: completionCandidates.candidates,
   },
 ].sort((a, b) => (a.name < b.name ? -1 : 1));
 
@@ -278,47 +256,27 @@ export const groups: CommandGroup[] = [
     name: "alert",
     summary: "be told when the cluster is in trouble",
     commands: [
-      command("add", "send alerts to a webhook", async () => (await alerts()).add),
-      command("ls", "list receivers, silences and current alerts", async () => (await alerts()).ls, "list"),
-      command("rm", "remove receivers", async () => (await alerts()).rm, "remove"),
-      command("silence", "hold new alerts back for a time", async () => (await alerts()).silence),
-      command("test", "send a test message", async () => (await alerts()).test),
+      command("add", "send alerts to a webhook", alerts.add),
+      command("ls", "list receivers, silences and current alerts", alerts.ls, "list"),
+      command("rm", "remove receivers", alerts.rm, "remove"),
+      command("silence", "hold new alerts back for a time", alerts.silence),
+      command("test", "send a test message", alerts.test),
     ],
   },
   {
     name: "backup",
     summary: "backups of volumes and of the cluster's state",
     commands: [
-      command(
-        "init",
-        "set up the repository, and nightly backups",
-        async () => (await backupSettings()).init,
-      ),
-      command("ls", "list the backups", async () => (await volumeBackups()).ls, "list"),
-      command(
-        "password",
-        "change the password of the backups",
-        async () => (await backupSettings()).password,
-      ),
-      command("prune", "remove the backups that are not kept", async () => (await volumeBackups()).prune),
-      command(
-        "restore",
-        "restore a volume",
-        async () => (await import("./commands/backup/restore.ts")).restore,
-      ),
-      command("run", "back up now", async () => (await volumeBackups()).run),
-      command(
-        "status",
-        "show the settings, what is backed up and what is not",
-        async () => (await import("./commands/backup/status.ts")).status,
-      ),
-      command(
-        "undo",
-        "bring back what the last restore has replaced",
-        async () => (await import("./commands/backup/restore.ts")).undo,
-      ),
-      command("update", "change schedules and retention", async () => (await backupSettings()).update),
-      command("verify", "restore the last backups on trial", async () => (await volumeBackups()).verify),
+      command("init", "set up the repository, and nightly backups", backupSettings.init),
+      command("ls", "list the backups", volumeBackups.ls, "list"),
+      command("password", "change the password of the backups", backupSettings.password),
+      command("prune", "remove the backups that are not kept", volumeBackups.prune),
+      command("restore", "restore a volume", backupRestore.restore),
+      command("run", "back up now", volumeBackups.run),
+      command("status", "show the settings, what is backed up and what is not", backupStatus.status),
+      command("undo", "bring back what the last restore has replaced", backupRestore.undo),
+      command("update", "change schedules and retention", backupSettings.update),
+      command("verify", "restore the last backups on trial", volumeBackups.verify),
     ],
   },
   {
@@ -326,43 +284,27 @@ export const groups: CommandGroup[] = [
     summary: "image builds and the build cache",
     commands: [
       buildCommand,
-      command("du", "show what is in the build cache", async () => (await buildCache()).du),
-      command("prune", "remove the build cache", async () => (await buildCache()).prune),
+      command("du", "show what is in the build cache", buildCache.du),
+      command("prune", "remove the build cache", buildCache.prune),
     ],
   },
   {
     name: "cluster",
     summary: "create, upgrade, rebalance and back up clusters; make test clusters (labs)",
     commands: [
-      command(
-        "create",
-        "install Creel on machines over SSH, and make them a cluster",
-        async () => (await import("./commands/cluster/create.ts")).create,
-      ),
-      command(
-        "upgrade",
-        "install a newer package on the nodes, one by one",
-        async () => (await import("./commands/cluster/upgrade.ts")).upgrade,
-      ),
-      command("up", "create a lab", async () => (await labs()).up),
-      command("ls", "list labs and their nodes", async () => (await labs()).ls),
-      command("down", "remove a lab", async () => (await labs()).down),
-      command(
-        "rebalance",
-        "move tasks to emptier nodes",
-        async () => (await import("./commands/cluster/rebalance.ts")).rebalance,
-      ),
+      command("create", "install Creel on machines over SSH, and make them a cluster", clusterCreate.create),
+      command("upgrade", "install a newer package on the nodes, one by one", clusterUpgrade.upgrade),
+      command("up", "create a lab", labs.up),
+      command("ls", "list labs and their nodes", labs.ls),
+      command("down", "remove a lab", labs.down),
+      command("rebalance", "move tasks to emptier nodes", clusterRebalance.rebalance),
       command(
         "recover",
         "make machines a lost cluster again over SSH, from its backups",
-        async () => (await import("./commands/cluster/recover.ts")).recover,
+        clusterRecover.recover,
       ),
-      command("backup", "save the cluster's state to a file", async () => (await backups()).backup),
-      command(
-        "restore",
-        "make this machine the manager of a cluster from a backup",
-        async () => (await backups()).restore,
-      ),
+      command("backup", "save the cluster's state to a file", backups.backup),
+      command("restore", "make this machine the manager of a cluster from a backup", backups.restore),
     ],
   },
   secretOrConfigGroup("config", "configuration files for services"),
@@ -371,28 +313,24 @@ export const groups: CommandGroup[] = [
     summary: "containers on one node",
     commands: [
       ...containerCommands.map((entry) => (entry.name === "rm" ? { ...entry, alias: "remove" } : entry)),
-      command("ls", "list containers", async () => (await container.list()).ls, "ps list"),
-      command(
-        "inspect",
-        "show all that is known of containers",
-        async () => (await container.inspect()).inspect,
-      ),
-      command("prune", "remove all stopped containers", async () => (await container.lifecycle()).prune),
+      command("ls", "list containers", containerList.ls, "ps list"),
+      command("inspect", "show all that is known of containers", containerInspect.inspect),
+      command("prune", "remove all stopped containers", containerLifecycle.prune),
     ],
   },
   {
     name: "context",
     summary: "named daemons, shared with docker",
     commands: [
-      command("create", "create a context", async () => (await contexts()).create),
-      command("export", "write a context to a file", async () => (await contextFiles()).exportContext),
-      command("import", "create a context from a file", async () => (await contextFiles()).importContext),
-      command("inspect", "show all that is known of contexts", async () => (await contexts()).inspect),
-      command("ls", "list contexts", async () => (await contexts()).ls, "list"),
-      command("rm", "remove contexts", async () => (await contexts()).rm, "remove"),
-      command("show", "print the current context's name", async () => (await contexts()).show),
-      command("update", "change a context", async () => (await contexts()).update),
-      command("use", "make a context the current one", async () => (await contexts()).use),
+      command("create", "create a context", contexts.create),
+      command("export", "write a context to a file", contextFiles.exportContext),
+      command("import", "create a context from a file", contextFiles.importContext),
+      command("inspect", "show all that is known of contexts", contexts.inspect),
+      command("ls", "list contexts", contexts.ls, "list"),
+      command("rm", "remove contexts", contexts.rm, "remove"),
+      command("show", "print the current context's name", contexts.show),
+      command("update", "change a context", contexts.update),
+      command("use", "make a context the current one", contexts.use),
     ],
   },
   {
@@ -400,99 +338,62 @@ export const groups: CommandGroup[] = [
     summary: "images on one node",
     commands: [
       ...imageCommands,
-      command("ls", "list images", async () => (await image.list()).ls, "list"),
-      command("inspect", "show all that is known of images", async () => (await image.images()).inspect),
-      command("rm", "remove images", async () => (await image.images()).rm, "remove"),
-      command("prune", "remove unused images", async () => (await image.images()).prune),
-      command(
-        "verify",
-        "verify the stored content of images",
-        async () => (await import("./commands/image/verify.ts")).verify,
-      ),
+      command("ls", "list images", imageList.ls, "list"),
+      command("inspect", "show all that is known of images", imageImages.inspect),
+      command("rm", "remove images", imageImages.rm, "remove"),
+      command("prune", "remove unused images", imageImages.prune),
+      command("verify", "verify the stored content of images", imageVerify.verify),
     ],
   },
   {
     name: "job",
     summary: "services that run to their end, also by a schedule",
     commands: [
-      command("history", "list the last runs of a job", async () => (await jobList()).history),
-      command("logs", "show the output of a run", async () => (await jobRun()).logs),
-      command(
-        "ls",
-        "list jobs with their last result and next run",
-        async () => (await jobList()).ls,
-        "list",
-      ),
-      command(
-        "pause",
-        "stop running a job by its schedule",
-        async () => (await import("./commands/job/pause.ts")).pause,
-      ),
-      command(
-        "resume",
-        "run a job by its schedule again",
-        async () => (await import("./commands/job/pause.ts")).resume,
-      ),
-      command("run", "run a job now, and show its output", async () => (await jobRun()).run),
+      command("history", "list the last runs of a job", jobList.history),
+      command("logs", "show the output of a run", jobRun.logs),
+      command("ls", "list jobs with their last result and next run", jobList.ls, "list"),
+      command("pause", "stop running a job by its schedule", jobPause.pause),
+      command("resume", "run a job by its schedule again", jobPause.resume),
+      command("run", "run a job now, and show its output", jobRun.run),
     ],
   },
   {
     name: "network",
     summary: "networks",
     commands: [
-      command("connect", "connect a container to a network", async () => (await networks()).connect),
-      command("create", "create a network", async () => (await networks()).create),
-      command(
-        "disconnect",
-        "disconnect a container from a network",
-        async () => (await networks()).disconnect,
-      ),
-      command("inspect", "show all that is known of networks", async () => (await networks()).inspect),
-      command("ls", "list networks", async () => (await import("./commands/network/list.ts")).ls, "list"),
-      command("prune", "remove unused networks", async () => (await networks()).prune),
-      command("rm", "remove networks", async () => (await networks()).rm, "remove"),
+      command("connect", "connect a container to a network", networks.connect),
+      command("create", "create a network", networks.create),
+      command("disconnect", "disconnect a container from a network", networks.disconnect),
+      command("inspect", "show all that is known of networks", networks.inspect),
+      command("ls", "list networks", networkList.ls, "list"),
+      command("prune", "remove unused networks", networks.prune),
+      command("rm", "remove networks", networks.rm, "remove"),
     ],
   },
   {
     name: "node",
     summary: "the cluster's nodes",
     commands: [
-      command(
-        "add",
-        "install Creel on machines over SSH, and join them",
-        async () => (await import("./commands/node/add.ts")).add,
-      ),
-      command("demote", "change managers to workers", async () => (await nodes()).demote),
-      command("inspect", "show all that is known of nodes", async () => (await nodes()).inspect),
-      command("ls", "list nodes", async () => (await import("./commands/node/list.ts")).ls, "list"),
-      command("drain", "move all tasks to other nodes", async () => (await nodes()).drain),
-      command("promote", "change workers to managers", async () => (await nodes()).promote),
-      command("ps", "list the tasks on nodes (default: this one)", async () => (await nodes()).ps),
-      command(
-        "retire",
-        "move a node's tasks and volumes, and take it out of the cluster",
-        async () => (await import("./commands/node/retire.ts")).retire,
-      ),
-      command("rm", "remove nodes that are down from the cluster", async () => (await nodes()).rm, "remove"),
-      command(
-        "set-address",
-        "give this node another address",
-        async () => (await import("./commands/node/set-address.ts")).setAddress,
-      ),
-      command("update", "change a node's role, availability or labels", async () => (await nodes()).update),
+      command("add", "install Creel on machines over SSH, and join them", nodeAdd.add),
+      command("demote", "change managers to workers", nodes.demote),
+      command("inspect", "show all that is known of nodes", nodes.inspect),
+      command("ls", "list nodes", nodeList.ls, "list"),
+      command("drain", "move all tasks to other nodes", nodes.drain),
+      command("promote", "change workers to managers", nodes.promote),
+      command("ps", "list the tasks on nodes (default: this one)", nodes.ps),
+      command("retire", "move a node's tasks and volumes, and take it out of the cluster", nodeRetire.retire),
+      command("rm", "remove nodes that are down from the cluster", nodes.rm, "remove"),
+      command("set-address", "give this node another address", nodeSetAddress.setAddress),
+      command("update", "change a node's role, availability or labels", nodes.update),
     ],
   },
   {
     name: "operation",
     summary: "backups, restores and moves of volumes, as they go on",
     commands: [
-      command(
-        "cancel",
-        "end operations that have not changed a volume yet",
-        async () => (await operations()).cancel,
-      ),
-      command("ls", "list the last operations", async () => (await operations()).ls, "list"),
-      command("wait", "wait until operations have ended", async () => (await operations()).wait),
+      command("cancel", "end operations that have not changed a volume yet", operations.cancel),
+      command("ls", "list the last operations", operations.ls, "list"),
+      command("wait", "wait until operations have ended", operations.wait),
     ],
   },
   {
@@ -503,35 +404,21 @@ export const groups: CommandGroup[] = [
         name: "node",
         summary: "changes of nodes",
         commands: [
-          command("drain", "plan to drain nodes", async () =>
-            (await planning()).planOnly((await nodes()).drain),
-          ),
-          command("rm", "plan to remove nodes", async () => (await planning()).planOnly((await nodes()).rm)),
-          command("update", "plan a change of a node's role, availability or labels", async () =>
-            (await planning()).planOnly((await nodes()).update),
-          ),
+          command("drain", "plan to drain nodes", planned(nodes.drain)),
+          command("rm", "plan to remove nodes", planned(nodes.rm)),
+          command("update", "plan a change of a node's role, availability or labels", planned(nodes.update)),
         ],
       },
-      command("up", "plan what creel up would change", async () => (await stackDeploy()).planUp),
+      command("up", "plan what creel up would change", stackDeploy.planUp),
       {
         name: "service",
         summary: "changes of services",
         commands: [
-          command("create", "plan a new service", async () =>
-            (await planning()).planOnly((await services()).create),
-          ),
-          command("rm", "plan to remove services", async () =>
-            (await planning()).planOnly((await services()).rm),
-          ),
-          command("rollback", "plan to restore the previous spec of a service", async () =>
-            (await planning()).planOnly((await services()).rollback),
-          ),
-          command("scale", "plan to change the number of replicas of services", async () =>
-            (await planning()).planOnly((await services()).scale),
-          ),
-          command("update", "plan a change of a service", async () =>
-            (await planning()).planOnly((await services()).update),
-          ),
+          command("create", "plan a new service", planned(services.create)),
+          command("rm", "plan to remove services", planned(services.rm)),
+          command("rollback", "plan to restore the previous spec of a service", planned(services.rollback)),
+          command("scale", "plan to change the number of replicas of services", planned(services.scale)),
+          command("update", "plan a change of a service", planned(services.update)),
         ],
       },
     ],
@@ -540,68 +427,47 @@ export const groups: CommandGroup[] = [
     name: "plugin",
     summary: "drivers of volumes, logs and networks",
     commands: [
-      command("create", "create a plugin from a directory", async () => (await plugins()).create),
-      command("disable", "stop a plugin", async () => (await plugins()).disable),
-      command("enable", "start a plugin", async () => (await plugins()).enable),
-      command("inspect", "show all that is known of plugins", async () => (await plugins()).inspect),
-      command("install", "install a plugin from a registry", async () => (await pluginPulls()).install),
-      command("logs", "show the output of a plugin", async () => (await plugins()).logs),
-      command("ls", "list plugins", async () => (await import("./commands/plugin/list.ts")).ls, "list"),
-      command("push", "upload a plugin to a registry", async () => (await plugins()).push),
-      command("rm", "remove plugins", async () => (await plugins()).rm, "remove"),
-      command("set", "change the settings of a disabled plugin", async () => (await plugins()).set),
-      command(
-        "upgrade",
-        "replace a disabled plugin by another version",
-        async () => (await pluginPulls()).upgrade,
-      ),
+      command("create", "create a plugin from a directory", plugins.create),
+      command("disable", "stop a plugin", plugins.disable),
+      command("enable", "start a plugin", plugins.enable),
+      command("inspect", "show all that is known of plugins", plugins.inspect),
+      command("install", "install a plugin from a registry", pluginPulls.install),
+      command("logs", "show the output of a plugin", plugins.logs),
+      command("ls", "list plugins", pluginList.ls, "list"),
+      command("push", "upload a plugin to a registry", plugins.push),
+      command("rm", "remove plugins", plugins.rm, "remove"),
+      command("set", "change the settings of a disabled plugin", plugins.set),
+      command("upgrade", "replace a disabled plugin by another version", pluginPulls.upgrade),
     ],
   },
   {
     name: "route",
     summary: "host names and paths that lead to services",
     commands: [
-      command(
-        "ca",
-        "print the root certificate of the cluster's CA for sites",
-        async () => (await routes()).ca,
-      ),
+      command("ca", "print the root certificate of the cluster's CA for sites", routes.ca),
       command(
         "convert",
         "print Creel's labels for the Traefik labels of a compose file",
-        async () => (await import("./commands/route/convert.ts")).convert,
+        routeConvert.convert,
       ),
       {
         name: "dns",
         summary: "domains whose certificates are ordered by DNS: for wildcards and private hosts",
         commands: [
-          command("add", "add a domain, or replace its provider", async () => (await dnsDomains()).add),
-          command("ls", "list the domains", async () => (await dnsDomains()).ls, "list"),
-          command("rm", "remove a domain and its credentials", async () => (await dnsDomains()).rm, "remove"),
+          command("add", "add a domain, or replace its provider", dnsDomains.add),
+          command("ls", "list the domains", dnsDomains.ls, "list"),
+          command("rm", "remove a domain and its credentials", dnsDomains.rm, "remove"),
         ],
       },
-      command("logs", "show the last requests to all nodes", async () => (await routes()).logs),
-      command(
-        "ls",
-        "list routes, with their tasks and certificates",
-        async () => (await routes()).ls,
-        "list",
-      ),
+      command("logs", "show the last requests to all nodes", routes.logs),
+      command("ls", "list routes, with their tasks and certificates", routes.ls, "list"),
       command(
         "maintenance",
         "answer a site's visitors with status 503, or end that",
-        async () => (await import("./commands/route/maintenance.ts")).maintenance,
+        routeMaintenance.maintenance,
       ),
-      command(
-        "renew",
-        "order a host's certificate now, with a new key",
-        async () => (await import("./commands/route/renew.ts")).renew,
-      ),
-      command(
-        "settings",
-        "show the settings for certificates and trusted proxies",
-        async () => (await routes()).settings,
-      ),
+      command("renew", "order a host's certificate now, with a new key", routeRenew.renew),
+      command("settings", "show the settings for certificates and trusted proxies", routes.settings),
     ],
   },
   secretOrConfigGroup("secret", "confidential values for services"),
@@ -609,91 +475,53 @@ export const groups: CommandGroup[] = [
     name: "service",
     summary: "services of the cluster",
     commands: [
-      command("create", "create a service", async () => (await services()).create),
-      command("inspect", "show all that is known of services", async () => (await services()).inspect),
-      command(
-        "logs",
-        "show the logs of a service or task",
-        async () => (await import("./commands/service/logs.ts")).logs,
-      ),
-      command("ls", "list services", async () => (await import("./commands/service/list.ts")).ls, "list"),
-      command("ps", "list the tasks of services", async () => (await services()).ps),
-      command(
-        "restart",
-        "replace the tasks of services, and change nothing else",
-        async () => (await import("./commands/service/restart.ts")).restart,
-      ),
-      command("rm", "remove services", async () => (await services()).rm, "remove"),
-      command("rollback", "restore the previous spec", async () => (await services()).rollback),
-      command("scale", "set the number of replicas of services", async () => (await services()).scale),
-      command(
-        "stats",
-        "show the resource usage of services",
-        async () => (await import("./commands/service/stats.ts")).stats,
-      ),
-      command("update", "change a service", async () => (await services()).update),
+      command("create", "create a service", services.create),
+      command("inspect", "show all that is known of services", services.inspect),
+      command("logs", "show the logs of a service or task", serviceLogs.logs),
+      command("ls", "list services", serviceList.ls, "list"),
+      command("ps", "list the tasks of services", services.ps),
+      command("restart", "replace the tasks of services, and change nothing else", serviceRestart.restart),
+      command("rm", "remove services", services.rm, "remove"),
+      command("rollback", "restore the previous spec", services.rollback),
+      command("scale", "set the number of replicas of services", services.scale),
+      command("stats", "show the resource usage of services", serviceStats.stats),
+      command("update", "change a service", services.update),
     ],
   },
   {
     name: "stack",
     summary: "stacks: compose files that are deployed to the cluster",
     commands: [
-      command("config", "show the merged compose files", async () => (await stacks()).config),
-      command(
-        "deploy",
-        "deploy compose files to the cluster",
-        async () => (await stackDeploy()).deploy,
-        "up",
-      ),
-      command(
-        "exec",
-        "run a command in a task of a service",
-        async () => (await import("./commands/stack/exec.ts")).exec,
-      ),
-      command("history", "list the last deployments of a stack", async () => (await stackHistory()).history),
-      command(
-        "logs",
-        "show the logs of a stack's services",
-        async () => (await import("./commands/stack/logs.ts")).logs,
-      ),
-      command("ls", "list stacks", async () => (await stacks()).ls, "list"),
-      command("ps", "list the tasks of a stack", async () => (await stacks()).ps),
+      command("config", "show the merged compose files", stacks.config),
+      command("deploy", "deploy compose files to the cluster", stackDeploy.deploy, "up"),
+      command("exec", "run a command in a task of a service", stackExec.exec),
+      command("history", "list the last deployments of a stack", stackHistory.history),
+      command("logs", "show the logs of a stack's services", stackLogs.logs),
+      command("ls", "list stacks", stacks.ls, "list"),
+      command("ps", "list the tasks of a stack", stacks.ps),
       command(
         "restart",
         "replace the tasks of a stack's services, and change nothing else",
-        async () => (await import("./commands/stack/restart.ts")).restart,
+        stackRestart.restart,
       ),
-      command(
-        "rm",
-        "remove stacks",
-        async () => (await import("./commands/stack/remove.ts")).rm,
-        "remove down",
-      ),
-      command("rollback", "restore an earlier deployment", async () => (await stackHistory()).rollback),
-      command(
-        "run",
-        "run a one-off task of a service",
-        async () => (await import("./commands/stack/run.ts")).run,
-      ),
-      command("services", "list the services of a stack", async () => (await stacks()).services),
+      command("rm", "remove stacks", stackRemove.rm, "remove down"),
+      command("rollback", "restore an earlier deployment", stackHistory.rollback),
+      command("run", "run a one-off task of a service", stackRun.run),
+      command("services", "list the services of a stack", stacks.services),
     ],
   },
   {
     name: "swarm",
     summary: "cluster membership and settings",
     commands: [
-      command("ca", "print or change the cluster's root certificate", async () => (await swarmCa()).ca),
-      command(
-        "init",
-        "create a cluster with this machine as its first manager",
-        async () => (await swarm()).init,
-      ),
-      command("join", "join a cluster", async () => (await swarm()).join),
-      command("join-token", "show the token for joining nodes", async () => (await swarm()).joinToken),
-      command("leave", "leave the cluster", async () => (await swarm()).leave),
-      command("unlock", "unlock a manager after its restart", async () => (await swarmLock()).unlock),
-      command("unlock-key", "show the key for unlocking managers", async () => (await swarmLock()).unlockKey),
-      command("update", "change the cluster's settings", async () => (await swarmSettings()).update),
+      command("ca", "print or change the cluster's root certificate", swarmCa.ca),
+      command("init", "create a cluster with this machine as its first manager", swarm.init),
+      command("join", "join a cluster", swarm.join),
+      command("join-token", "show the token for joining nodes", swarm.joinToken),
+      command("leave", "leave the cluster", swarm.leave),
+      command("unlock", "unlock a manager after its restart", swarmLock.unlock),
+      command("unlock-key", "show the key for unlocking managers", swarmLock.unlockKey),
+      command("update", "change the cluster's settings", swarmSettings.update),
     ],
   },
   {
@@ -702,25 +530,25 @@ export const groups: CommandGroup[] = [
     commands: [
       info,
       events,
-      command("prune", "remove unused data", async () => (await import("./commands/system/prune.ts")).prune),
+      command("prune", "remove unused data", systemPrune.prune),
       command(
         "dial-stdio",
         "connect standard input and output to the daemon, for ssh://",
-        async () => (await import("./commands/system/dial-stdio.ts")).dialStdio,
+        systemDialStdio.dialStdio,
       ),
-      command("df", "show disk usage", async () => (await import("./commands/system/df.ts")).df),
+      command("df", "show disk usage", systemDf.df),
     ],
   },
   {
     name: "user",
     summary: "people and programs with access to the cluster",
     commands: [
-      command("add", "add a user, and write their context file", async () => (await users()).add),
-      command("grant", "allow a deployer more", async () => (await grants()).grant),
-      command("inspect", "show what users may do", async () => (await grants()).inspect),
-      command("ls", "list users", async () => (await users()).ls, "list"),
-      command("revoke", "take grants away from a deployer", async () => (await grants()).revoke),
-      command("rm", "remove users, and end their connections", async () => (await users()).rm, "remove"),
+      command("add", "add a user, and write their context file", users.add),
+      command("grant", "allow a deployer more", grants.grant),
+      command("inspect", "show what users may do", grants.inspect),
+      command("ls", "list users", users.ls, "list"),
+      command("revoke", "take grants away from a deployer", grants.revoke),
+      command("rm", "remove users, and end their connections", users.rm, "remove"),
     ],
   },
   {
@@ -728,24 +556,16 @@ export const groups: CommandGroup[] = [
     summary: "explain the state of a service, task or node",
     commands: [
       {
-        ...command("any", "explain whatever has this name", async () => (await why()).any),
+        ...command("any", "explain whatever has this name", why.any),
         hidden: true,
         isDefault: true,
       },
-      command("endpoint", "where connections to a name or address go", async () => (await why()).endpoint),
-      command("node", "why a node gets no tasks, or has lost tasks", async () => (await why()).node),
-      command(
-        "route",
-        "what a host name lacks: DNS, port 80, a certificate, tasks",
-        async () => (await why()).route,
-      ),
-      command("service", "why a service is not in its desired state", async () => (await why()).service),
-      command(
-        "stack",
-        "why the last deployment of a stack waits or has failed",
-        async () => (await stackHistory()).whyStack,
-      ),
-      command("task", "why a task is in its state, and on its node", async () => (await why()).task),
+      command("endpoint", "where connections to a name or address go", why.endpoint),
+      command("node", "why a node gets no tasks, or has lost tasks", why.node),
+      command("route", "what a host name lacks: DNS, port 80, a certificate, tasks", why.route),
+      command("service", "why a service is not in its desired state", why.service),
+      command("stack", "why the last deployment of a stack waits or has failed", stackHistory.whyStack),
+      command("task", "why a task is in its state, and on its node", why.task),
     ],
   },
   {
@@ -755,23 +575,15 @@ export const groups: CommandGroup[] = [
       command(
         "adopt",
         "choose the node whose volume services use when its data is missing",
-        async () => (await import("./commands/volume/adopt.ts")).adopt,
+        volumeAdopt.adopt,
       ),
-      command(
-        "cp",
-        "copy files into or out of a volume on any node",
-        async () => (await import("./commands/volume/cp.ts")).cp,
-      ),
-      command("create", "create a volume", async () => (await volumes()).create),
-      command("inspect", "show all that is known of volumes", async () => (await volumes()).inspect),
-      command("ls", "list volumes", async () => (await volumes()).ls, "list"),
-      command(
-        "move",
-        "move a volume and its services to another node",
-        async () => (await import("./commands/volume/move.ts")).move,
-      ),
-      command("prune", "remove unused volumes", async () => (await volumes()).prune),
-      command("rm", "remove volumes", async () => (await volumes()).rm, "remove"),
+      command("cp", "copy files into or out of a volume on any node", volumeCp.cp),
+      command("create", "create a volume", volumes.create),
+      command("inspect", "show all that is known of volumes", volumes.inspect),
+      command("ls", "list volumes", volumes.ls, "list"),
+      command("move", "move a volume and its services to another node", volumeMove.move),
+      command("prune", "remove unused volumes", volumes.prune),
+      command("rm", "remove volumes", volumes.rm, "remove"),
     ],
   },
 ];
