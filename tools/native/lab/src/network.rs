@@ -191,6 +191,6 @@ pub fn connect(pid: libc::pid_t, to: &Connection) -> Result<()> {
         .set_up(lo)
         .and_then(|()| inside.add_address(eth0, IpAddr::V4(ip), prefix))
         .and_then(|()| inside.set_up(eth0))
-        .and_then(|()| inside.add_route(None, Some(gateway), eth0, None))
+        .and_then(|()| inside.add_ip_route(None, Some(gateway), eth0, None))
         .map_err(message)
 }
