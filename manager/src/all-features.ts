@@ -3,16 +3,28 @@ import { backups } from "./backups/feature.ts";
 import type { ManagerFeature, ManagerParts } from "./feature.ts";
 import { jobs } from "./jobs/feature.ts";
 import { paths } from "./paths/feature.ts";
+import { plugins } from "./plugins/feature.ts";
 import { sites } from "./sites/feature.ts";
 import { stacks } from "./stacks/feature.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import { users } from "./users/feature.ts";
+import { USER_WRITES } from "./users/writes.ts";
 import { volumes } from "./volumes/feature.ts";
 
 export { RoutingTable } from "./sites/table.ts";
 
 /** Their loops, problems and warnings come in this order. */
-const BY_NAME = { paths, stacks, jobs, users, sites, volumes, backups, alerts };
+const BY_NAME = {
+  paths,
+  stacks,
+  jobs,
+  users: { ...users, writes: USER_WRITES },
+  sites,
+  volumes,
+  backups,
+  alerts,
+  plugins,
+};
 
 /** All features. */
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);

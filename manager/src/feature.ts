@@ -3,6 +3,7 @@ import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/
 import type { IdentitySource, NodeConnector } from "@creel/shared/tls";
 import type { RaftServer } from "node-raft-server";
 import type { Handlers, RequestChecks } from "./control/proposal.ts";
+import type { WriteCheck } from "./control/writes.ts";
 import type { Controller } from "./controllers/controller.ts";
 import type { NamedLoop } from "./loops/mod.ts";
 import type { Replica } from "./replica/replica.ts";
@@ -13,6 +14,8 @@ import type { StoreView } from "./store/mod.ts";
 /** All that the core knows of a feature. `Needs` is what it uses of `ManagerDependencies`. */
 export interface ManagerFeature<Needs = unknown> extends RequestChecks, StatusSource {
   requests?: Handlers;
+  /** The stored kinds that the request `writeObjects` may change. */
+  writes?: WriteCheck[];
   /** Loops that come before the core's, so that in a round they change a service before those can. */
   firstLoops?(options: LoopOptions): NamedLoop[];
   loops?(options: LoopOptions): NamedLoop[];

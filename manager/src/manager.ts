@@ -122,7 +122,6 @@ export class Manager {
     this.#dispatcher = new Dispatcher({ ...common, routing: new RoutingTable() });
     this.#orchestrator = new Orchestrator({
       ...common,
-      control: this.#control,
       createControllers: () =>
         FEATURES.flatMap((feature) => Object.entries(feature.controllers?.(parts) ?? {})).map(
           ([name, controller]) => ({ name, controller }),

@@ -6,7 +6,6 @@ import { Failures, isolateLoops } from "./loops/isolation.ts";
 import { loopContext, type NamedLoop, runLoops } from "./loops/mod.ts";
 import { splitIntoEntries } from "./replica/batcher.ts";
 import type { Replica } from "./replica/replica.ts";
-import type { Control } from "./requests.ts";
 import { type ChangeSet, fullChange, mergeChanges, noChange } from "./store/mod.ts";
 
 /** Delay after a round whose proposals failed. */
@@ -14,7 +13,6 @@ const RETRY_MS = 200;
 
 export interface OrchestratorOptions {
   replica: Replica;
-  control: Pick<Control, "do">;
   createControllers(): NamedController[];
   clock: Clock;
   random: Random;
@@ -85,20 +83,13 @@ export class Orchestrator {
   }
 
   #controllerContext(signal: AbortSignal): Omit<ControllerContext, "wake"> {
-    const { replica, control, clock, random } = this.#options;
-    const requireTerm = () => {
-      if (signal.aborted) throw new CreelError("no_leader");
-    };
+    const { replica, clock, random } = this.#options;
     return {
       view: () => replica.view(),
       async propose(actions) {
-        requireTerm();
+        if (signal.aborted) throw new CreelError("no_leader");
         const [refusal] = actions.length > 0 ? (await replica.propose(actions)).refusals : [];
         if (refusal) throw new CreelError(refusal.code, refusal.params);
-      },
-      async control(request) {
-        requireTerm();
-        return await control.do(request);
       },
       signal,
       clock,

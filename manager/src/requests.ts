@@ -24,16 +24,17 @@ import { coreProposalFor } from "./control/core-requests.ts";
 import { checkFeatures } from "./control/features.ts";
 import type { Handler, Proposal, RequestContext } from "./control/proposal.ts";
 import { SpecVersions } from "./control/spec-versions.ts";
+import { checkWrites } from "./control/writes.ts";
 import { unaryMethod } from "./grpc/unary-method.ts";
 import type { Replica } from "./replica/replica.ts";
 import { isSameServiceSpec } from "./secrets-and-configs.ts";
-import type { StoreView } from "./store/mod.ts";
 
 const FORWARD_TIMEOUT_MS = 25_000;
 /** How long a request waits for a leader before it fails. */
 const LEADER_WAIT_MS = 10_000;
 const LEADER_RETRY_MS = 200;
 const MAX_QUEUED = 1_000;
+const WRITES = FEATURES.flatMap(({ writes }) => writes ?? []);
 
 /** How often an update of a node or service is tried. */
 const UPDATE_ATTEMPTS = 3;
@@ -97,11 +98,11 @@ export class Control {
   }
 
   async #forward(request: ControlRequest): Promise<ControlReply> {
-    const { replica, peers } = this.#options;
+    const { replica, peers, clock } = this.#options;
     const leader = replica.leaderAddr();
     if (leader === "" || replica.status().role === "leader") throw new CreelError("no_leader");
-    // an older leader would drop what it does not know
-    checkLevels(request, replica.view());
+    // an older leader would drop what it does not know, and store any object
+    checkKnown(request, { view: replica.view(), clock });
     const role = NodeRole.NODE_ROLE_MANAGER;
     const peer = peers.open<ControlServer>(ControlService, leader, { role }, FORWARD_TIMEOUT_MS);
     try {
@@ -170,7 +171,7 @@ export class Control {
 /** Checks a request against the current state and returns the actions that carry it out. */
 export function proposalFor(request: ControlRequest, given: Omit<RequestContext, "checks">): Proposal {
   const context = { ...given, checks: FEATURES };
-  checkLevels(request, context.view);
+  checkKnown(request, context);
   return handlerOf(request)?.propose(request.kind?.value, context) ?? coreProposalFor(request, context);
 }
 
@@ -178,11 +179,12 @@ function handlerOf({ kind }: ControlRequest): Handler<unknown> | undefined {
   return kind && FEATURES.find(({ requests }) => requests?.[kind.$case])?.requests?.[kind.$case];
 }
 
-/** Refuses a request that some nodes do not know. */
-function checkLevels(request: ControlRequest, view: StoreView): void {
+/** Refuses a request that some nodes do not know, and objects that their feature does not accept. */
+function checkKnown(request: ControlRequest, { view, clock }: Pick<RequestContext, "view" | "clock">): void {
   const needs = handlerOf(request)?.needs;
   if (needs) requireFeatures([needs], view.nodes());
   else checkFeatures(request, view);
+  if (request.kind?.$case === "writeObjects") checkWrites(request.kind.value.writes, WRITES, { view, clock });
 }
 
 /** Whether the request may publish ports or claim routes; a rollback may restore those of the previous spec. */

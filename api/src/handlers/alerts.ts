@@ -25,11 +25,7 @@ import { limitedProblem } from "../roles/limited-monitor.ts";
 import { Scope } from "../roles/scope.ts";
 import { bodyOf } from "../schema/body.ts";
 
-const FORMATS: AlertFormat[] = ["json", "slack", "discord", "ntfy", "heartbeat"];
-const MAX_RECEIVERS = 16;
-const MAX_SILENCES = 256;
 const MAX_SILENCE_DAYS = 90;
-const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 const readReceiver = bodyOf(NewReceiverSchema);
 const readSilence = bodyOf(NewSilenceSchema);
@@ -62,23 +58,15 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
   rest.add("POST /creel/alerts/receivers", "admin:alert", async (request, reply) => {
     const { URL: given, Name, Format } = readReceiver(request.body);
     const url = URL.parse(given.trim());
-    if (url?.protocol !== "http:" && url?.protocol !== "https:")
-      throw invalid("a receiver's URL must begin with https:// or http://");
-    const format = FORMATS.find((each) => each === (Format || formatOf(url)));
-    if (!format) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
-    if (Name && !NAME.test(Name))
-      throw invalid("a receiver's name has up to 63 letters, digits, dots, hyphens and underscores");
+    // the leader checks the receiver
+    const format = (Format || (url ? formatOf(url) : "json")) as AlertFormat;
     const view = await currentView();
     const receivers = view.of(ALERT_RECEIVERS);
-    const same = receivers.list().find((each) => each.url === url.href);
-    if (same) throw new CreelError("conflict", { message: `receiver ${same.id} has this URL already` });
-    if (receivers.size >= MAX_RECEIVERS)
-      throw invalid(`a cluster can have at most ${MAX_RECEIVERS} receivers`);
     const base = format === "json" ? "webhook" : format;
     let id = Name || base;
     for (let n = 2; !Name && receivers.get(id); n++) id = `${base}-${n}`;
     const delivered = lastMessageNumber(view);
-    const receiver = { id, meta: undefined, url: url.href, format, delivered, error: "" };
+    const receiver = { id, meta: undefined, url: url?.href ?? "", format, delivered, error: "" };
     await cluster.control(write([ALERT_RECEIVERS.put(receiver, ABSENT)])).catch((error: unknown) => {
       if (!isCreelError(error, "out_of_sequence")) throw error;
       throw new CreelError("name_in_use", { message: `receiver ${id} exists already` });
@@ -105,11 +93,8 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
       throw invalid(`a silence lasts for at most ${MAX_SILENCE_DAYS} days`);
     const silences = (await currentView()).of(ALERT_SILENCES);
     const [id, until] = [Subject || EVERYTHING, Math.round(clock.now() + Seconds * 1000)];
-    if (Seconds > 0) {
-      if (!silences.get(id) && silences.size >= MAX_SILENCES)
-        throw invalid(`a cluster can have at most ${MAX_SILENCES} silences`);
-      await cluster.control(write([ALERT_SILENCES.put({ id, meta: undefined, until })]));
-    } else if (silences.get(id)) await cluster.control(write([ALERT_SILENCES.remove(id)]));
+    if (Seconds > 0) await cluster.control(write([ALERT_SILENCES.put({ id, meta: undefined, until })]));
+    else if (silences.get(id)) await cluster.control(write([ALERT_SILENCES.remove(id)]));
     return { Subject: id === EVERYTHING ? "" : id, Until: new Date(until).toISOString() };
   });
 }

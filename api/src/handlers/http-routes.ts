@@ -8,7 +8,7 @@ import {
   PauseSchema,
   RenewalSchema,
 } from "@creel/shared/api/http-routes";
-import { ACME_REQUESTS, requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
+import { requireFeatures, TRAFFIC_PAUSES } from "@creel/shared/features";
 import type { HttpSettings as StoredSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { HTTP_SETTINGS, httpSettings, NODE_PAUSES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
@@ -115,18 +115,11 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   rest.add("POST /creel/routes/settings", "admin:route", async ({ body }) => {
     const { AcmeEmail, AcmeDirectory, AcmeCA, AcmeSkipCheck, AcmeEabID, AcmeEabKey, TrustedProxies } =
       readSettings(body);
-    if (AcmeEmail && !/^[\w.+'=-]+@[\w.-]+$/.test(AcmeEmail)) refuse(AcmeEmail, "an email address");
-    if (AcmeDirectory && URL.parse(AcmeDirectory)?.protocol !== "https:")
-      refuse(AcmeDirectory, "an https:// URL");
     if (TrustedProxies && TrustedProxies.length > MAX_SUBNETS)
       refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     if (Boolean(AcmeEabID) !== Boolean(AcmeEabKey))
       throw invalid("an external account needs both its id and its key");
-    if (AcmeEabKey && !/^[\w+/-]{16,}={0,2}$/.test(AcmeEabKey))
-      refuse("…", "the key of an external account, in base 64");
-    const current = await view();
-    if (AcmeEabID) requireFeatures([ACME_REQUESTS], current.nodes());
-    const before = httpSettings(current);
+    const before = httpSettings(await view());
     const after: StoredSettings = {
       ...before,
       acmeEmail: AcmeEmail ?? before.acmeEmail,

@@ -6,9 +6,11 @@ import type { StoreView } from "../store/mod.ts";
 import { Alerts } from "./alerts.ts";
 import { DirectAlerts } from "./direct.ts";
 import type { CallWebhook } from "./webhook.ts";
+import { ALERT_WRITES } from "./writes.ts";
 
 /** Tells receivers when problems begin and end. */
 export const alerts = {
+  writes: ALERT_WRITES,
   controllers: ({ monitor, callWebhook }) => ({ alerts: new Alerts(() => monitor.health(), callWebhook) }),
   risks: refusedAlerts,
   serve(parts) {

@@ -5,9 +5,11 @@ import { VolumeController } from "./operations/volumes.ts";
 import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
 import { volumeHolds } from "./volume-holds.ts";
 import { volumeCauses } from "./why.ts";
+import { BACKUP_WRITES } from "./writes.ts";
 
 /** Backups, restores and moves of volumes. */
 export const backups = {
+  writes: BACKUP_WRITES,
   checkService(spec, existing) {
     checkBackupLabels(spec, existing?.spec);
     return [];

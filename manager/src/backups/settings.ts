@@ -56,15 +56,20 @@ export function withSettings(config: BackupConfig, change: SettingsChange, now: 
       monthly: change.Keep?.Monthly ?? keep.monthly,
     },
   };
+  checkSchedules(next, now);
+  const isSameZone = next.timeZone === config.timeZone;
+  if (!isSameZone || next.schedule !== config.schedule) next.backedUpUntil = now;
+  if (!isSameZone || next.verifySchedule !== config.verifySchedule) next.verifiedUntil = now;
+  return next;
+}
+
+/** Throws if a schedule or the time zone is wrong. */
+export function checkSchedules(next: BackupConfig, now: Millis): void {
   for (const [what, pattern] of Object.entries({
     schedule: next.schedule,
     "verify-schedule": next.verifySchedule,
   }))
     checkTimes(what, { pattern: pattern === OFF ? "* * * * *" : pattern, timeZone: next.timeZone }, now);
-  const isSameZone = next.timeZone === config.timeZone;
-  if (!isSameZone || next.schedule !== config.schedule) next.backedUpUntil = now;
-  if (!isSameZone || next.verifySchedule !== config.verifySchedule) next.verifiedUntil = now;
-  return next;
 }
 
 /** The settings in the API's form. */

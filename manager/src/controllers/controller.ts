@@ -1,6 +1,5 @@
 import type { Clock, Logger, Millis, Random } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { ChangeSet, StoreView } from "../store/mod.ts";
 
 /** What a controller has during one term of leadership. */
@@ -9,11 +8,9 @@ export interface ControllerContext {
   view(): StoreView;
   /** Commits the actions as one entry; throws the error of the first one that is refused. */
   propose(actions: Action[]): Promise<void>;
-  /** Carries out a request with all checks that a user's gets. */
-  control(request: ControlRequest): Promise<ControlReply>;
   /** Asks for another run: for work that goes on between runs, when it ends. */
   wake(): void;
-  /** Aborts when this manager no longer leads; `propose` and `control` throw from then on. */
+  /** Aborts when this manager no longer leads; `propose` throws from then on. */
   signal: AbortSignal;
   clock: Clock;
   random: Random;

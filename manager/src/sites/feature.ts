@@ -14,9 +14,11 @@ import { RouteQueries } from "./queries.ts";
 import { renewCertificate } from "./renew.ts";
 import { routeFindings } from "./status.ts";
 import type { Web } from "./web.ts";
+import { SITE_WRITES } from "./writes.ts";
 
 /** HTTP routes and their certificates. */
 export const sites = {
+  writes: SITE_WRITES,
   requests: {
     setDnsDomain: { propose: setDnsDomain, needs: ACME_REQUESTS },
     removeDnsDomain: { propose: removeDnsDomain },

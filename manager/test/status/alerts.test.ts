@@ -48,7 +48,6 @@ describe("alerts", () => {
     const context = {
       view: () => cluster.view,
       propose: async (actions: Parameters<Cluster["apply"]>) => void cluster.apply(...actions),
-      control: () => Promise.reject(new Error("not used")),
       signal: term.signal,
       clock,
       random: cluster.random,

@@ -1,0 +1,29 @@
+import { CreelError, invalid } from "@creel/shared";
+import type { AlertFormat } from "@creel/shared/api/alerts";
+import { ALERT_RECEIVERS, ALERT_SILENCES } from "@creel/shared/kinds/alerts";
+import { type WriteCheck, writable } from "../control/writes.ts";
+
+const FORMATS: AlertFormat[] = ["json", "slack", "discord", "ntfy", "heartbeat"];
+const MAX_RECEIVERS = 16;
+const MAX_SILENCES = 256;
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
+/** What users may store for alerts. */
+export const ALERT_WRITES: WriteCheck[] = [
+  writable(ALERT_RECEIVERS, ({ id, url, format }, _, { view }) => {
+    if (!/^https?:$/.test(URL.parse(url)?.protocol ?? ""))
+      throw invalid("a receiver's URL must begin with https:// or http://");
+    if (!FORMATS.includes(format)) throw invalid(`the format must be one of ${FORMATS.join(", ")}`);
+    if (!NAME.test(id))
+      throw invalid("a receiver's name has up to 63 letters, digits, dots, hyphens and underscores");
+    const receivers = view.of(ALERT_RECEIVERS).list();
+    const same = receivers.find((each) => each.url === url);
+    if (same) throw new CreelError("conflict", { message: `receiver ${same.id} has this URL already` });
+    if (receivers.length >= MAX_RECEIVERS)
+      throw invalid(`a cluster can have at most ${MAX_RECEIVERS} receivers`);
+  }),
+  writable(ALERT_SILENCES, (_, stored, { view }) => {
+    if (!stored && view.of(ALERT_SILENCES).size >= MAX_SILENCES)
+      throw invalid(`a cluster can have at most ${MAX_SILENCES} silences`);
+  }),
+];

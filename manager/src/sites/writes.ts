@@ -1,0 +1,27 @@
+import { CreelError, invalid } from "@creel/shared";
+import { ACME_REQUESTS, requireFeatures } from "@creel/shared/features";
+import { HTTP_SETTINGS, NODE_PAUSES } from "@creel/shared/kinds/routes";
+import { subnet } from "@creel/shared/route-labels";
+import { type WriteCheck, writable } from "../control/writes.ts";
+
+/** What users may store for routes. */
+export const SITE_WRITES: WriteCheck[] = [
+  writable(HTTP_SETTINGS, (next, stored, { view }) => {
+    const [email, directory, id, key] = (
+      ["acmeEmail", "acmeDirectory", "acmeEabId", "acmeEabKey"] as const
+    ).map((field) => (next[field] === stored?.[field] ? undefined : next[field]));
+    if (email && !/^[\w.+'=-]+@[\w.-]+$/.test(email)) refuse(email, "an email address");
+    if (directory && URL.parse(directory)?.protocol !== "https:") refuse(directory, "an https:// URL");
+    if (key && !/^[\w+/-]{16,}={0,2}$/.test(key)) refuse("…", "the key of an external account, in base 64");
+    if (id) requireFeatures([ACME_REQUESTS], view.nodes());
+    for (const each of next.trustedProxies)
+      if (!subnet(each) && !stored?.trustedProxies.includes(each)) refuse(each, "an address or a subnet");
+  }),
+  writable(NODE_PAUSES, ({ id }, _, { view }) => {
+    if (!view.node(id)) throw new CreelError("no_such_node", { id });
+  }),
+];
+
+function refuse(value: string, expected: string): never {
+  throw invalid(`${JSON.stringify(value.slice(0, 100))} is not ${expected}`);
+}
