@@ -23,3 +23,4 @@ export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";
 export { apiCertificate } from "./users/certificates.ts";
 export { withGrants, withoutUser, withUser } from "./users/directory.ts";
+export { checkNewStacks, withoutImages } from "./users/names.ts";

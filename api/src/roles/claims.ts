@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { isCreelError } from "@creel/shared";
 import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
-import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { type OwnedKind, ownershipId } from "@creel/shared/owners";
+import { type OwnedKind, onlyReads, ownershipId } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import type { PlannedCluster } from "../backend.ts";
@@ -26,17 +26,21 @@ function claim({ view }: Scope, kind: OwnedKind, key: string, stack: string): Ob
 /** The writes for the services that a deployer is about to create or change: their volumes, and what nodes check for their tasks. */
 export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[] {
   const { view, granted, owners } = scope;
+  const ungranted = (task: TaskSpec | undefined): string[] => {
+    const container = task?.container;
+    if (!container) return [];
+    return container.mounts
+      .filter((mount) => isNamedVolume(mount) && !granted.volume(mount.source, onlyReads(container, mount)))
+      .map(({ source }) => source);
+  };
   const writes = specs.flatMap(({ name, task }) => {
-    const sources = (task?.container?.mounts ?? []).filter(isNamedVolume).map(({ source }) => source);
-    const own = sources
-      .filter((source) => !granted.volume(source))
-      .map((source) => [source, stackOfSource(scope, source) ?? ""] as const);
+    const own = ungranted(task).map((source) => [source, stackOfSource(scope, source) ?? ""] as const);
     const service = view.serviceByName(name);
     const record = view.of(SERVICE_LIMITS).get(name);
     // tasks of the present spec may still be started, and the service may go back to it
-    const kept = (service?.spec?.task?.container?.mounts ?? []).flatMap(({ source }) => {
+    const kept = ungranted(service?.spec?.task).flatMap((source) => {
       const stack = record?.volumes[source];
-      return typeof stack === "string" && !granted.volume(source) ? [[source, stack] as const] : [];
+      return typeof stack === "string" ? [[source, stack] as const] : [];
     });
     const volumes = Object.fromEntries([...kept, ...own]);
     const isRecorded = service && record && isDeepStrictEqual({ ...record.volumes }, volumes);

@@ -7,17 +7,19 @@ import type { ClusterView } from "../backend.ts";
 export class Granted {
   readonly #user: string;
   readonly #grants: Grants;
+  readonly #inherited: () => string[];
 
-  constructor(user: string, view: ClusterView) {
+  /** `inherited`: the grants of volumes that the leader has yet to store after an upgrade. */
+  constructor(user: string, view: ClusterView, inherited: () => string[]) {
+    let found = directoryOf(view)?.hasInherited === false ? undefined : ([] as string[]);
+    this.#inherited = () => (found ??= inherited());
     this.#user = user;
     this.#grants =
       directoryOf(view)?.users.find(({ name }) => name === user)?.grants ?? Grants.fromPartial({});
   }
 
   image(repository: string): boolean {
-    return this.#grants.images.some((given) =>
-      given.endsWith("*") ? repository.startsWith(given.slice(0, -1)) : given === repository,
-    );
+    return matchesImage(this.#grants.images, repository);
   }
 
   /** Only the very path: below it, whoever can write there could lay a link to anywhere. */
@@ -35,14 +37,23 @@ export class Granted {
     return matchesHost(this.#grants.hostnames, host);
   }
 
-  volume(name: string): boolean {
-    return this.#grants.volumes.includes(name);
+  volume(name: string, readOnly: boolean): boolean {
+    const has = (all: string[]) =>
+      (!name.endsWith(":ro") && all.includes(name)) || (readOnly && all.includes(`${name}:ro`));
+    return has(this.#grants.volumes) || has(this.#inherited());
   }
 
   /** To follow the name of what is refused. */
   hint(option: "stack" | "image" | "path" | "capability" | "hostname" | "volume", value: string): string {
     return ` (needs: creel user grant ${this.#user} --${option} ${value})`;
   }
+}
+
+/** Whether one of the granted images is this repository, or a pattern for it. */
+export function matchesImage(granted: readonly string[], repository: string): boolean {
+  return granted.some((given) =>
+    given.endsWith("*") ? repository.startsWith(given.slice(0, -1)) : given === repository,
+  );
 }
 
 /** A capability as grants have it. */

@@ -1,11 +1,19 @@
 // Which names of images are a deployer's.
 import { isCreelError } from "@creel/shared";
 import { hasRegistry, isImageId, repositoryOf, withDefaultTag } from "@creel/shared/image-reference";
+import { directoryOf } from "@creel/shared/kinds/users";
+import { matchesStack } from "@creel/shared/owners";
+import type { ApiContext } from "../context.ts";
 import type { ImageContext } from "../image-digest.ts";
 import { claimImage } from "./claims.ts";
+import { matchesImage } from "./grants.ts";
 import type { Scope } from "./scope.ts";
 
 const REGISTRY_TIMEOUT_MS = 5_000;
+const MAX_AUDIT_ENTRIES = 10_000;
+
+/** What tells whether a name is free. */
+export type NamesContext = ImageContext & Pick<ApiContext, "audit">;
 
 /** The stack of a repository: by its record, or by a name that no public image has. */
 function stackOf({ owners }: Scope, repository: string): string | undefined {
@@ -28,14 +36,14 @@ export function checkImageUse(scope: Scope, ref: string): void {
   if (!/^[^/]*_[^/]*$/.test(repository) || scope.granted.image(repository)) return;
   const named = scope.owners.names.ofImage(repository);
   const stack = scope.owners.get("image", repository)?.stack ?? (named?.isPrivate ? named.stack : undefined);
-  if (stack !== undefined && !scope.hasStack(stack))
+  if (stack && !scope.hasStack(stack))
     throw scope.refuse(
       `use the image ${repository} of the stack ${stack}${scope.granted.hint("image", repository)}`,
     );
 }
 
 /** Refuses to set, push or remove a name that is not the user's. One that is named after their stack and is free becomes its own. */
-export async function takeImageName(scope: Scope, context: ImageContext, ref: string): Promise<void> {
+export async function takeImageName(scope: Scope, context: NamesContext, ref: string): Promise<void> {
   const repository = repositoryOf(ref);
   if (scope.granted.image(repository)) return;
   const refuse = (cause: string) =>
@@ -45,15 +53,19 @@ export async function takeImageName(scope: Scope, context: ImageContext, ref: st
   if (stack === undefined || !scope.hasStack(stack)) {
     const own = scope.user.stacks[0]?.toLowerCase();
     throw refuse(
-      owner
-        ? `it is of the stack ${stack}`
-        : `their images are called ${own}, ${own}_NAME, ${own}-NAME or ${own}/NAME`,
+      stack === undefined
+        ? `their images are called ${own}, ${own}_NAME, ${own}-NAME or ${own}/NAME`
+        : stack === ""
+          ? "an admin has taken the name away"
+          : `it is of the stack ${stack}`,
     );
   }
   if (!owner || owner.presumed) {
     const other = scope.owners.runnersOf(repository).find(({ spec }) => !scope.owns(spec));
     if (other) throw refuse(`the service ${other.spec?.name} runs it`);
-    const cause = named?.isPrivate ? undefined : await whyTaken(scope, context, ref, owner !== undefined);
+    const cause = named?.isPrivate
+      ? undefined
+      : await whyTaken(scope, context, ref, stack, owner !== undefined);
     if (cause) throw refuse(cause);
   }
   if (!(await claimImage(scope, context.cluster, repository, stack)))
@@ -63,8 +75,9 @@ export async function takeImageName(scope: Scope, context: ImageContext, ref: st
 /** Why a name that might be anybody's is not free. `isDeployed`: the stack has run it before its owner was recorded. */
 async function whyTaken(
   scope: Scope,
-  { cluster, engine, registry }: ImageContext,
+  context: NamesContext,
   ref: string,
+  stack: string,
   isDeployed: boolean,
 ): Promise<string | undefined> {
   const repository = repositoryOf(ref);
@@ -73,6 +86,41 @@ async function whyTaken(
   const folders = repository.split("/").slice(hasRegistry(repository) ? 1 : 0, -1);
   const other = folders.find((name) => scope.owners.names.has(name) && !scope.hasStack(name));
   if (other) return `it is among those of the stack ${other}`;
+  const grantee = directoryOf(scope.view)?.users.find(
+    ({ grants, stacks }) =>
+      matchesImage(grants?.images ?? [], repository) && !stacks.some((given) => matchesStack(given, stack)),
+  );
+  if (grantee && !isDeployed) return `it is granted to ${grantee.name}`;
+  const holder = await whoHas(context, ref, isDeployed);
+  return holder && !(await hasMadeEarlier(scope, context, repository)) ? holder : undefined;
+}
+
+/** Whether the user built or pushed it under a release that recorded no owners. */
+async function hasMadeEarlier(
+  { user, view }: Scope,
+  { audit }: NamesContext,
+  repository: string,
+): Promise<boolean> {
+  // Later entries prove nothing: a build counts as `ok` once it has begun, also if it is then refused its name.
+  const until = directoryOf(view)?.ownersSince || Number.POSITIVE_INFINITY;
+  const { Entries } = await audit.read({ since: 0, user: user.name, limit: MAX_AUDIT_ENTRIES });
+  return Entries.some(
+    ({ Time, Via, Action, Object: name, Result }) =>
+      ["build", "image push"].includes(Action) &&
+      Via === "tls" &&
+      Result === "ok" &&
+      Date.parse(Time) < until &&
+      repositoryOf(name) === repository,
+  );
+}
+
+/** Where there is an image of this name already. */
+async function whoHas(
+  { cluster, engine, registry }: ImageContext,
+  ref: string,
+  isDeployed: boolean,
+): Promise<string | undefined> {
+  const repository = repositoryOf(ref);
   const names = [...new Set([withDefaultTag(ref), withDefaultTag(repository)])];
   const onNodes = await Promise.all(names.map((name) => cluster.findImages(name)));
   const found = onNodes.flatMap((each) => each.found).find(({ pulled }) => pulled || !isDeployed);

@@ -3,10 +3,9 @@ import type { RunStepRequest, StepRecord } from "@creel/shared/gen/engine/v1/bui
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
 import type { EngineBackend } from "../backend.ts";
-import type { ImageContext } from "../image-digest.ts";
 import { onlyMethods } from "../override.ts";
 import { only, unlisted } from "./allow-list.ts";
-import { checkImageUse, ownsImage, takeImageName } from "./images.ts";
+import { checkImageUse, type NamesContext, ownsImage, takeImageName } from "./images.ts";
 import { limitedLoad } from "./limited-load.ts";
 import { hideNetwork, hideValues, redactedContainer } from "./redact.ts";
 import { type LimitedUser, refusal, type Scope } from "./scope.ts";
@@ -18,7 +17,7 @@ type Part<K extends keyof EngineBackend> = Partial<EngineBackend[K]>;
 
 /** The engine for a viewer or deployer. It has only the calls that are listed here. */
 export function limitedEngine(
-  context: ImageContext,
+  context: NamesContext,
   user: LimitedUser,
   scope: () => Promise<Scope>,
 ): EngineBackend {

@@ -1,7 +1,7 @@
 import type { VolumeBackend } from "../backend.ts";
 import { onlyMethods } from "../override.ts";
 import type { Scope } from "./scope.ts";
-import { checkVolume, ownsVolume } from "./volumes.ts";
+import { checkVolume, managesVolume } from "./volumes.ts";
 
 /** The cluster's volumes and backups, to read. The cause of a failed dump has a service's output, which a deployer sees only of their own. */
 export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBackend {
@@ -16,7 +16,7 @@ export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBacken
         }
       : {
           volumes: async (sizes) =>
-            (await admin.volumes(sizes)).filter(({ Name }) => ownsVolume(scope, Name)),
+            (await admin.volumes(sizes)).filter(({ Name }) => managesVolume(scope, Name)),
           removeVolume: async (name, nodeId) => {
             checkVolume(scope, "remove the volume", name);
             await admin.removeVolume(name, nodeId);
@@ -24,9 +24,10 @@ export function limitedVolumes(admin: VolumeBackend, scope: Scope): VolumeBacken
           status: async () => ({ ...(await admin.status()), Places: [], Problems: [] }),
           operations: async () =>
             (await admin.operations()).filter(({ Volumes }) =>
-              Volumes.some((name) => ownsVolume(scope, name)),
+              Volumes.some((name) => managesVolume(scope, name)),
             ),
-          snapshots: async () => (await admin.snapshots()).filter(({ Volume }) => ownsVolume(scope, Volume)),
+          snapshots: async () =>
+            (await admin.snapshots()).filter(({ Volume }) => managesVolume(scope, Volume)),
         };
   return onlyMethods(methods, (call) => scope.refuse(`do this with volumes: ${call}`));
 }

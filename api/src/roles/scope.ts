@@ -1,7 +1,7 @@
 import { CreelError } from "@creel/shared";
 import { SHARED_LABEL } from "@creel/shared/api/users";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { matchesStack, Owners } from "@creel/shared/owners";
+import { inheritedVolumes, matchesStack, Owners } from "@creel/shared/owners";
 import { STACK_LABEL } from "@creel/shared/stack";
 import type { ClusterView } from "../backend.ts";
 import { Granted } from "./grants.ts";
@@ -37,7 +37,7 @@ export class Scope {
   constructor(user: LimitedUser, view: ClusterView) {
     this.user = user;
     this.view = view;
-    this.granted = new Granted(user.name, view);
+    this.granted = new Granted(user.name, view, () => inheritedVolumes(view, this.owners, user.stacks));
   }
 
   get owners(): Owners {

@@ -11,6 +11,7 @@ import type { Hook, RunOptions } from "@creel/shared/gen/cluster/v1/task_options
 import type { Mount, Resources } from "@creel/shared/gen/engine/v1/container.ts";
 import { INTERFACE_NAME } from "@creel/shared/interface-options";
 import { proxyPort } from "@creel/shared/kinds/routes";
+import { hasDriver, onlyReads } from "@creel/shared/owners";
 import { joinedServices } from "@creel/shared/stack";
 import { type Allowed, only, unlisted, unlistedLabels } from "./allow-list.ts";
 import { capabilityName } from "./grants.ts";
@@ -141,7 +142,7 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     registryAuth: true,
     shmSize: true,
     labels: (labels) => unlistedLabels(scope, labels),
-    mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, mount)),
+    mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, container, mount)),
     runOptions: (options) => inRunOptions(scope, options),
     // the managers refuse files that another stack has sent
     sent: true,
@@ -210,7 +211,7 @@ const withoutJoins = (options: RunOptions | undefined) =>
 
 const withoutParents = (name: string) => name.replaceAll("..", "/../");
 
-function inMount(scope: Scope, mount: Mount): string[] {
+function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[] {
   const common = { type: true, target: true, readOnly: true } as const;
   if (mount.type === "tmpfs")
     return unlisted(mount, {
@@ -234,17 +235,33 @@ function inMount(scope: Scope, mount: Mount): string[] {
     });
   }
   if (mount.type !== "volume") return [`the ${mount.type} mount of ${mount.source}`];
-  return unlisted(mount, {
+  const readOnly = onlyReads(container, mount);
+  const isGranted = granted.volume(mount.source, readOnly);
+  const hint = granted.hint("volume", readOnly ? `${mount.source}:ro` : mount.source);
+  const isElsewhere = hasDriver(mount.volumeDriver, mount.volumeOptions);
+  const found = unlisted(mount, {
     ...common,
     noCopy: true,
     subpath: (path) => (path.split("/").includes("..") ? [`the subpath ${path}`] : []),
     source: (name) =>
-      granted.volume(name) || ownsVolume(scope, name)
-        ? []
-        : [`the volume ${name}${granted.hint("volume", name)}`],
-    volumeDriver: only("the volume driver", /^local$/),
+      isElsewhere || isGranted || ownsVolume(scope, name) ? [] : [`the volume ${name}${hint}`],
     volumeLabels: (labels) => unlistedLabels(scope, labels),
+    volumeDriver: true,
+    ...(isElsewhere && { volumeOptions: true as const }),
   });
+  if (!isElsewhere) return found;
+  // A driver's options can name any folder of a node, so only those pass that an admin has chosen. Templates would let the user choose.
+  const isChosen =
+    scope.owners.isDeclared(mount) &&
+    !Object.values(mount.volumeOptions).some((value) => value.includes("{{"));
+  if (isChosen) return isGranted ? found : [...found, `the volume ${mount.source}${hint}`];
+  const what = hasDriver(mount.volumeDriver, {})
+    ? `the volume driver ${mount.volumeDriver}`
+    : "driver options of a volume";
+  const needs =
+    mount.source &&
+    `, unless an admin has made ${mount.source} with the same options${isGranted ? "" : hint}`;
+  return [...found, what + needs];
 }
 
 function inAttachment(scope: Scope, attachment: NetworkAttachmentConfig): string[] {

@@ -26,9 +26,17 @@ export function ownsVolume(scope: Scope, source: string): boolean {
     .every(({ kind, name }) => kind !== "volume" || !pattern.test(name) || isOwn(name));
 }
 
+/** Whether the volume is of the user's stacks, and a plain one or granted to them. */
+export function managesVolume(scope: Scope, name: string): boolean {
+  return (
+    ownsVolume(scope, name) ||
+    (scope.granted.volume(name, false) && scope.hasStack(stackOfSource(scope, name)))
+  );
+}
+
 /** Refuses a volume that is not the user's; `what` is as in `remove the volume`. */
 export function checkVolume(scope: Scope, what: string, name: string): void {
-  if (!ownsVolume(scope, name)) throw scope.refuse(`${what} ${name}: it is not of ${scope.stacksText()}`);
+  if (!managesVolume(scope, name)) throw scope.refuse(`${what} ${name}: it is not of ${scope.stacksText()}`);
 }
 
 function patternOf({ view }: Scope, source: string): RegExp {

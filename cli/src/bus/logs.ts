@@ -1,6 +1,7 @@
 import { subjects, tokenName } from "@creel/bus";
 import type { BusFlags } from "../options/bus.ts";
 import type { LogOptions } from "../options/logs.ts";
+import { logOutput } from "../output/log-output.ts";
 import { write } from "../rest/frames.ts";
 import { dateOf, readMessages } from "./read.ts";
 
@@ -37,7 +38,8 @@ export async function printLogs(name: string, o: LogOptions & BusFlags): Promise
       const { log, stream, time } = JSON.parse(line) as Entry;
       if (time < from || time > to) continue;
       const text = `${o.timestamps ? `${time} ` : ""}${prefix}${log}`;
-      const print = () => write(stream === "stderr" ? process.stderr : process.stdout, Buffer.from(text));
+      const print = () =>
+        write(logOutput(stream === "stderr" ? process.stderr : process.stdout), Buffer.from(text));
       if (!isPast && past.length === 0) await print();
       else past.push(print);
       if (past.length > tail) past = past.slice(-tail);

@@ -1,8 +1,9 @@
 import { isIP } from "node:net";
 import type { ClusterBackend, NewUserRequest, UsersBackend } from "@creel/api";
-import { withGrants, withoutUser, withUser } from "@creel/manager";
+import { checkNewStacks, withGrants, withoutImages, withoutUser, withUser } from "@creel/manager";
 import { type Clock, invalid, isCreelError, type Random } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { directoryOf, GRANTS, USERS } from "@creel/shared/kinds/users";
@@ -24,17 +25,23 @@ export function createUsers(
 ): UsersBackend {
   const currentView = () => cluster.view({ linearizable: true });
 
-  async function change<T extends { directory: UserDirectory; user?: User }>(
+  async function change<T extends { directory: UserDirectory; user?: User; writes?: ObjectWrite[] }>(
     make: (view: Awaited<ReturnType<typeof currentView>>) => Promise<T>,
   ): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       const view = await currentView();
       const made = await make(view);
+      if (made.user) checkNewStacks(view, made.user);
       // older managers would drop grants, and not keep the names of a pattern's stacks from others
       if (made.user?.grants || made.user?.stacks.some((stack) => stack.endsWith("*")))
         requireFeatures([GRANTS], view.nodes());
       try {
-        await cluster.control(write([USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT)]));
+        await cluster.control(
+          write([
+            USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT),
+            ...(made.writes ?? []),
+          ]),
+        );
         await settled();
         return made;
       } catch (error) {
@@ -58,7 +65,11 @@ export function createUsers(
       return { user, certificate, ca: directory.caCertificate, urls };
     },
     async grant(name, add, remove) {
-      return (await change(async (view) => withGrants(directoryOf(view), name, add, remove))).user;
+      const { user } = await change(async (view) => {
+        const { grants, writes } = withoutImages(view, name, remove.grants);
+        return { ...withGrants(directoryOf(view), name, add, { ...remove, grants }), writes };
+      });
+      return user;
     },
     async remove(name) {
       await change(async (view) => ({ directory: withoutUser(directoryOf(view), name, tools.clock.now()) }));

@@ -45,7 +45,7 @@ async function workingDay({ lab, write, project, dir }: World, client: Cli, stac
   const release = (version: number) => {
     write(
       `${stack}/Dockerfile`,
-      `FROM base\nRUN --mount=type=secret,id=token echo ${version} $(cat /run/secrets/token) > /version\n`,
+      `FROM base\nRUN --mount=type=secret,id=token echo ${version} $(cat /run/secrets/token) > /version\nVOLUME /of-image\n`,
     );
     write(`${stack}/token`, "token");
     write(`${stack}/app.conf`, `conf ${version}`);
@@ -54,7 +54,8 @@ async function workingDay({ lab, write, project, dir }: World, client: Cli, stac
       image: undefined,
       build: { context: ".", secrets: ["token"] },
       command: ["sh", "-c", "echo started; sleep 1000"],
-      volumes: ["./app.conf:/app.conf:ro", "data:/data"],
+      volumes: ["./app.conf:/app.conf:ro", "data:/data", "/unnamed"],
+      labels: { "creel.check": "none" },
     };
     return project(stack, {
       services: { web },
@@ -66,9 +67,11 @@ async function workingDay({ lab, write, project, dir }: World, client: Cli, stac
 
   await client.ok("up", ...release(1));
   assert.equal(await seen(), "1 token\nconf 1");
+  await client.ok("exec", service, "sh", "-c", "echo a > /of-image/file; echo b > /unnamed/file");
   assert.match(await client.ok("plan", "up", ...release(2)), new RegExp(`${service} is updated`));
   await client.ok("up", ...release(2));
   assert.equal(await seen(), "2 token\nconf 2");
+  assert.equal(await client.ok("exec", service, "cat", "/of-image/file", "/unnamed/file"), "a\nb");
   await until(
     "the log",
     async () => (await client.ok("service", "logs", service)).includes("started"),

@@ -3,6 +3,8 @@ import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { type Cli, cliWithConfig, docker } from "../../src/cli.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
+import { LegacyPlugin } from "../../src/plugins.ts";
+import { TestRegistry } from "../../src/registry.ts";
 import { addUser, type TestUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { dailyWork } from "./daily-work.ts";
@@ -129,6 +131,48 @@ describe("what belongs to a stack", function () {
     await ci.creel.ok("service", "rm", "shop_agent", "shop_early", "shop_allowed");
   });
 
+  it("lets a deployer declare a plugin's volume as an admin has, once it is granted", async () => {
+    const { admin, lab, dir } = world;
+    const remote = dirname(write("remote/film", "a film"));
+    const rclone = await new LegacyPlugin(lab, "node1", "rclone", [
+      ...["rclone", "serve", "docker", "--socket-addr=/run/docker/plugins/rclone.sock", "--no-spec"],
+      ...[`--base-dir=${lab.dir}/mounts`, `--cache-dir=${lab.dir}/cache`, `--config=${lab.dir}/config`],
+    ]).start();
+    const stack = (mount: string, from = remote) => {
+      const deploy = { ...IDLE.deploy, placement: { constraints: ["node.hostname==node1"] } };
+      return project("shop", {
+        services: { web: { ...IDLE, deploy, volumes: [mount] } },
+        volumes: { media: { driver: "rclone", driver_opts: { remote: from } } },
+      });
+    };
+    await refused(
+      ci.creel,
+      ["up", ...stack("media:/m:ro")],
+      /rclone, unless an admin has made shop_media with the same options \(needs: .* --volume shop_media:ro\)/,
+    );
+    await admin.ok("volume", "create", "-d", "rclone", "-o", `remote=${remote}`, "shop_media");
+    await admin.ok("user", "grant", "ci", "--volume", "shop_media:ro");
+    await until(
+      "the node's report",
+      async () => (await ci.creel.run(["plan", "up", ...stack("media:/m:ro")])).code === 0,
+      WAIT_MS,
+    );
+    await refused(
+      ci.creel,
+      ["up", ...stack("media:/m")],
+      /the volume shop_media \(needs: .* --volume shop_media\)/,
+    );
+    await refused(ci.creel, ["up", ...stack("media:/m:ro", dir)], /unless an admin has made shop_media/);
+    await ci.creel.ok("up", ...stack("media:/m:ro"));
+    assert.equal(await ci.creel.ok("exec", "shop_web", "cat", "/m/film"), "a film");
+    await admin.ok("user", "grant", "ci", "--volume", "shop_media");
+    assert.match(
+      await ci.creel.ok("down", "-v", "--force", ...stack("media:/m")),
+      /Removing volume shop_media/,
+    );
+    rclone.remove();
+  });
+
   it("tells the volumes of shop and shop_eu apart by their records, also after down", async () => {
     const stack = (name: string, volume: string) =>
       project(name, {
@@ -213,13 +257,31 @@ describe("what belongs to a stack", function () {
     await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /may not change the image/);
     await refused(ci.docker, ["import", write("empty.tar", ""), "shop_imported"], /permission denied/);
     assert.equal(await admin.ok("image", "ls", "-q", "nginx:1"), before);
-    await admin.ok("user", "grant", "ci", "--image", `${granted}/*`, "--image", `${REGISTRY}/tools/lint`);
+    await admin.ok("user", "grant", "ci", "--image", `${granted}/*`);
     assert.equal(
       await ci.docker.ok(...(await archive(`${granted}/api:1`))),
       `Loaded image: ${granted}/api:1`,
     );
     await ci.docker.ok("tag", `${granted}/api:1`, `${granted}/api:2`);
-    await refused(ci.docker, ["pull", `${REGISTRY}/tools/lint:1`], /refused/i);
+    await TestRegistry.start(lab, { port: 5000 });
+    // a registry on loopback needs no TLS
+    const address = "127.0.0.1:5000";
+    const lint = `${address}/tools/lint:1`;
+    await admin.ok("tag", "base", lint);
+    await admin.ok("push", lint);
+    await admin.ok("rmi", lint);
+    await refused(ci.creel, ["pull", lint], /may not change the image/);
+    await admin.ok("user", "grant", "ci", "--image", `${address}/tools/*`, "--image", "nginx-lint");
+    assert.match(await ci.creel.ok("pull", lint), /Downloaded newer image/);
+    await refused(nginx.creel, build("nginx-lint"), /it is granted to ci/);
+    // the refused build is in the audit log as one that has begun
+    await refused(nginx.creel, build("nginx:1"), /has an image of this name/);
+
+    const { stderr } = await admin.run(create("blog_uses", "--replicas=0", "shop-web"));
+    assert.match(stderr, /the deployer ci decides what is in it/);
+    await admin.ok("user", "revoke", "ci", "--image", "shop-web");
+    await refused(ci.creel, build("shop-web"), /an admin has taken the name away/);
+    await admin.ok("service", "rm", "blog_uses");
     await nginx.creel.ok("service", "rm", "nginx_web", "nginx_squat");
   });
 
@@ -357,12 +419,17 @@ describe("what belongs to a stack", function () {
       /\/srv\/a is inside \/srv/,
     );
     await refused(admin, ["user", "grant", "ci", "--image", "acme/shop:1"], /without a tag/);
-    await world.deployer("ci", "--replace", "--stack", "shop", "--stack", "shop-pr-*");
+    await world.deployer("ci", "--replace", "--stack", "shop", "--stack", "shop-pr-*", "--stack", "more");
     const renewed = cliWithConfig("creel", world.dir, "ci");
     assert.match(await renewed.ok("user", "inspect", "ci"), /IPC_LOCK/);
     await admin.ok("user", "revoke", "ci", "--capability", "IPC_LOCK");
     await refused(renewed, ["exec", "shop-pr-7_web", "true"], /the capability/);
     await renewed.ok("down", "-p", "shop-pr-7");
+    const fewer = ["--role", "deployer", "--replace", "--stack", "shop", "-o", `${world.dir}/fewer.context`];
+    assert.match(
+      (await admin.run(["user", "add", "ci", ...fewer])).stderr,
+      /ci loses the grants of .*media:ro/,
+    );
     ci = await world.deployer("ci", "--replace", "--stack", "shop");
   });
 

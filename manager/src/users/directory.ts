@@ -44,7 +44,14 @@ export async function withUser(
   let directory = existing;
   if (!directory || (directory.users.length === 0 && directory.rootDigest !== rootDigest)) {
     const { certificate: caCertificate, key: caKey } = await newRoot(cluster.id, now, random);
-    directory = UserDirectory.fromPartial({ id: DIRECTORY_ID, caCertificate, caKey, rootDigest });
+    directory = UserDirectory.fromPartial({
+      id: DIRECTORY_ID,
+      caCertificate,
+      caKey,
+      rootDigest,
+      ownersSince: now,
+      hasInherited: true,
+    });
   }
   // certificates count in seconds
   const expiresAt = Math.ceil((now + request.lifetimeMs) / 1000) * 1000;
@@ -53,7 +60,10 @@ export async function withUser(
   const fingerprint = new X509Certificate(certificate).fingerprint256;
   const stacks = [...new Set(request.stacks)].sort();
   // who renews a certificate does not mean to take anything away
-  const before = existing?.users.find((user) => user.name === name && `${user.stacks}` === `${stacks}`);
+  const before = existing?.users.find(
+    (user) =>
+      user.name === name && user.stacks.length > 0 && user.stacks.every((stack) => stacks.includes(stack)),
+  );
   const grants = changedGrants(undefined, request.grants ?? before?.grants);
   if (grants && role !== "deployer") throw onlyDeployers(role);
   const user = { name, role, stacks, grants, hosts, fingerprint, createdAt: now, expiresAt };

@@ -31,7 +31,7 @@ const FORMS: Record<keyof Grants, (text: string) => string> = {
     throw invalid(`invalid host name "${text}": use one such as shop.example.com or *.shop.example.com`);
   },
   volumes(text) {
-    if (VOLUME_NAME.test(text)) return text;
+    if (VOLUME_NAME.test(text.replace(READ_ONLY, ""))) return text;
     throw invalid(`invalid volume name "${text}": use letters, digits and the signs _ . -`);
   },
 };

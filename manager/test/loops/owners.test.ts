@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { NodeDescription } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
+import { Grants, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { write } from "@creel/shared/kind";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { DIRECTORY_ID, USERS } from "@creel/shared/kinds/users";
+import { DIRECTORY_ID, directoryOf, USERS } from "@creel/shared/kinds/users";
 import { Owners } from "@creel/shared/owners";
 import { CONTAINER_NAME_LABEL, STACK_LABEL } from "@creel/shared/stack";
-import { checkVolumeOwners } from "../../src/users/checks.ts";
+import { checkStackCase, checkVolumeOwners, imageWarnings } from "../../src/users/checks.ts";
+import { checkNewStacks, withoutImages } from "../../src/users/names.ts";
 import { Sim } from "../support/sim.ts";
-import { aSecret, aServiceSpec, aTaskSpec, putSecret } from "../support/specs.ts";
+import { aNetwork, aSecret, aServiceSpec, aTaskSpec, putNetwork, putSecret } from "../support/specs.ts";
 
 const MINUTE = 60_000;
 
@@ -99,6 +100,90 @@ describe("the records of owners", () => {
     });
     assert.deepEqual(new Owners(sim.view).list(), judged);
     assert.deepEqual(sim.refusals, []);
+  });
+
+  it("come with grants for the volumes with a driver that deployers of an earlier release use, once all nodes say which those are", () => {
+    const mounting = (stack: string, name: string, ...mounts: object[]) => {
+      const container = {
+        image: "base",
+        mounts: mounts.map((each, i) => ({ type: "volume", target: `/${i}`, ...each })),
+      };
+      sim.service(
+        name,
+        aServiceSpec(name, 0, { labels: { [STACK_LABEL]: stack }, task: aTaskSpec({ container }) }),
+      );
+    };
+    const bound = { readOnly: true, volumeOptions: { device: "/etc" } };
+    const byName = ["shop_nfs", "shop_plain", "shop_host", "blog_nfs"].map((source) => ({ source }));
+    mounting("blog", "blog_web", { source: "blog_nfs" });
+    mounting("shop", "shop_agent", { source: "shop_host", ...bound }, { source: "shop_logs", ...bound });
+    mounting("shop", "shop_web", ...byName, { source: "shop_films", readOnly: true });
+    const volumes = { shop_nfs: "shop", shop_plain: "shop", shop_host: "shop" };
+    sim.apply(write([SERVICE_LIMITS.put({ id: "shop_web", meta: undefined, volumes })]));
+    const granted = () => directoryOf(sim.view)?.users[0]?.grants?.volumes;
+    deployers("shop");
+    assert.equal(granted(), undefined);
+    assert.ok(directoryOf(sim.view)?.ownersSince);
+
+    const report = (...withDriver: string[]) => {
+      const { description, status } = sim.view.node("n1")!;
+      sim.setNode("n1", status, NodeDescription.fromPartial({ ...description, volumeFacts: { withDriver } }));
+      sim.settle();
+    };
+    report("shop_nfs", "shop_films", "shop_unused", "blog_nfs");
+    assert.deepEqual(granted(), ["shop_films:ro", "shop_host:ro", "shop_nfs"]);
+    assert.deepEqual(Object.keys(sim.view.of(SERVICE_LIMITS).get("shop_web")?.volumes ?? {}).sort(), [
+      "shop_host",
+      "shop_plain",
+    ]);
+    report("shop_plain");
+    assert.deepEqual(granted(), ["shop_films:ro", "shop_host:ro", "shop_nfs"]);
+    assert.deepEqual(sim.refusals, []);
+  });
+
+  it("keep stacks that differ only in case off one network, and from deployers", () => {
+    for (const name of ["shared", "own"]) sim.apply(putNetwork(aNetwork(name, name)));
+    const on = (stack: string, target: string) =>
+      aServiceSpec(`${stack}_db`, 0, {
+        labels: { [STACK_LABEL]: stack },
+        task: aTaskSpec({ networks: [{ target }] }),
+      });
+    sim.service("shop_db", on("shop", "shared"));
+    const twin = on("Shop", "shared");
+    assert.throws(
+      () => checkStackCase(twin, undefined, sim.view),
+      /the stack shop is on the network shared too/,
+    );
+    checkStackCase(twin, twin, sim.view);
+    checkStackCase(on("Shop", "own"), undefined, sim.view);
+    checkStackCase(on("blog", "shared"), undefined, sim.view);
+
+    deployers("pr-*");
+    for (const stack of ["Shop", "PR-7", "Pr*", "SH*"])
+      assert.throws(() => checkNewStacks(sim.view, { name: "new", stacks: [stack] }), /only in case/, stack);
+    checkNewStacks(sim.view, { name: "new", stacks: ["shop", "pr-7", "Blog"] });
+  });
+
+  it("tell other stacks who has taken a free name of an image, until an admin takes it away", () => {
+    deployers("redis");
+    const record = (name: string) =>
+      OWNERSHIPS.put({ id: `image/${name}`, meta: undefined, stack: "redis", presumed: false });
+    sim.apply(write([record("redis"), record("redis_db")]));
+    const warnings = (stack: string, image: string) =>
+      imageWarnings(specOf(stack, `${stack}_x`, { image }), undefined, sim.view);
+    assert.match(`${warnings("blog", "redis:7")}`, /the deployer redis decides what is in it/);
+    assert.deepEqual(
+      [...warnings("redis", "redis:7"), ...warnings("blog", "redis_db"), ...warnings("blog", "nginx")],
+      [],
+    );
+    const { grants, writes } = withoutImages(
+      sim.view,
+      "redis",
+      Grants.fromPartial({ images: ["redis", "other"] }),
+    );
+    assert.deepEqual(grants?.images, ["other"]);
+    sim.apply(write(writes));
+    assert.deepEqual(warnings("blog", "redis:7"), []);
   });
 
   it("keep a volume for its stack while that is down, and go with the volume", () => {

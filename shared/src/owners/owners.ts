@@ -1,10 +1,11 @@
 import type { Service } from "../gen/creel/cluster/v1/objects.ts";
 import type { Ownership } from "../gen/creel/cluster/v1/users.ts";
+import type { Mount } from "../gen/creel/engine/v1/container.ts";
 import { repositoryOf } from "../image-reference.ts";
 import { isLasting, OWNERSHIPS, SERVICE_LIMITS } from "../kinds/owners.ts";
 import { CONTAINER_NAME_LABEL, STACK_LABEL } from "../stack.ts";
 import { isNamedVolume } from "../volume-mounts.ts";
-import { hasDriver } from "./resources.ts";
+import { driverDigest, hasDriver } from "./resources.ts";
 import { type OwnersView, StackNames } from "./stack-names.ts";
 
 const OBJECT_KINDS = ["service", "network", "secret", "config"] as const;
@@ -101,6 +102,19 @@ export class Owners {
   /** Whether a node's volume of this name, or a service's mount of it, has a plugin or a device. */
   hasDriver(volume: string): boolean {
     return this.#withDriver.has(volume);
+  }
+
+  /** Whether a node's volume of this name, or a service's mount of it, has the very driver and options of this mount. */
+  isDeclared({ source, volumeDriver, volumeOptions }: Mount): boolean {
+    const digest = driverDigest(volumeDriver, volumeOptions);
+    const isSame = (other: Mount) =>
+      isNamedVolume(other) &&
+      other.source === source &&
+      driverDigest(other.volumeDriver, other.volumeOptions) === digest;
+    return (
+      this.#view.nodes().some(({ description }) => description?.volumeFacts?.drivers[source] === digest) ||
+      this.#services.some(({ spec }) => spec?.task?.container?.mounts.some(isSame))
+    );
   }
 
   /** The services that name this repository, unless they are scaled to nothing. */

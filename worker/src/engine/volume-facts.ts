@@ -1,13 +1,17 @@
 import type { VolumeFacts } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
-import { hasDriver } from "@creel/shared/owners";
+import { driverDigest, hasDriver } from "@creel/shared/owners";
 import { STACK_LABEL, STACK_NAME } from "@creel/shared/stack";
 
 /** What the managers need to tell whose these volumes are. */
 export function volumeFacts(volumes: Volume[]): VolumeFacts {
   const stacks = volumes.map(({ name, labels }) => [name, labels[STACK_LABEL] ?? ""] as const);
+  const withDriver = volumes.filter(({ driver, options }) => hasDriver(driver, options));
   return {
     stacks: Object.fromEntries(stacks.filter(([, stack]) => STACK_NAME.test(stack))),
-    withDriver: volumes.filter(({ driver, options }) => hasDriver(driver, options)).map(({ name }) => name),
+    withDriver: withDriver.map(({ name }) => name),
+    drivers: Object.fromEntries(
+      withDriver.map(({ name, driver, options }) => [name, driverDigest(driver, options)]),
+    ),
   };
 }

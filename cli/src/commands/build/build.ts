@@ -19,6 +19,7 @@ import {
   parseWholeNumber,
 } from "../../options/values.ts";
 import { humanSize } from "../../output/format.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { addressOf } from "../../rest/address.ts";
 import { collectUlimits, type Ulimit } from "../service/limits.ts";
@@ -195,7 +196,7 @@ async function requestBuild(
     ? new QuietDisplay()
     : live
       ? new LiveDisplay()
-      : new PlainDisplay((text) => output.write(text));
+      : new PlainDisplay((text) => logOutput(output).write(text));
   return await followBuild(response, display, observe);
 }
 

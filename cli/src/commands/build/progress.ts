@@ -1,5 +1,6 @@
 import type { Readable } from "node:stream";
 import { invalid } from "@creel/shared/errors";
+import { logOutput } from "../../output/log-output.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { hasColour, paint } from "../../output/style.ts";
 import { jsonLines } from "../../rest/client.ts";
@@ -77,7 +78,7 @@ export class QuietDisplay implements BuildDisplay {
   }
 
   end(failed: boolean): void {
-    if (failed) process.stderr.write(withoutColours(this.#output));
+    if (failed) logOutput(process.stderr).write(withoutColours(this.#output));
   }
 }
 
@@ -108,7 +109,7 @@ export class LiveDisplay implements BuildDisplay {
       const title = `[${number}/${total}] ${text!.replace(/\s+/g, " ")}`;
       this.#step = { title, startedAt: Date.now(), cached: false, output: "", transfer: "" };
       this.#draw();
-    } else if (!step) process.stdout.write(stream);
+    } else if (!step) logOutput().write(stream);
     else if (stream === " ---> Using cache\n") step.cached = true;
     else if (RESULT.test(stream) || stream === " ---> \n") this.#finish();
     else step.output = lastLines(step.output + stream, MAX_OUTPUT);
@@ -118,7 +119,7 @@ export class LiveDisplay implements BuildDisplay {
     clearInterval(this.#timer);
     const output = this.#step?.output ?? "";
     this.#finish(failed);
-    if (failed && output !== "") process.stdout.write(`${output.trimEnd()}\n`);
+    if (failed && output !== "") logOutput().write(`${output.trimEnd()}\n`);
   }
 
   #finish(failed = false): void {

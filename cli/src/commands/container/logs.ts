@@ -5,6 +5,7 @@ import type { Context } from "../../context.ts";
 import { DaemonError } from "../../error.ts";
 import { type BusFlags, busFlags } from "../../options/bus.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { inspectContainer } from "./locate.ts";
 
@@ -35,8 +36,8 @@ export function logs(command: Command, bind: Bind): void {
           params: { id: name },
           query: logQuery(o),
         });
-        if (!Config.Tty) return demultiplex(stream, process.stdout, process.stderr);
-        for await (const chunk of stream) await write(process.stdout, chunk as Buffer);
+        if (!Config.Tty) return demultiplex(stream, logOutput(), logOutput(process.stderr));
+        for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
       }),
     );
   examples(

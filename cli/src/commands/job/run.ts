@@ -6,6 +6,7 @@ import type { Context } from "../../context.ts";
 import { Exit, errorText } from "../../error.ts";
 import { follow, OUTAGE_MS, polled } from "../../live/follow.ts";
 import { parseWholeNumber } from "../../options/values.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 
 const HAS_RUN = ["running", "complete", "failed", "shutdown"];
@@ -97,6 +98,6 @@ async function printLog({ client }: Context, { ID: id }: Task, signal?: AbortSig
     ...(signal && { signal }),
   });
   if (stream.headers["content-type"] !== "application/vnd.docker.raw-stream")
-    return await demultiplex(stream, process.stdout, process.stderr);
-  for await (const chunk of stream) await write(process.stdout, chunk as Buffer);
+    return await demultiplex(stream, logOutput(), logOutput(process.stderr));
+  for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
 }

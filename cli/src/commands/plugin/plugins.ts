@@ -9,6 +9,7 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
 import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { demultiplex } from "../../rest/frames.ts";
 import { ArchiveWriter } from "../container/cp/pack.ts";
@@ -107,7 +108,7 @@ export function logs(command: Command, bind: Bind): void {
         params: { name },
         query: logQuery(o),
       });
-      await demultiplex(stream, process.stdout, process.stderr);
+      await demultiplex(stream, logOutput(), logOutput(process.stderr));
     }),
   );
   examples(command, "creel plugin logs --tail 20 rclone");

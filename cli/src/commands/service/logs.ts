@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 
@@ -36,13 +37,13 @@ export async function printLogs({ client }: Context, name: string, o: Options): 
     });
   const isFramed = stream.headers["content-type"] !== "application/vnd.docker.raw-stream";
   const names = new TaskNames(client, o);
-  const sink = (to: NodeJS.WriteStream) => (o.raw ? to : mapLines(to, (line) => names.prefixed(line)));
-  if (isFramed) return demultiplex(stream, sink(process.stdout), sink(process.stderr));
-  for await (const chunk of stream) await write(process.stdout, chunk as Buffer);
+  const sink = (to: Writable) => (o.raw ? to : mapLines(to, (line) => names.prefixed(line)));
+  if (isFramed) return demultiplex(stream, sink(logOutput()), sink(logOutput(process.stderr)));
+  for await (const chunk of stream) await write(logOutput(), chunk as Buffer);
 }
 
 /** Maps each complete line and writes it to `to`. */
-function mapLines(to: NodeJS.WriteStream, mapLine: (line: string) => Promise<string>): Writable {
+function mapLines(to: Writable, mapLine: (line: string) => Promise<string>): Writable {
   return lineSink(async (line) => await write(to, Buffer.from(`${await mapLine(line)}\n`)));
 }
 

@@ -31,8 +31,8 @@ export function grantOptions(command: Command): Command {
       collect,
     )
     .option(
-      "--volume <name>",
-      "volume of an admin or of another stack that their services may mount",
+      "--volume <name[:ro]>",
+      "volume of an admin, of another stack or with a driver that their services may mount",
       collect,
     );
 }

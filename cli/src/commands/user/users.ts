@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { accessSync, constants, existsSync } from "node:fs";
 import { dirname } from "node:path";
-import { ROLES, type User, type UserCredentials } from "@creel/shared/api/users";
+import { type Grants, ROLES, type User, type UserCredentials } from "@creel/shared/api/users";
 import { invalid } from "@creel/shared/errors";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -58,6 +58,9 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
     publicKeyEncoding: { type: "spki", format: "pem" },
     privateKeyEncoding: { type: "pkcs8", format: "pem" },
   });
+  const before = o.replace
+    ? (await client.call("GET /creel/users")).find(({ Name }) => Name === name)
+    : undefined;
   const user = await client.call("POST /creel/users", {
     body: {
       Name: name,
@@ -72,6 +75,10 @@ async function addUser({ client, print, warn }: Context, name: string, o: AddOpt
   });
   if (grantsOf(o) && !user.Grants)
     warn("The grants are left out: this manager's release does not know them.");
+  const lost = Object.entries<string[]>({ ...before?.Grants }).flatMap(([kind, all]) =>
+    all.filter((each) => !user.Grants?.[kind as keyof Grants].includes(each)),
+  );
+  if (lost.length > 0) warn(`WARNING: ${name} loses the grants of ${lost.join(", ")}: see creel user grant`);
   const file = await contextFile(user, privateKey);
   if (path === "-") return void process.stdout.write(file);
   try {

@@ -831,9 +831,16 @@ export interface VolumeFacts {
   stacks: { [key: string]: string };
   /** those that a plugin or a driver's options place elsewhere */
   withDriver: string[];
+  /** of those: name -> a digest of the driver and its options, which may hold a password */
+  drivers: { [key: string]: string };
 }
 
 export interface VolumeFacts_StacksEntry {
+  key: string;
+  value: string;
+}
+
+export interface VolumeFacts_DriversEntry {
   key: string;
   value: string;
 }
@@ -4825,7 +4832,7 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
 };
 
 function createBaseVolumeFacts(): VolumeFacts {
-  return { stacks: {}, withDriver: [] };
+  return { stacks: {}, withDriver: [], drivers: {} };
 }
 
 export const VolumeFacts: MessageFns<VolumeFacts> = {
@@ -4836,6 +4843,9 @@ export const VolumeFacts: MessageFns<VolumeFacts> = {
     for (const v of message.withDriver) {
       writer.uint32(18).string(v!);
     }
+    globalThis.Object.entries(message.drivers).forEach(([key, value]: [string, string]) => {
+      VolumeFacts_DriversEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
     return writer;
   },
 
@@ -4871,6 +4881,17 @@ export const VolumeFacts: MessageFns<VolumeFacts> = {
             message.withDriver.push(reader.string());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = VolumeFacts_DriversEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.drivers[entry3.key] = entry3.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4904,6 +4925,20 @@ export const VolumeFacts: MessageFns<VolumeFacts> = {
         : globalThis.Array.isArray(object?.with_driver)
         ? object.with_driver.map((e: any) => globalThis.String(e))
         : [],
+      drivers: isObject(object.drivers)
+        ? (globalThis.Object.entries(object.drivers) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -4920,6 +4955,15 @@ export const VolumeFacts: MessageFns<VolumeFacts> = {
     }
     if (message.withDriver?.length) {
       obj.withDriver = message.withDriver;
+    }
+    if (message.drivers) {
+      const entries = globalThis.Object.entries(message.drivers) as [string, string][];
+      if (entries.length > 0) {
+        obj.drivers = {};
+        entries.forEach(([k, v]) => {
+          obj.drivers[k] = v;
+        });
+      }
     }
     return obj;
   },
@@ -4939,6 +4983,15 @@ export const VolumeFacts: MessageFns<VolumeFacts> = {
       {},
     );
     message.withDriver = object.withDriver?.map((e) => e) || [];
+    message.drivers = (globalThis.Object.entries(object.drivers ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
     return message;
   },
 };
@@ -5022,6 +5075,91 @@ export const VolumeFacts_StacksEntry: MessageFns<VolumeFacts_StacksEntry> = {
   },
   fromPartial(object: DeepPartial<VolumeFacts_StacksEntry>): VolumeFacts_StacksEntry {
     const message = createBaseVolumeFacts_StacksEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeFacts_DriversEntry(): VolumeFacts_DriversEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeFacts_DriversEntry: MessageFns<VolumeFacts_DriversEntry> = {
+  encode(message: VolumeFacts_DriversEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeFacts_DriversEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeFacts_DriversEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): VolumeFacts_DriversEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: VolumeFacts_DriversEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<VolumeFacts_DriversEntry>): VolumeFacts_DriversEntry {
+    return VolumeFacts_DriversEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeFacts_DriversEntry>): VolumeFacts_DriversEntry {
+    const message = createBaseVolumeFacts_DriversEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

@@ -40,6 +40,10 @@ export interface UserDirectory {
   users: User[];
   /** when a user was last removed */
   lastRemoval: number;
+  /** from when on all managers check deployers by recorded owners; 0: one of release 0.3.0 may not */
+  ownersSince: number;
+  /** the deployers of release 0.3.0 have grants for the volumes with a driver that they used */
+  hasInherited: boolean;
 }
 
 export interface User {
@@ -67,7 +71,7 @@ export interface Grants {
   capabilities: string[];
   /** of routes; `*.` at the start stands for all below */
   hostnames: string[];
-  /** names */
+  /** names; with `:ro` only to read */
   volumes: string[];
 }
 
@@ -114,7 +118,17 @@ export interface AuditReply {
 }
 
 function createBaseUserDirectory(): UserDirectory {
-  return { id: "", meta: undefined, caCertificate: "", caKey: "", rootDigest: "", users: [], lastRemoval: 0 };
+  return {
+    id: "",
+    meta: undefined,
+    caCertificate: "",
+    caKey: "",
+    rootDigest: "",
+    users: [],
+    lastRemoval: 0,
+    ownersSince: 0,
+    hasInherited: false,
+  };
 }
 
 export const UserDirectory: MessageFns<UserDirectory> = {
@@ -139,6 +153,12 @@ export const UserDirectory: MessageFns<UserDirectory> = {
     }
     if (message.lastRemoval !== 0) {
       writer.uint32(56).int64(message.lastRemoval);
+    }
+    if (message.ownersSince !== 0) {
+      writer.uint32(64).int64(message.ownersSince);
+    }
+    if (message.hasInherited !== false) {
+      writer.uint32(72).bool(message.hasInherited);
     }
     return writer;
   },
@@ -212,6 +232,22 @@ export const UserDirectory: MessageFns<UserDirectory> = {
             message.lastRemoval = longToNumber(reader.int64());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.ownersSince = longToNumber(reader.int64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.hasInherited = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -251,6 +287,16 @@ export const UserDirectory: MessageFns<UserDirectory> = {
         : isSet(object.last_removal)
         ? globalThis.Number(object.last_removal)
         : 0,
+      ownersSince: isSet(object.ownersSince)
+        ? globalThis.Number(object.ownersSince)
+        : isSet(object.owners_since)
+        ? globalThis.Number(object.owners_since)
+        : 0,
+      hasInherited: isSet(object.hasInherited)
+        ? globalThis.Boolean(object.hasInherited)
+        : isSet(object.has_inherited)
+        ? globalThis.Boolean(object.has_inherited)
+        : false,
     };
   },
 
@@ -277,6 +323,12 @@ export const UserDirectory: MessageFns<UserDirectory> = {
     if (message.lastRemoval !== 0) {
       obj.lastRemoval = Math.round(message.lastRemoval);
     }
+    if (message.ownersSince !== 0) {
+      obj.ownersSince = Math.round(message.ownersSince);
+    }
+    if (message.hasInherited !== false) {
+      obj.hasInherited = message.hasInherited;
+    }
     return obj;
   },
 
@@ -292,6 +344,8 @@ export const UserDirectory: MessageFns<UserDirectory> = {
     message.rootDigest = object.rootDigest ?? "";
     message.users = object.users?.map((e) => User.fromPartial(e)) || [];
     message.lastRemoval = object.lastRemoval ?? 0;
+    message.ownersSince = object.ownersSince ?? 0;
+    message.hasInherited = object.hasInherited ?? false;
     return message;
   },
 };

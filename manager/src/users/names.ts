@@ -1,0 +1,57 @@
+// What a change of a user means for the names of stacks and images.
+import { invalid } from "@creel/shared";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { Grants, User } from "@creel/shared/gen/cluster/v1/users.ts";
+import { repositoryOf } from "@creel/shared/image-reference";
+import { OWNERSHIPS } from "@creel/shared/kinds/owners";
+import { directoryOf } from "@creel/shared/kinds/users";
+import { matchesStack, type OwnersView, ownershipId } from "@creel/shared/owners";
+import { STACK_LABEL } from "@creel/shared/stack";
+
+/** Refuses to give the user a stack that differs from another only in case: the two would share their names in DNS and of images. */
+export function checkNewStacks(view: OwnersView, user: Pick<User, "name" | "stacks">): void {
+  const users = directoryOf(view)?.users ?? [];
+  const deployed = view.services().flatMap(({ spec }) => spec?.labels[STACK_LABEL] ?? []);
+  const given = users.flatMap(({ stacks }) => stacks);
+  const all = [
+    ...deployed,
+    ...users.flatMap(({ name, stacks }) => (name === user.name ? [] : stacks)),
+    ...user.stacks,
+  ];
+  const overlap = (a: string, b: string) =>
+    matchesStack(a, b.replace("*", "")) || matchesStack(b, a.replace("*", ""));
+  for (const stack of user.stacks.filter((each) => !given.includes(each) && !deployed.includes(each))) {
+    const twin = all.find(
+      (other) => overlap(stack.toLowerCase(), other.toLowerCase()) && !overlap(stack, other),
+    );
+    if (twin)
+      throw invalid(
+        `the stack ${stack} differs from ${twin} only in case, which DNS and images ignore: use that name, or another`,
+      );
+  }
+}
+
+/** Of the images to revoke, those that the user's stacks have by a free name become the admins'. Returns the other grants too. */
+export function withoutImages(
+  view: OwnersView,
+  name: string,
+  remove: Grants | undefined,
+): { grants: Grants | undefined; writes: ObjectWrite[] } {
+  const user = directoryOf(view)?.users.find((each) => each.name === name);
+  if (!user || !remove) return { grants: remove, writes: [] };
+  const writes: ObjectWrite[] = [];
+  const images = [...new Set(remove.images)].filter((image) => {
+    const repository = repositoryOf(image);
+    const record = view.of(OWNERSHIPS).get(ownershipId("image", repository));
+    if (!record || user.grants?.images.includes(repository)) return true;
+    const { stack, meta } = record;
+    if (
+      !user.stacks.some((given) => matchesStack(given, stack)) ||
+      repository.startsWith(`${stack.toLowerCase()}_`)
+    )
+      return true;
+    writes.push(OWNERSHIPS.put({ ...record, stack: "", presumed: false }, meta?.version));
+    return false;
+  });
+  return { grants: { ...remove, images }, writes };
+}
