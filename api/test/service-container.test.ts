@@ -11,6 +11,7 @@ describe("Creel's own fields of a service's container", () => {
     Privileged: true,
     Devices: [{ PathOnHost: "/dev/fuse", PathInContainer: "/dev/f", CgroupPermissions: "r" }],
     ShmSize: 1024,
+    CpusetMems: "0-1",
     PidMode: "host",
     IpcMode: "host",
     UnmaskPaths: true,

@@ -1,3 +1,4 @@
+import { isSet, SERVICE_OPTIONS } from "./api/service-options.ts";
 import { CreelError } from "./errors/error.ts";
 import type {
   ClusterSpec,
@@ -90,15 +91,15 @@ const FEATURES: readonly Feature[] = [
     task: ({ container }) => container?.mounts.some(({ type }) => type === "image"),
   },
   { what: "the host's network", level: 0, task: (spec) => spec.hostNetwork },
-  { what: "a privileged service", level: 0, task: ({ container: c }) => c?.privileged || c?.unmaskPaths },
-  { what: "a device in a service", level: 0, task: ({ container }) => container?.devices.length },
+  { what: "a privileged service", level: 0, task: ({ container }) => container?.unmaskPaths },
+  ...SERVICE_OPTIONS.map(
+    ({ feature, stored }): Feature => ({ ...feature, task: ({ container }) => isSet(container?.[stored]) }),
+  ),
   {
     what: "a CDI device in a service",
     level: 2,
     task: ({ container }) => container?.devices.some(({ hostPath }) => !hostPath.startsWith("/")),
   },
-  { what: "a PID or IPC mode", level: 0, task: ({ container: c }) => c?.pidMode || c?.ipcMode },
-  { what: "a size of /dev/shm", level: 0, task: ({ container }) => container?.shmSize },
   { what: "sending files with a stack", level: 2, task: ({ container }) => container?.sent },
   { what: "an option of single containers", level: 2, task: ({ container }) => container?.runOptions },
   {

@@ -1,3 +1,4 @@
+import { byOption, isSet } from "./api/service-options.ts";
 import type { ContainerSpec as ShownContainer } from "./api/services.ts";
 import type { RunOptions } from "./api/task-options.ts";
 import type { ContainerSpec } from "./gen/creel/cluster/v1/objects.ts";
@@ -12,10 +13,9 @@ interface Option {
 
 /** By their names in the API. They are stored under the same names with a small first letter. */
 const OF_CONTAINER = {
-  Privileged: { flag: "privileged", composeKey: "privileged" },
-  Devices: { flag: "device", composeKey: "devices" },
-  PidMode: { flag: "pid", composeKey: "pid", only: "host" },
-  IpcMode: { flag: "ipc", composeKey: "ipc", only: "host" },
+  ...byOption(({ name, flag: [flag], composeKey, givesRoot }) =>
+    givesRoot ? [name, { flag, composeKey, only: givesRoot === true ? undefined : givesRoot }] : undefined,
+  ),
   UnmaskPaths: { flag: "systempaths=unconfined", composeKey: "security_opt" },
 } satisfies { [Name in keyof ShownContainer]?: Option };
 
@@ -52,8 +52,7 @@ export function removeHostAccess(container: { RunOptions?: RunOptions }): string
 }
 
 function givesRoot({ only }: Option, value: unknown): boolean {
-  if (only !== undefined) return value === only;
-  return Array.isArray(value) ? value.length > 0 : Boolean(value);
+  return only === undefined ? isSet(value) : value === only;
 }
 
 function inStored<Name extends string>(

@@ -1,8 +1,9 @@
 import { invalid } from "@creel/shared";
 import type { ItemOf } from "@creel/shared/api/common";
+import { byOption, type OptionName } from "@creel/shared/api/service-options";
 import { OWN_CONTAINER_FIELDS, type ServiceContainer } from "@creel/shared/api/service-spec";
 import type * as Api from "@creel/shared/api/services";
-import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { isAddress } from "./addresses.ts";
 import { checkCapabilities } from "./capabilities.ts";
 import { nonEmpty, nonEmptyMap, unlessEmpty } from "./empty.ts";
@@ -68,6 +69,19 @@ function list<N extends NamesOf<unknown[]>, Stored>(
   };
 }
 
+const OPTIONS = byOption<unknown>(({ name, stored, type }) => {
+  if (type === "devices") return [stored, list(name as "Devices", toDevice, fromDevice)];
+  const unset = ContainerSpec.create()[stored];
+  return [
+    stored,
+    {
+      name,
+      read: (sent: ServiceContainer) => sent[name] || unset,
+      show: (value: unknown) => value || undefined,
+    },
+  ];
+}) as { [N in OptionName as Uncapitalize<N>]: Row<N, ContainerSpec[Uncapitalize<N>]> };
+
 /** A field that is not in the API's spec. */
 const hidden: Row<undefined, never> = {
   name: undefined,
@@ -120,11 +134,7 @@ const FIELDS = {
   oomScoreAdj: number("OomScoreAdj"),
   capAdd: field("CapabilityAdd", (sent) => checkCapabilities(sent ?? []), nonEmpty),
   capDrop: field("CapabilityDrop", (sent) => checkCapabilities(sent ?? []), nonEmpty),
-  privileged: flag("Privileged"),
-  devices: list("Devices", toDevice, fromDevice),
-  shmSize: number("ShmSize"),
-  pidMode: text("PidMode"),
-  ipcMode: text("IpcMode"),
+  ...OPTIONS,
   unmaskPaths: flag("UnmaskPaths"),
   runOptions: field("RunOptions", fromRunOptions, toRunOptions),
   sent: field("SentFiles", fromSentFiles, toSentFiles),

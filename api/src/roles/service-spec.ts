@@ -1,3 +1,4 @@
+import { byOption } from "@creel/shared/api/service-options";
 import { isDeviceKind } from "@creel/shared/devices";
 import type {
   ContainerSpec,
@@ -30,6 +31,13 @@ const ULIMITS = /^(nofile|nproc|memlock|stack|core|fsize)$/;
 /** The ports of the API and between nodes, by default. */
 const CREEL_PORTS = [2375, 2376, 2377, 2378];
 const DATA_PATH_PORT = 4789;
+
+const OPTIONS = byOption<true | ((value: string) => string[])>(
+  ({ stored, role, givesRoot, flag: [flag] }) => {
+    if (role !== "deployer" || givesRoot === true) return undefined;
+    return [stored, givesRoot ? (value) => (value === givesRoot ? [`${flag} ${value}`] : []) : true];
+  },
+);
 
 /** The limits that a deployer's containers may have. */
 export const RESOURCES: Allowed<Resources> = {
@@ -140,7 +148,7 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
     capDrop: true,
     noNewPrivileges: true,
     registryAuth: true,
-    shmSize: true,
+    ...OPTIONS,
     labels: (labels) => unlistedLabels(scope, labels),
     mounts: (mounts) => mounts.flatMap((mount) => inMount(scope, container, mount)),
     runOptions: (options) => inRunOptions(scope, options),
@@ -152,7 +160,6 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
       names
         .filter((name) => !CAPABILITIES.test(name) && !scope.granted.capability(name))
         .map((name) => `the capability ${name}${scope.granted.hint("capability", capabilityName(name))}`),
-    ipcMode: only("ipc", /^(private|shareable|none)$/),
     ulimits: RESOURCES.ulimits!,
     // a container has a network of its own
     sysctls: (sysctls) => only("the sysctl", /^net\.[\w.-]+$/)(Object.keys(sysctls).map(withoutParents)),

@@ -1,3 +1,5 @@
+import type { OptionName, OptionRows } from "@creel/shared/api/service-options";
+
 /**
  * A compose file after reading, with all values in their long form. Keys that do not apply to a cluster are kept, so
  * that `stack config` can show them.
@@ -14,7 +16,18 @@ export interface Model {
   [extension: `x-${string}`]: unknown;
 }
 
-export interface Service {
+/** The keys of the table of options. */
+type OptionKeys = {
+  [N in OptionName as OptionRows[N]["composeKey"]]?: {
+    flag: boolean;
+    bytes: string;
+    text: string;
+    numbers: string;
+    devices: string[];
+  }[OptionRows[N]["type"]];
+};
+
+export interface Service extends OptionKeys {
   image?: string;
   command?: string[];
   entrypoint?: string[];
@@ -43,13 +56,8 @@ export interface Service {
   sysctls?: Record<string, string>;
   ulimits?: Record<string, Ulimit>;
   credential_spec?: { config?: string; file?: string; registry?: string };
-  devices?: string[];
   gpus?: DeviceRequest[];
-  privileged?: boolean;
   security_opt?: string[];
-  shm_size?: string;
-  pid?: string;
-  ipc?: string;
   init?: boolean;
   isolation?: string;
   oom_score_adj?: number;

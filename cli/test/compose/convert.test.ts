@@ -13,6 +13,7 @@ describe("a compose file's service for the API", () => {
       { Type: "tmpfs", Target: "/run", TmpfsOptions: { SizeBytes: 64 << 20, Mode: 0o1777 } },
       { Type: "tmpfs", Target: "/tmp" },
     ]);
+    assert.equal(container("cpuset_mems: 0").CpusetMems, "0");
     assert.deepEqual(container("group_add: [video, 44]").Groups, ["video", "44"]);
     assert.deepEqual(container("dns_opt: ['ndots:2']").DNSConfig, { Options: ["ndots:2"] });
     assert.deepEqual(service("platform: linux/arm64").TaskTemplate.Placement, {

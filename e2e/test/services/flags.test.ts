@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { removeAll, removeServices } from "../../src/cleanup.ts";
-import { type Cli, docker } from "../../src/cli.ts";
+import { type Cli, creel, docker } from "../../src/cli.ts";
 import { ids } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
@@ -222,6 +222,27 @@ describe("docker's flags for services", function () {
     const { stderr } = await cli.fails("service", "create", "--detach", ...published);
     assert.match(stderr, /ports cannot be published on the network host/);
     await cli.ok("service", "rm", "on-host");
+  });
+
+  describe("an option that docker's services lack", () => {
+    after(cleanUp);
+    it("--cpuset-mems reaches the container, and outlasts an update by docker", async () => {
+      const flags = ["--quiet", "--name", "mems", "--stop-signal", "KILL", "--update-monitor", "100ms"];
+      await creel(fixture.lab).ok(
+        "service",
+        "create",
+        ...flags,
+        "--cpuset-mems",
+        "0",
+        "busybox",
+        "sleep",
+        "1000",
+      );
+      await cli.ok("service", "update", "--quiet", "--env-add", "A=b", "mems");
+      const { container, sh } = await look("mems");
+      assert.equal(container.HostConfig.CpusetMems, "0");
+      assert.match(await sh("echo $A; grep Mems_allowed_list /proc/1/status"), /^b\n.*\t0$/);
+    });
   });
 
   describe("service create, refused flags", () => {

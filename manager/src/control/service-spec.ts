@@ -1,4 +1,5 @@
 import { invalid } from "@creel/shared";
+import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { isDeviceName } from "@creel/shared/devices";
 import type {
   ContainerSpec,
@@ -124,12 +125,16 @@ function checkContainer(container: ContainerSpec | undefined): void {
     throw invalid("ContainerSpec: a hook needs a command");
   const badLink = links.find((link) => !/^[\w.-]+:[\w.-]+$/.test(link));
   if (badLink !== undefined) throw invalid(`ContainerSpec: the link "${badLink}" is not NAME:ALIAS`);
-  if (!["", "host"].includes(container.pidMode))
-    throw invalid(`ContainerSpec: unknown PID mode ${container.pidMode}: use host`);
-  if (!["", "private", "shareable", "none", "host"].includes(container.ipcMode))
-    throw invalid(
-      `ContainerSpec: unknown IPC mode ${container.ipcMode}: use private, shareable, none or host`,
-    );
+  for (const { stored, name, type, choice } of SERVICE_OPTIONS) {
+    const value = container[stored];
+    if (typeof value !== "string" || value === "") continue;
+    if (choice && !choice.values.includes(value))
+      throw invalid(
+        `ContainerSpec: unknown ${choice.name} ${value}: use ${choice.values.join(", ").replace(/, (\S+)$/, " or $1")}`,
+      );
+    if (type === "numbers" && !value.split(",").every((range) => /^\d+(-\d+)?$/.test(range)))
+      throw invalid(`ContainerSpec: ${name} ${value} is not a list of numbers, such as 0-1,3`);
+  }
   for (const { hostPath } of container.devices)
     if (!hostPath.startsWith("/") && !isDeviceName(hostPath))
       throw invalid(`ContainerSpec: invalid device path: ${hostPath}`);

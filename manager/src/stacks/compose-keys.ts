@@ -1,4 +1,6 @@
 // Names what a deployment changes as the compose file does.
+
+import { byOption } from "@creel/shared/api/service-options";
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 
 const MAX_NAMED = 20;
@@ -37,8 +39,7 @@ const KEYS: Record<string, string> = {
       DNSConfig: "dns",
       CapabilityAdd: "cap_add",
       CapabilityDrop: "cap_drop",
-      PidMode: "pid",
-      IpcMode: "ipc",
+      ...byOption(({ name, composeKey }) => [name, composeKey]),
       StopGracePeriodNanos: "stop_grace_period",
       NoNewPrivileges: "security_opt",
       Seccomp: "security_opt",

@@ -45,6 +45,18 @@ describe("a cluster of several releases", () => {
     assert.throws(() => ask(create), /apparmor=unconfined needs .* host-b$/);
   });
 
+  it("refuses an option of the table that a manager would drop, or whose value is wrong", () => {
+    const create = (cpusetMems: string) => {
+      const spec = aServiceSpec("web", 1, { task: aTaskSpec({ container: { image: "web", cpusetMems } }) });
+      return ask({ kind: { $case: "createService", value: { spec } } });
+    };
+    add("a", "this", "manager");
+    create("0-1,3");
+    assert.throws(() => create("all"), /CpusetMems all is not a list of numbers/);
+    add("b", "0.2.0", "manager");
+    assert.throws(() => create("0"), /a set of memory nodes needs .* host-b$/);
+  });
+
   it("publishes on one address only if no node would open all of them", () => {
     const ports = [PortConfig.fromPartial({ targetPort: 80, publishedPort: 80, hostIp: "127.0.0.1" })];
     const spec = aServiceSpec("web", 1, { endpoint: { mode: "", ports } });

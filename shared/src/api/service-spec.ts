@@ -1,5 +1,6 @@
 import { DeviceSchema, HealthcheckSchema, MountSchema, UlimitSchema } from "./container-config.ts";
 import { maybe, Nanos, type Static, StringMap, Type } from "./schema.ts";
+import { byOption, type OptionName, type OptionRows } from "./service-options.ts";
 import { RunOptionsSchema, SentFilesSchema } from "./task-options.ts";
 
 const Strings = maybe(Type.Array(Type.String()));
@@ -13,13 +14,19 @@ const Attachments = maybe(
   Type.Array(Type.Object({ Target: Text, Aliases: Strings, DriverOpts: maybe(StringMap) })),
 );
 
+const TYPES = {
+  flag: Flag,
+  bytes: Count,
+  text: Text,
+  numbers: Text,
+  devices: maybe(Type.Array(DeviceSchema)),
+};
+
 /** The fields of a container that Docker's API does not have. An update that omits one keeps it. */
 export const OWN_CONTAINER_FIELDS = {
-  Privileged: Flag,
-  Devices: maybe(Type.Array(DeviceSchema)),
-  ShmSize: Count,
-  PidMode: Text,
-  IpcMode: Text,
+  ...(byOption(({ name, type }) => [name, TYPES[type]]) as {
+    [N in OptionName]: (typeof TYPES)[OptionRows[N]["type"]];
+  }),
   UnmaskPaths: Flag,
   RunOptions: maybe(RunOptionsSchema),
   SentFiles: maybe(Type.Array(SentFilesSchema)),

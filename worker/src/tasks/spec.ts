@@ -105,6 +105,7 @@ export function containerSpec(
       oomKillDisable: options?.oomKillDisable,
       cpuShares: options?.cpuShares,
       cpusetCpus: options?.cpusetCpus,
+      cpusetMems: container.cpusetMems,
       blkioWeight: options?.blkioWeight,
       deviceCgroupRules: options?.deviceCgroupRules,
       pidsLimit: limits?.pidsLimit ?? 0,

@@ -4,10 +4,11 @@ import { withDefaultTag } from "@creel/shared/image-reference";
 import { toHealthcheck } from "../../options/healthcheck.ts";
 import { environment } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";
-import { parseDevice, securityFields } from "../../options/security.ts";
+import { securityFields } from "../../options/security.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
 import { changedByKey, changedList, changedMap, defined, merge } from "./changes.ts";
+import { fromFlags } from "./option-flags.ts";
 import type { SpecOptions } from "./spec-options.ts";
 
 /** Applies the options to a container spec. */
@@ -37,11 +38,7 @@ export function container(before: ContainerSpec, o: SpecOptions): ContainerSpec 
     Isolation: o.isolation,
     OomScoreAdj: o.oomScoreAdj,
     ...capabilities(before, o),
-    Privileged: o.privileged,
-    Devices: o.device?.map(parseDevice),
-    ShmSize: o.shmSize,
-    PidMode: o.pid,
-    IpcMode: o.ipc,
+    ...fromFlags(o),
     ...(o.securityOpt && securityFields(o.securityOpt)),
     StopGracePeriod: o.stopGracePeriod,
     StopSignal: o.stopSignal,

@@ -1,3 +1,4 @@
+import { SERVICE_OPTIONS } from "@creel/shared/api/service-options";
 import { type Command, Option } from "commander";
 import { type HealthcheckOptions, healthcheckOptions } from "../../options/healthcheck.ts";
 import { collectPorts, type PublishedPort } from "../../options/ports.ts";
@@ -10,6 +11,7 @@ import {
   parseWholeNumber,
 } from "../../options/values.ts";
 import { collectUlimits, parseOomScore, type Ulimit } from "./limits.ts";
+import { flagOf } from "./option-flags.ts";
 
 /** Options for a service's spec. */
 export interface SpecOptions extends HealthcheckOptions {
@@ -83,12 +85,7 @@ export interface SpecOptions extends HealthcheckOptions {
   init?: boolean;
   capAdd?: string[];
   capDrop?: string[];
-  privileged?: boolean;
-  device?: string[];
   securityOpt?: string[];
-  shmSize?: number;
-  pid?: string;
-  ipc?: string;
   limitCpu?: number;
   limitMemory?: number;
   limitPids?: number;
@@ -231,16 +228,9 @@ export function specOptions(command: Command): Command {
     .option("--init", "run an init process that forwards signals and reaps processes")
     .option("--cap-add <capability>", "add a capability", collect)
     .option("--cap-drop <capability>", "drop a capability", collect)
-    .option("--privileged", "run with extended privileges (requires swarm update --host-access)")
-    .option(
-      "--device <device>",
-      "add a device of the node: HOST[:CONTAINER][:rwm] (requires swarm update --host-access)",
-      collect,
-    )
-    .option("--security-opt <option>", "security option, such as no-new-privileges", collect)
-    .option("--shm-size <bytes>", "size of /dev/shm", parseSize)
-    .option("--pid <mode>", "PID namespace: host (requires swarm update --host-access)")
-    .option("--ipc <mode>", "IPC mode: private, shareable, none or host")
+    .option("--security-opt <option>", "security option, such as no-new-privileges", collect);
+  for (const option of SERVICE_OPTIONS) command.addOption(flagOf(option));
+  command
     .option("--limit-cpu <cores>", "CPU limit, such as 1.5", parseCpus)
     .option("--limit-memory <bytes>", "memory limit", parseSize)
     .option("--limit-pids <n>", "maximum number of processes", parseWholeNumber)

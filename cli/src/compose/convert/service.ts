@@ -1,3 +1,4 @@
+import { byOption, type OptionFields } from "@creel/shared/api/service-options";
 import { withDefaultTag } from "@creel/shared/image-reference";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
@@ -41,6 +42,18 @@ export function serviceSpec(
     ...optional("RollbackConfig", updateOf(deploy.rollback_config)),
     EndpointSpec: { Mode: deploy.endpoint_mode ?? "", Ports: (service.ports ?? []).map(portOf).sort(byPort) },
   };
+}
+
+/** A text that is not among its option's choices, such as `pid: service:db`, has its meaning elsewhere. */
+function optionsOf(service: Service): OptionFields {
+  return byOption<unknown>(({ name, type, composeKey, choice }) => {
+    const value = service[composeKey];
+    if (Array.isArray(value)) return [name, value.map(parseDevice)];
+    if (typeof value !== "string") return [name, value || undefined];
+    return choice && !choice.values.includes(value)
+      ? undefined
+      : [name, type === "bytes" ? bytes(value) : value];
+  });
 }
 
 function containerSpec(
@@ -93,11 +106,7 @@ function containerSpec(
       }),
     },
     UnmaskPaths: security.UnmaskPaths,
-    Privileged: service.privileged || undefined,
-    Devices: service.devices?.map(parseDevice),
-    ShmSize: service.shm_size === undefined ? undefined : bytes(service.shm_size),
-    PidMode: service.pid === "host" ? "host" : undefined,
-    IpcMode: /^(private|shareable|none|host)$/.test(service.ipc ?? "") ? service.ipc : undefined,
+    ...optionsOf(service),
     Isolation: service.isolation,
     Init: service.init,
     Sysctls: service.sysctls,

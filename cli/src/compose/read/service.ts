@@ -1,3 +1,4 @@
+import { byOption } from "@creel/shared/api/service-options";
 import type { Extends } from "../extends.ts";
 import type { Dependency, EnvFile, Healthcheck, Hook, PreStartHook, Service, Ulimit } from "../model.ts";
 import type { Node } from "../yaml/node.ts";
@@ -167,7 +168,16 @@ const sizeOrUnlimited: Reader<string> = (node, scope) =>
 const restart: Reader<string> = (node, scope) =>
   node.kind === "scalar" && node.value === false ? "no" : text(node, scope);
 
+const OPTION_TYPES = {
+  flag: bool,
+  bytes: optional(sizeText),
+  text,
+  numbers: optional(scalarText),
+  devices: list(device),
+};
+
 const KEYS: Keys = {
+  ...byOption(({ composeKey, type }) => [composeKey, OPTION_TYPES[type]]),
   ...Object.fromEntries([...IGNORED, ...UNUSED].map((key) => [key, anyValue])),
   ...lenient({
     blkio_config: blkio,
@@ -212,7 +222,6 @@ const KEYS: Keys = {
   configs: list(fileUse),
   credential_spec: object({ config: text, file: text, registry: text }),
   deploy,
-  devices: list(device),
   dns: oneOrList(text),
   dns_opt: list(text),
   dns_search: oneOrList(text),
@@ -226,7 +235,6 @@ const KEYS: Keys = {
   hostname: text,
   image: text,
   init: bool,
-  ipc: text,
   isolation: text,
   label_file: oneOrList((node: Node, scope: Scope) => {
     const path = text(node, scope);
@@ -236,17 +244,14 @@ const KEYS: Keys = {
   logging: object({ driver: text, options: keyValueMap("") }),
   networks,
   oom_score_adj: integer(-1000, 1000),
-  pid: text,
   platform: optional(text),
   ports,
-  privileged: bool,
   profiles: list(text),
   read_only: bool,
   restart: optional(restart),
   scale: integer(),
   secrets: list(fileUse),
   security_opt: list(securityOption),
-  shm_size: optional(sizeText),
   stdin_open: bool,
   stop_grace_period: duration,
   stop_signal: text,

@@ -1268,6 +1268,10 @@ export interface ContainerSpec {
   pidMode: string;
   /** "", private, shareable, none, host */
   ipcMode: string;
+  /** such as 0-1,3 */
+  cpusetMems?:
+    | string
+    | undefined;
   /** Docker's systempaths=unconfined */
   unmaskPaths: boolean;
   /** Docker's apparmor=unconfined */
@@ -10212,6 +10216,7 @@ function createBaseContainerSpec(): ContainerSpec {
     shmSize: 0,
     pidMode: "",
     ipcMode: "",
+    cpusetMems: undefined,
     unmaskPaths: false,
     apparmorDisabled: false,
     selinuxLabel: undefined,
@@ -10333,6 +10338,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     }
     if (message.ipcMode !== "") {
       writer.uint32(362).string(message.ipcMode);
+    }
+    if (message.cpusetMems !== undefined) {
+      writer.uint32(418).string(message.cpusetMems);
     }
     if (message.unmaskPaths !== false) {
       writer.uint32(368).bool(message.unmaskPaths);
@@ -10669,6 +10677,14 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
             message.ipcMode = reader.string();
             continue;
           }
+          case 52: {
+            if (tag !== 418) {
+              break;
+            }
+
+            message.cpusetMems = reader.string();
+            continue;
+          }
           case 46: {
             if (tag !== 368) {
               break;
@@ -10837,6 +10853,11 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
         : isSet(object.ipc_mode)
         ? globalThis.String(object.ipc_mode)
         : "",
+      cpusetMems: isSet(object.cpusetMems)
+        ? globalThis.String(object.cpusetMems)
+        : isSet(object.cpuset_mems)
+        ? globalThis.String(object.cpuset_mems)
+        : undefined,
       unmaskPaths: isSet(object.unmaskPaths)
         ? globalThis.Boolean(object.unmaskPaths)
         : isSet(object.unmask_paths)
@@ -10983,6 +11004,9 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     if (message.ipcMode !== "") {
       obj.ipcMode = message.ipcMode;
     }
+    if (message.cpusetMems !== undefined) {
+      obj.cpusetMems = message.cpusetMems;
+    }
     if (message.unmaskPaths !== false) {
       obj.unmaskPaths = message.unmaskPaths;
     }
@@ -11062,6 +11086,7 @@ export const ContainerSpec: MessageFns<ContainerSpec> = {
     message.shmSize = object.shmSize ?? 0;
     message.pidMode = object.pidMode ?? "";
     message.ipcMode = object.ipcMode ?? "";
+    message.cpusetMems = object.cpusetMems ?? undefined;
     message.unmaskPaths = object.unmaskPaths ?? false;
     message.apparmorDisabled = object.apparmorDisabled ?? false;
     message.selinuxLabel = (object.selinuxLabel !== undefined && object.selinuxLabel !== null)
