@@ -84,7 +84,7 @@ describe("a cluster of several releases", () => {
     const { spec, meta } = sim.view.node("b")!;
     const value = { id: "b", version: meta!.version, spec: { ...spec!, role: NodeRole.NODE_ROLE_MANAGER } };
     assert.equal(ask({ kind: { $case: "updateNode", value } }).actions.length, 1);
-    sim.apply(...ask(anObject).actions);
+    sim.apply(anObject);
     assert.throws(() => ask({ kind: { $case: "updateNode", value } }), /data \(apple\) needs .* host-b$/);
   });
 });
