@@ -1,6 +1,9 @@
 //! Bodies, which pass through in both directions as they come.
 
+use crate::compress::Compressor;
+use crate::config::Route;
 use crate::connections::Exchange;
+use crate::http1::Unfinished;
 use crate::upstream::{Lease, Sender};
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -13,21 +16,68 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep};
 
-/// The longest pause in an upload, except in one of gRPC.
+/// The longest pause in an upload, except in one of gRPC, unless the route has its own.
 const UPLOAD_PAUSE: Duration = Duration::from_secs(60);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 type Polled = Poll<Option<Result<Frame<Bytes>, Error>>>;
 
-/// The body of a request; the default is none.
+/// The body of a request, as it comes from the client.
+pub enum RequestBody {
+    /// The second part is told of its end.
+    Http1(Incoming, Option<Unfinished>),
+    /// With the bytes that are still to come, if the client has said so.
+    Http2(h2::RecvStream, Option<u64>),
+}
+
+impl RequestBody {
+    /// Fields after the body are dropped, as they would get past the checks of the header.
+    fn poll_data(&mut self, context: &mut Context) -> Poll<Result<Option<Bytes>, Error>> {
+        let data = match self {
+            Self::Http1(body, unfinished) => {
+                let frame = ready!(Pin::new(&mut *body).poll_frame(context)).transpose()?;
+                let data = frame.and_then(|frame| frame.into_data().ok());
+                if let Some(unfinished) = unfinished.take_if(|_| data.is_none() || body.is_end_stream()) {
+                    unfinished.finish();
+                }
+                data
+            }
+            Self::Http2(stream, left) => {
+                let data = ready!(stream.poll_data(context)).transpose()?;
+                let length = data.as_ref().map_or(0, Bytes::len);
+                // it fails only if the stream has ended
+                let _ = stream.flow_control().release_capacity(length);
+                *left = left.map(|left| left.saturating_sub(length as u64));
+                data
+            }
+        };
+        Poll::Ready(Ok(data))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Http1(body, _) => body.is_end_stream(),
+            Self::Http2(stream, _) => stream.is_end_stream(),
+        }
+    }
+
+    pub fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Http1(body, _) => body.size_hint(),
+            Self::Http2(_, left) => left.map(SizeHint::with_exact).unwrap_or_default(),
+        }
+    }
+}
+
+/// The body of a request to a task; the default is none.
 #[derive(Default)]
 pub struct Upload(Option<Box<Flow>>);
 
 struct Flow {
-    body: Incoming,
+    body: RequestBody,
     /// Bytes that may still come.
     allowed: u64,
-    may_pause: bool,
+    max_pause: Option<Duration>,
     pause: Option<Pin<Box<Sleep>>>,
     progress: Arc<Progress>,
 }
@@ -40,13 +90,19 @@ pub struct Progress {
 }
 
 impl Upload {
-    /// `limit`: 0 for none.
-    pub fn new(body: Incoming, limit: u64, may_pause: bool) -> Self {
+    pub fn new(body: RequestBody, route: &Route, is_grpc: bool) -> Self {
         Self((!body.is_end_stream()).then(|| {
             Box::new(Flow {
                 body,
-                allowed: if limit == 0 { u64::MAX } else { limit },
-                may_pause,
+                allowed: if route.max_body == 0 {
+                    u64::MAX
+                } else {
+                    route.max_body
+                },
+                max_pause: match route.client_timeout_seconds {
+                    0 => (!is_grpc).then_some(UPLOAD_PAUSE),
+                    seconds => Some(Duration::from_secs(seconds.into())),
+                },
                 pause: None,
                 progress: Arc::default(),
             })
@@ -80,28 +136,23 @@ impl Body for Upload {
         let Some(flow) = &mut self.0 else {
             return Poll::Ready(None);
         };
-        let Poll::Ready(frame) = Pin::new(&mut flow.body).poll_frame(context) else {
-            if flow.may_pause {
+        let Poll::Ready(data) = flow.body.poll_data(context) else {
+            let Some(max_pause) = flow.max_pause else {
                 return Poll::Pending;
-            }
-            let pause = flow.pause.get_or_insert_with(|| Box::pin(sleep(UPLOAD_PAUSE)));
+            };
+            let pause = flow.pause.get_or_insert_with(|| Box::pin(sleep(max_pause)));
             ready!(pause.as_mut().poll(context));
             return flow.fail(StatusCode::REQUEST_TIMEOUT);
         };
         flow.pause = None;
-        match frame {
-            None => Poll::Ready(None),
-            Some(Err(_)) => flow.fail(StatusCode::BAD_REQUEST),
-            // Fields after the body would get past the checks of the header.
-            Some(Ok(frame)) if frame.is_trailers() => Poll::Ready(None),
-            Some(Ok(frame)) => match flow
-                .allowed
-                .checked_sub(frame.data_ref().map_or(0, Bytes::len) as u64)
-            {
+        match data {
+            Ok(None) => Poll::Ready(None),
+            Err(_) => flow.fail(StatusCode::BAD_REQUEST),
+            Ok(Some(data)) => match flow.allowed.checked_sub(data.len() as u64) {
                 None => flow.fail(StatusCode::PAYLOAD_TOO_LARGE),
                 Some(rest) => {
                     flow.allowed = rest;
-                    Poll::Ready(Some(Ok(frame)))
+                    Poll::Ready(Some(Ok(Frame::data(data))))
                 }
             },
         }
@@ -123,6 +174,7 @@ impl Body for Upload {
 pub struct Download {
     text: Option<Bytes>,
     source: Option<Source>,
+    pub compressor: Option<Box<Compressor>>,
     pub exchange: Option<Exchange>,
 }
 
@@ -130,7 +182,7 @@ struct Source {
     body: Incoming,
     has_ended: bool,
     lease: Lease,
-    /// Goes back to the pool if the body is read to its end.
+    /// One of HTTP/1.1 goes back to the pool if the body is read to its end.
     sender: Option<Sender>,
 }
 
@@ -142,12 +194,12 @@ impl Download {
         }
     }
 
-    pub fn forwarded(body: Incoming, lease: Lease, sender: Option<Sender>) -> Self {
+    pub fn forwarded(body: Incoming, lease: Lease, sender: Sender) -> Self {
         let source = Source {
             body,
             has_ended: false,
             lease,
-            sender,
+            sender: Some(sender),
         };
         Self {
             source: Some(source),
@@ -158,7 +210,7 @@ impl Download {
 
 impl Drop for Source {
     fn drop(&mut self) {
-        if let Some(sender) = self
+        if let Some(sender @ Sender::Http1(_)) = self
             .sender
             .take()
             .filter(|_| self.has_ended || self.body.is_end_stream())
@@ -168,11 +220,8 @@ impl Drop for Source {
     }
 }
 
-impl Body for Download {
-    type Data = Bytes;
-    type Error = Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context) -> Polled {
+impl Download {
+    fn poll_plain(&mut self, context: &mut Context) -> Polled {
         let Some(source) = &mut self.source else {
             return Poll::Ready(self.text.take().map(|text| Ok(Frame::data(text))));
         };
@@ -185,14 +234,40 @@ impl Body for Download {
         polled.map_err(Error::from)
     }
 
-    fn is_end_stream(&self) -> bool {
+    fn has_plain_ended(&self) -> bool {
         self.source
             .as_ref()
             .map_or(self.text.is_none(), |source| source.body.is_end_stream())
     }
+}
+
+impl Body for Download {
+    type Data = Bytes;
+    type Error = Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context) -> Polled {
+        if self.compressor.as_ref().is_some_and(|it| it.has_ended) {
+            return Poll::Ready(None);
+        }
+        let frame = ready!(self.poll_plain(context));
+        let is_last = self.compressor.is_some() && self.has_plain_ended();
+        let Some(compressor) = &mut self.compressor else {
+            return Poll::Ready(frame);
+        };
+        let data = frame.transpose()?.and_then(|frame| frame.into_data().ok());
+        let packed = compressor.compress(data.as_deref().unwrap_or_default(), is_last || data.is_none())?;
+        Poll::Ready(Some(Ok(Frame::data(packed))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.compressor
+            .as_ref()
+            .map_or_else(|| self.has_plain_ended(), |it| it.has_ended)
+    }
 
     fn size_hint(&self) -> SizeHint {
         match &self.source {
+            _ if self.compressor.is_some() => SizeHint::default(),
             Some(source) => source.body.size_hint(),
             None => SizeHint::with_exact(self.text.as_ref().map_or(0, Bytes::len) as u64),
         }

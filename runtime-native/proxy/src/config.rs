@@ -1,5 +1,6 @@
 //! What creeld sends: entries by key. Those of the managers are described in proto/creel/cluster/v1/routes.proto.
 
+use crate::rules::Rules;
 use crate::tls::Certificate;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
@@ -38,7 +39,7 @@ pub struct Settings {
     pub trusted_proxies: Subnets,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Route {
     pub host: String,
@@ -57,11 +58,32 @@ pub struct Route {
     pub rate_requests: u32,
     pub rate_seconds: u32,
     pub log: bool,
+    #[serde(default)]
+    pub tls: bool,
+    #[serde(default)]
+    pub timeout_seconds: u32,
+    #[serde(default)]
+    pub client_timeout_seconds: u32,
+    pub rules: Option<Box<Rules>>,
 }
 
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
+impl Route {
+    /// The clients that are let in; empty: all.
+    pub fn allowed(&self) -> &Subnets {
+        self.rules.as_ref().map_or(&self.allow, |rules| &rules.allow)
+    }
+
+    pub fn is_protected(&self) -> bool {
+        self.basic_auth
+            || !self.allowed().is_empty()
+            || self.rules.as_ref().is_some_and(|it| it.forward_auth.is_some())
+    }
+}
+
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub enum Https {
+    #[default]
     Redirect,
     Optional,
     Off,
@@ -106,6 +128,10 @@ pub struct Peer {
     pub node_id: String,
     pub addr: String,
     pub key: String,
+    #[serde(default)]
+    pub is_drained: bool,
+    #[serde(default)]
+    pub paused_until: u64,
 }
 
 /// A task on this node that may get requests.

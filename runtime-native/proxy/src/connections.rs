@@ -3,24 +3,29 @@
 use crate::clients::client_key;
 use crate::lock;
 use crate::sockets::Role;
-use crate::table::RouteState;
+use crate::table::{Route, RouteState};
 use hyper::header::HeaderValue;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::Notify;
 
 const MAX_CONNECTIONS: usize = 50_000;
 /// Applies while half of all connections are in use.
 const MAX_OF_CLIENT: usize = 256;
+/// Connections beyond the limits that are kept until their client has read why it is refused.
+const MAX_SURPLUS: usize = 128;
 const MAX_REQUESTS_OF_ROUTE: usize = 10_000;
 
 pub struct Connections {
     limit: usize,
     /// The number of all, and of each client.
     counts: Mutex<(usize, HashMap<IpAddr, usize>)>,
+    /// How many of them are surplus; changed with `counts`.
+    surplus: AtomicUsize,
     none: Notify,
 }
 
@@ -29,6 +34,12 @@ pub struct Connection {
     all: &'static Connections,
     pub role: Role,
     pub address: IpAddr,
+    /// Whether it is that of a proxy in front.
+    pub is_trusted: bool,
+    /// Whether it is beyond the limits, and gets only a refusal.
+    pub is_surplus: bool,
+    /// The longest `client-timeout` of the routes that it has asked.
+    client_seconds: AtomicU32,
     /// The address as text.
     pub address_text: HeaderValue,
     requests: AtomicUsize,
@@ -53,24 +64,33 @@ impl Connections {
         Self {
             limit: MAX_CONNECTIONS.min(max_files / 3 * 2),
             counts: Mutex::default(),
+            surplus: AtomicUsize::new(0),
             none: Notify::new(),
         }
     }
 
-    /// Counts a new connection, unless there are too many. Proxies in front are `trusted` with any share.
-    pub fn admit(&'static self, role: Role, address: IpAddr, trusted: bool) -> Option<Arc<Connection>> {
+    /// Counts a new connection, unless there are too many. Proxies in front are trusted with any share.
+    pub fn admit(&'static self, role: Role, address: IpAddr, is_trusted: bool) -> Option<Arc<Connection>> {
         let address_text = HeaderValue::from_str(&address.to_string()).ok()?;
         let (total, clients) = &mut *lock(&self.counts);
         let own = clients.get(&client_key(address)).copied().unwrap_or(0);
-        if *total >= self.limit || (*total >= self.limit / 2 && own >= MAX_OF_CLIENT && !trusted) {
+        let surplus = self.surplus.load(Relaxed);
+        let served = *total - surplus;
+        let is_surplus =
+            served >= self.limit || (served >= self.limit / 2 && own >= MAX_OF_CLIENT && !is_trusted);
+        if is_surplus && (surplus >= MAX_SURPLUS || role == Role::Peers) {
             return None;
         }
+        self.surplus.fetch_add(is_surplus.into(), Relaxed);
         *total += 1;
         clients.insert(client_key(address), own + 1);
         Some(Arc::new(Connection {
             all: self,
             role,
             address,
+            is_trusted,
+            is_surplus,
+            client_seconds: AtomicU32::new(0),
             address_text,
             requests: AtomicUsize::new(0),
             used: AtomicBool::new(false),
@@ -91,6 +111,11 @@ impl Connections {
 }
 
 impl Connection {
+    /// How long the client may take nothing of an answer.
+    pub fn client_timeout(&self) -> Duration {
+        Duration::from_secs(self.client_seconds.load(Relaxed).into())
+    }
+
     pub fn look(&self) -> Use {
         let (used, has_read) = (self.used.swap(false, Relaxed), self.has_read.swap(false, Relaxed));
         if used || has_read {
@@ -114,6 +139,7 @@ impl Drop for Connection {
             _ => drop(clients.remove(&key)),
         }
         *total -= 1;
+        self.all.surplus.fetch_sub(self.is_surplus.into(), Relaxed);
         if *total == 0 {
             self.all.none.notify_waiters();
         }
@@ -139,9 +165,14 @@ impl Exchange {
     }
 
     /// Counts the request for its route; false if the route has too many.
-    pub fn enter(&mut self, route: &Arc<RouteState>) -> bool {
-        self.route = Some(route.clone());
-        route.requests.fetch_add(1, Relaxed) < MAX_REQUESTS_OF_ROUTE
+    pub fn enter(&mut self, route: &Route) -> bool {
+        if route.config.client_timeout_seconds != 0 {
+            self.connection
+                .client_seconds
+                .fetch_max(route.config.client_timeout_seconds, Relaxed);
+        }
+        self.route = Some(route.state.clone());
+        route.state.requests.fetch_add(1, Relaxed) < MAX_REQUESTS_OF_ROUTE
     }
 
     /// Notes that the client is given a part of the answer, or that it has taken it.
@@ -165,5 +196,21 @@ impl Drop for Exchange {
         if let Some(route) = &self.route {
             route.requests.fetch_sub(1, Relaxed);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keeps_a_few_connections_beyond_the_limit_to_refuse_them() {
+        let connections: &'static Connections = Box::leak(Box::new(Connections::new(3)));
+        let admit = || connections.admit(Role::Http, [192, 0, 2, 1].into(), false);
+        let mut open: Vec<_> = std::iter::from_fn(admit).collect();
+        assert_eq!(open.len(), 2 + MAX_SURPLUS);
+        assert_eq!(open.iter().position(|it| it.is_surplus), Some(2));
+        open.remove(0);
+        assert!(!admit().unwrap().is_surplus);
     }
 }

@@ -128,11 +128,14 @@ fn status(proxy: &Proxy) -> Value {
     let routes = table
         .routes
         .iter()
+        // not those of the proxy's own requests
+        .filter(|(_, route)| !route.config.host.is_empty())
         .filter_map(|(id, route)| route.state.metrics.report(id));
     let failures = table.upstreams.values().filter_map(|upstream| upstream.failure());
     let visits = table.upstreams.values().filter_map(|upstream| upstream.visits());
     json!({
         "retired": *proxy.retired.borrow(),
+        "hasBalancer": proxy.readiness.has_balancer(),
         "ports": lock(&proxy.sockets).ports,
         "routes": routes.collect::<Vec<_>>(),
         "failures": failures.collect::<Vec<_>>(),

@@ -5,6 +5,7 @@ use crate::balancer::{self, Choice, Wish};
 use crate::body::{Download, Progress, Upload};
 use crate::connections::Connection;
 use crate::headers;
+use crate::hints::Hints;
 use crate::proxy::Proxy;
 use crate::table::{Route, Table};
 use crate::upstream::{Lease, Sender, Upstream};
@@ -18,7 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Seconds from the end of a request to the header of its answer.
+/// Seconds from the end of a request to the header of its answer, unless the route has its own.
 const ANSWER_SECONDS: u32 = 300;
 /// How often a request is sent that tasks have taken and not answered. It may be what makes them fail.
 const MAX_SENDS: u32 = 3;
@@ -37,10 +38,17 @@ pub struct Forwarding {
 enum Failure {
     Unsent(Box<Request<Upload>>),
     Unanswered,
+    /// The answer is not HTTP, or its header too large. Another attempt would do the same work for the same end.
+    Invalid,
     TimedOut,
 }
 
-pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forwarding) -> Answer {
+pub async fn forward(
+    proxy: &'static Proxy,
+    route: &Arc<Route>,
+    forwarding: Forwarding,
+    hints: Option<&Arc<Hints>>,
+) -> Answer {
     let Forwarding {
         mut request,
         mut wish,
@@ -48,7 +56,7 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
         upgrade,
     } = forwarding;
     let progress = request.body().progress();
-    if !set_protocol(&mut request, http2, progress.is_some()) {
+    if !set_protocol(&mut request, http2, route.config.tls, progress.is_some()) {
         return answers::bad_request("The host or the path is not valid.\n");
     }
     let is_repeatable =
@@ -90,6 +98,9 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
         }
         // Only the first proxy repeats it, so that attempts do not multiply.
         let spare = (is_repeatable && wish.hops == 0 && sends + 1 < MAX_SENDS).then(|| copy(&request));
+        if let Some(hints) = hints.filter(|_| !http2) {
+            hints.collect(&mut request);
+        }
         let is_counted = route.is_watched && upstream.is_local();
         if is_counted {
             upstream
@@ -102,7 +113,7 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
         let sent = tokio::select! {
             biased;
             sent = send(&mut sender, request) => sent,
-            failure = give_up(proxy, &lease, progress.as_deref(), is_given_up) => Err(failure),
+            failure = give_up(proxy, route, &lease, progress.as_deref(), is_given_up) => Err(failure),
         };
         let is_error = sent
             .as_ref()
@@ -146,7 +157,9 @@ pub async fn forward(proxy: &'static Proxy, route: &Arc<Route>, forwarding: Forw
             }
             (Err(failure), _) => {
                 let answer = answer_for(&failure, progress.as_deref(), Some(&task));
-                let tells_peer = wish.hops > 0 && answer.status() == StatusCode::BAD_GATEWAY;
+                let tells_peer = wish.hops > 0
+                    && answer.status() == StatusCode::BAD_GATEWAY
+                    && !matches!(failure, Failure::Invalid);
                 return if tells_peer {
                     answers::with(answer, headers::UNANSWERED, "true")
                 } else {
@@ -188,7 +201,7 @@ fn from_peer(mut response: Response<Incoming>, upstream: &Upstream) -> Result<Re
 }
 
 /// False if the request cannot be written in that protocol.
-fn set_protocol(request: &mut Request<Upload>, http2: bool, has_body: bool) -> bool {
+fn set_protocol(request: &mut Request<Upload>, http2: bool, tls: bool, has_body: bool) -> bool {
     if !http2 {
         *request.version_mut() = Version::HTTP_11;
         // hyper would leave out such a body of a GET
@@ -204,7 +217,7 @@ fn set_protocol(request: &mut Request<Upload>, http2: bool, has_body: bool) -> b
     let authority = host.as_ref().map_or(&[][..], HeaderValue::as_bytes);
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     let uri = Uri::builder()
-        .scheme("http")
+        .scheme(if tls { "https" } else { "http" })
         .authority(authority)
         .path_and_query(path)
         .build();
@@ -224,25 +237,29 @@ fn copy(request: &Request<Upload>) -> Request<Upload> {
 async fn send(sender: &mut Sender, request: Request<Upload>) -> Result<Response<Incoming>, Failure> {
     let sent = match sender {
         Sender::Http1(sender) => sender.try_send_request(request).await,
-        Sender::Http2(sender) => Box::pin(sender.try_send_request(request)).await,
+        Sender::Http2(shared) => Box::pin(shared.sender.try_send_request(request)).await,
     };
-    sent.map_err(|mut error| {
-        error
-            .take_message()
-            .map_or(Failure::Unanswered, |it| Failure::Unsent(Box::new(it)))
+    sent.map_err(|mut error| match error.take_message() {
+        Some(request) => Failure::Unsent(Box::new(request)),
+        None if error.error().is_parse() => Failure::Invalid,
+        None => Failure::Unanswered,
     })
 }
 
 /// Resolves when no answer is to be expected any more.
 async fn give_up(
     proxy: &'static Proxy,
+    route: &Route,
     lease: &Lease,
     upload: Option<&Progress>,
     is_given_up: impl Fn() -> bool,
 ) -> Failure {
+    let limit = Some(route.config.timeout_seconds)
+        .filter(|it| *it != 0)
+        .unwrap_or(ANSWER_SECONDS);
     let mut seconds = 0;
     // The task's own proxy is to give up first.
-    while seconds < ANSWER_SECONDS * if lease.0.is_local() { 1 } else { 2 } {
+    while seconds < limit.saturating_add(if lease.0.is_local() { 0 } else { ANSWER_SECONDS }) {
         sleep(Duration::from_secs(1)).await;
         if is_given_up() || Box::pin(lease.0.is_lost(proxy)).await {
             return Failure::Unanswered;
@@ -265,6 +282,14 @@ fn answer_for(failure: &Failure, upload: Option<&Progress>, task: Option<&Header
             );
             answers::because(answer, "timeout", task)
         }
+        (None, Failure::Invalid) => {
+            let text = "The site's answer is not valid HTTP, or its header is too large.\n";
+            answers::because(
+                answers::text(StatusCode::BAD_GATEWAY, text),
+                "invalid-answer",
+                task,
+            )
+        }
         (None, _) => {
             let answer = answers::text(StatusCode::BAD_GATEWAY, "The site has not answered.\n");
             answers::because(answer, "unanswered", task)
@@ -282,8 +307,7 @@ fn pass_on(
     *response.version_mut() = Version::HTTP_11;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         headers::remove_hop_by_hop(response.headers_mut());
-        let exclusive = matches!(sender, Sender::Http1(_)).then_some(sender);
-        return response.map(|body| Download::forwarded(body, lease, exclusive));
+        return response.map(|body| Download::forwarded(body, lease, sender));
     }
     let Some((client, connection)) = upgrade.filter(|_| response.headers().contains_key(UPGRADE)) else {
         return answer_for(&Failure::Unanswered, None, Some(task));

@@ -4,11 +4,14 @@ use crate::config::Subnets;
 use crate::connections::Connection;
 use crate::table::Route;
 use hyper::header::{
-    CONNECTION, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE, TRANSFER_ENCODING,
-    UPGRADE,
+    CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE,
+    TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::http::request::Parts;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+/// Of a request or an answer.
+pub const MAX_FIELDS: usize = 1000;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -41,9 +44,11 @@ pub fn authority(request: &Parts) -> Option<HeaderValue> {
 /// The name in lower case, without port and final dot. None if it could not be part of a URL.
 pub fn host_name(authority: &HeaderValue) -> Option<String> {
     let text = authority.to_str().ok()?;
-    if text.starts_with('[') {
-        // An address has no route.
-        return Some(String::new());
+    if let Some((address, _)) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        return address
+            .parse()
+            .ok()
+            .map(|address: Ipv6Addr| format!("[{address}]"));
     }
     let (name, port) = text.split_once(':').unwrap_or((text, ""));
     let is_valid = port.len() <= 5
@@ -55,14 +60,14 @@ pub fn host_name(authority: &HeaderValue) -> Option<String> {
     is_valid.then(|| name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase())
 }
 
-fn tokens(headers: &HeaderMap, name: HeaderName) -> impl DoubleEndedIterator<Item = &[u8]> {
+pub fn tokens(headers: &HeaderMap, name: HeaderName) -> impl DoubleEndedIterator<Item = &[u8]> {
     let values = headers.get_all(name).into_iter();
     values
         .flat_map(|value| value.as_bytes().split(|byte| *byte == b','))
         .map(<[u8]>::trim_ascii)
 }
 
-fn has_token(headers: &HeaderMap, name: HeaderName, token: &str) -> bool {
+pub fn has_token(headers: &HeaderMap, name: HeaderName, token: &str) -> bool {
     tokens(headers, name).any(|each| each.eq_ignore_ascii_case(token.as_bytes()))
 }
 
@@ -76,11 +81,27 @@ pub fn has_plain_framing(headers: &HeaderMap) -> bool {
     })
 }
 
-fn remove_where(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
+pub fn remove_where(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
     let unwanted = headers.keys().filter(|name| is_unwanted(name.as_str()));
     for name in unwanted.cloned().collect::<Vec<_>>() {
         headers.remove(name);
     }
+}
+
+/// Also with `_` for `-`, which many frameworks read alike.
+pub fn remove_all_spellings(headers: &mut HeaderMap, unwanted: &HeaderName) {
+    let plain = |byte: u8| if byte == b'_' { b'-' } else { byte };
+    remove_where(headers, |name| {
+        name.bytes().map(plain).eq(unwanted.as_str().bytes().map(plain))
+    });
+}
+
+pub fn is_grpc(request: &Parts) -> bool {
+    let kind = request
+        .headers
+        .get(CONTENT_TYPE)
+        .and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
+    request.version == hyper::Version::HTTP_2 && kind.is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
 /// Removes the fields that concern one connection only.
@@ -175,14 +196,16 @@ impl Origin {
         }
     }
 
-    /// Replaces all that the client says about itself by what is known.
+    /// Replaces all that the client says about itself by what is known. The other `X-Forwarded-*` of a proxy in front stay.
     pub fn write(&self, headers: &mut HeaderMap, connection: &Connection, authority: HeaderValue) {
         let host = headers
             .get(FORWARDED_HOST)
             .filter(|_| self.is_trusted)
             .unwrap_or(&authority)
             .clone();
-        remove_where(headers, is_reserved);
+        let is_passed =
+            |name: &str| self.is_trusted && name.starts_with("x-forwarded-") && !name.contains('_');
+        remove_where(headers, |name| is_reserved(name) && !is_passed(name));
         let client = match self.client == connection.address {
             true => connection.address_text.clone(),
             false => HeaderValue::try_from(self.client.to_string()).expect("an address is ASCII"),

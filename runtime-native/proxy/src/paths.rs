@@ -11,7 +11,7 @@ pub enum Found {
     Ambiguous,
 }
 
-/// `routes`: their paths, the longest first, and whether they are protected.
+/// `routes`: their paths, in the order in which they are tried, and whether they are protected.
 pub fn find<'a>(routes: impl Iterator<Item = (&'a str, bool)> + Clone, path: &str) -> Found {
     match routes.clone().next() {
         None => return Found::None,

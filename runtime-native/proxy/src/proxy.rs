@@ -5,6 +5,7 @@ use crate::auth::Passwords;
 use crate::config::Entries;
 use crate::connections::Connections;
 use crate::lock;
+use crate::readiness::Readiness;
 use crate::sockets::Sockets;
 use crate::table::Table;
 use crate::upstream::Upstream;
@@ -31,6 +32,7 @@ pub struct Proxy {
     pub connections: Connections,
     pub workers: Workers,
     pub passwords: Passwords,
+    pub readiness: Readiness,
     pub access_log: Arc<AccessLog>,
 }
 
@@ -46,6 +48,7 @@ impl Proxy {
             connections: Connections::new(max_files),
             workers: Workers::start(threads)?,
             passwords: Passwords::default(),
+            readiness: Readiness::default(),
             access_log: AccessLog::start()?,
         })
     }

@@ -4,21 +4,22 @@ use crate::access_log::Line;
 use crate::answers::{self, Answer, Cause};
 use crate::auth::Verdict;
 use crate::balancer::Wish;
-use crate::body::Upload;
+use crate::body::{RequestBody, Upload};
 use crate::config::Https;
 use crate::connections::{Connection, Exchange};
 use crate::forward::{Forwarding, forward};
-use crate::headers::{self, Origin};
+use crate::headers::{self, MAX_FIELDS, Origin};
+use crate::hints::Hints;
 use crate::paths::{self, Found};
 use crate::proxy::Proxy;
+use crate::readiness;
+use crate::rules::Visit;
 use crate::sockets::Role;
 use crate::table::{Route, Table};
-use hyper::body::{Body, Incoming};
-use hyper::header::{CONNECTION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::header::{CONNECTION, HOST, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, StatusCode, Uri, Version};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -26,19 +27,28 @@ use tokio::time::Instant;
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
 /// How long another proxy's request waits for this one to learn of its route.
 const ROUTE_WAIT: Duration = Duration::from_secs(5);
-const MAX_FIELDS: usize = 100;
 
 pub async fn answer(
     proxy: &'static Proxy,
     connection: Arc<Connection>,
-    request: Request<Incoming>,
-) -> Result<Answer, Infallible> {
+    request: Request<RequestBody>,
+    hints: Option<&Arc<Hints>>,
+) -> Answer {
     let is_http2 = request.version() == Version::HTTP_2;
     let is_peer = connection.role == Role::Peers;
     let mut exchange = Exchange::begin(connection);
     let mut answer = match is_peer {
-        true => tell_cause(Box::pin(from_peer(proxy, &exchange, request)).await),
-        false => from_client(proxy, &mut exchange, request).await,
+        true => tell_cause(Box::pin(from_peer(proxy, &exchange, request, hints)).await),
+        false if exchange.connection.is_surplus => {
+            let text = "This node has too many connections, or too many of yours.\n";
+            answers::with(
+                answers::text(StatusCode::SERVICE_UNAVAILABLE, text),
+                CONNECTION,
+                "close",
+            )
+        }
+        false if request.uri().path() == readiness::PATH => proxy.readiness.answer(&proxy.table()),
+        false => from_client(proxy, &mut exchange, request, hints).await,
     };
     if *proxy.retired.borrow() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         if !is_http2 {
@@ -48,7 +58,7 @@ pub async fn answer(
         }
     }
     answer.body_mut().exchange = Some(exchange);
-    Ok(answer)
+    answer
 }
 
 fn tell_cause(mut answer: Answer) -> Answer {
@@ -61,7 +71,12 @@ fn tell_cause(mut answer: Answer) -> Answer {
 }
 
 /// The proxy that the client has asked has applied the rules, and counts the request.
-async fn from_peer(proxy: &'static Proxy, exchange: &Exchange, request: Request<Incoming>) -> Answer {
+async fn from_peer(
+    proxy: &'static Proxy,
+    exchange: &Exchange,
+    request: Request<RequestBody>,
+    hints: Option<&Arc<Hints>>,
+) -> Answer {
     let (mut head, body) = request.into_parts();
     let arrived = Instant::now();
     let fields = headers::take_peer_fields(&mut head.headers).zip(headers::authority(&head));
@@ -74,10 +89,15 @@ async fn from_peer(proxy: &'static Proxy, exchange: &Exchange, request: Request<
     };
     let mut forwarding = prepare(&route, exchange, head, body, Wish::new(Some(task), hops, arrived));
     forwarding.request.headers_mut().insert(HOST, authority);
-    forward(proxy, &route, forwarding).await
+    forward(proxy, &route, forwarding, hints).await
 }
 
-async fn from_client(proxy: &'static Proxy, exchange: &mut Exchange, request: Request<Incoming>) -> Answer {
+async fn from_client(
+    proxy: &'static Proxy,
+    exchange: &mut Exchange,
+    request: Request<RequestBody>,
+    hints: Option<&Arc<Hints>>,
+) -> Answer {
     let (head, body) = request.into_parts();
     let arrived = Instant::now();
     let authority = headers::authority(&head);
@@ -98,20 +118,38 @@ async fn from_client(proxy: &'static Proxy, exchange: &mut Exchange, request: Re
     let (answer, route) = match found {
         Err(answer) => (*answer, None),
         Ok(route) => {
-            let refusal = match check(&route, exchange, &head, &body, &host, &origin) {
-                None if route.config.basic_auth => Box::pin(authenticate(proxy, &route, &head)).await,
-                refusal => refusal,
-            };
-            let answer = match refusal.or_else(|| redirect(&route, &uri)) {
-                Some(answer) => answer,
-                None => {
-                    let wish = Wish::new(None, 0, arrived);
-                    let mut forwarding = prepare(&route, exchange, head, body, wish);
-                    origin.write(forwarding.request.headers_mut(), &exchange.connection, authority);
-                    strip_path(&route, &mut forwarding.request);
-                    forward(proxy, &route, forwarding).await
+            let rules = route.config.rules.as_deref();
+            let mut ruled =
+                rules.map(|rules| (rules, Box::new(Visit::new(&head, &host, &authority, &origin))));
+            let mut answer = 'answer: {
+                if let Some(refusal) = check(&route, exchange, &head, &body, &host, &origin) {
+                    break 'answer refusal;
                 }
+                if let Some(answer) = ruled.as_ref().and_then(|(rules, visit)| rules.intercept(visit)) {
+                    break 'answer answer;
+                }
+                if route.config.basic_auth
+                    && let Some(refusal) = Box::pin(authenticate(proxy, &route, &head)).await
+                {
+                    break 'answer refusal;
+                }
+                let mut forwarding = prepare(&route, exchange, head, body, Wish::new(None, 0, arrived));
+                origin.write(forwarding.request.headers_mut(), &exchange.connection, authority);
+                strip_path(&route, &mut forwarding.request);
+                if let Some((rules, visit)) = &mut ruled
+                    && let Some(refusal) =
+                        Box::pin(rules.admit(proxy, visit, forwarding.request.headers_mut())).await
+                {
+                    break 'answer refusal;
+                }
+                if let Some(answer) = redirect(&route, &uri) {
+                    break 'answer answer;
+                }
+                forward(proxy, &route, forwarding, hints).await
             };
+            if let Some((rules, visit)) = ruled {
+                answer = Box::pin(rules.finish(proxy, visit, answer)).await;
+            }
             (answer, Some(route))
         }
     };
@@ -140,6 +178,9 @@ async fn from_client(proxy: &'static Proxy, exchange: &mut Exchange, request: Re
 fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box<Answer>> {
     let path = head.uri.path();
     let refuse = |status, text: &'static str| Err(Box::new(answers::text(status, text)));
+    if head.method == Method::OPTIONS && path == "*" {
+        return refuse(StatusCode::OK, "");
+    }
     if head.method == Method::CONNECT || !path.starts_with('/') {
         return refuse(StatusCode::BAD_REQUEST, "The request needs a path.\n");
     }
@@ -159,16 +200,12 @@ fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box
     {
         return Err(Box::new(answers::text(StatusCode::OK, answer.clone())));
     }
-    let routes = table.routes_of(host);
-    let prefixes = routes.iter().map(|route| {
-        let config = &route.config;
-        (
-            config.path.as_str(),
-            config.basic_auth || !config.allow.is_empty(),
-        )
-    });
+    let mut routes = table.routes_of(host);
+    let prefixes = routes
+        .clone()
+        .map(|route| (route.config.path.as_str(), route.config.is_protected()));
     match paths::find(prefixes, path) {
-        Found::Route(index) => Ok(routes[index].clone()),
+        Found::Route(index) => Ok(routes.nth(index).expect("the index is one of theirs").clone()),
         Found::None => refuse(StatusCode::NOT_FOUND, "No site has this host and path.\n"),
         Found::Ambiguous => refuse(StatusCode::BAD_REQUEST, "The path can be read in several ways.\n"),
     }
@@ -179,12 +216,12 @@ fn check(
     route: &Route,
     exchange: &mut Exchange,
     head: &Parts,
-    body: &Incoming,
+    body: &RequestBody,
     host: &str,
     origin: &Origin,
 ) -> Option<Answer> {
     let config = &route.config;
-    if !config.allow.is_empty() && !config.allow.contains(origin.client) {
+    if !config.allowed().is_empty() && !config.allowed().contains(origin.client) {
         return Some(answers::text(
             StatusCode::FORBIDDEN,
             "Your address may not use this site.\n",
@@ -224,7 +261,7 @@ fn check(
         );
         answers::because(answer, "overloaded", None)
     };
-    (!exchange.enter(&route.state)).then(busy)
+    (!exchange.enter(route)).then(busy)
 }
 
 async fn authenticate(proxy: &'static Proxy, route: &Route, head: &Parts) -> Option<Answer> {
@@ -273,18 +310,21 @@ fn strip_path(route: &Route, request: &mut Request<Upload>) {
     let uri = Uri::builder()
         .path_and_query(path_for_task(route, request.uri()))
         .build();
-    if let (Ok(uri), Ok(prefix)) = (uri, HeaderValue::from_str(&route.config.path)) {
+    // a proxy in front may have stripped a prefix too
+    let outer = request
+        .headers()
+        .get(headers::PREFIX)
+        .and_then(|it| it.to_str().ok())
+        .unwrap_or_default();
+    let prefix = HeaderValue::try_from([outer.trim_end_matches('/'), &route.config.path].concat());
+    if let (Ok(uri), Ok(prefix)) = (uri, prefix) {
         *request.uri_mut() = uri;
         request.headers_mut().insert(headers::PREFIX, prefix);
     }
 }
 
-fn prepare(route: &Route, exchange: &Exchange, mut head: Parts, body: Incoming, wish: Wish) -> Forwarding {
-    let kind = head
-        .headers
-        .get(CONTENT_TYPE)
-        .and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
-    let is_grpc = head.version == Version::HTTP_2 && kind.is_some_and(|rest| !rest.starts_with(b"-web"));
+fn prepare(route: &Route, exchange: &Exchange, mut head: Parts, body: RequestBody, wish: Wish) -> Forwarding {
+    let is_grpc = headers::is_grpc(&head);
     let upgrade = head.extensions.remove::<OnUpgrade>();
     let asks_upgrade = headers::prepare_request(&mut head.headers, head.version == Version::HTTP_11);
     if head.uri.authority().is_some() {
@@ -297,7 +337,7 @@ fn prepare(route: &Route, exchange: &Exchange, mut head: Parts, body: Incoming, 
     }
     let upgrade = upgrade.filter(|_| asks_upgrade);
     Forwarding {
-        request: Request::from_parts(head, Upload::new(body, route.config.max_body, is_grpc)),
+        request: Request::from_parts(head, Upload::new(body, &route.config, is_grpc)),
         wish,
         http2: is_grpc || (route.config.h2c && !asks_upgrade),
         upgrade: upgrade.map(|upgrade| (upgrade, exchange.connection.clone())),

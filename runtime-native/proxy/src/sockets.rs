@@ -9,7 +9,7 @@ use socket2::{Domain, Socket, Type};
 use std::io::{self, IoSlice, IoSliceMut, Write};
 use std::mem::MaybeUninit;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -117,6 +117,39 @@ fn listen(port: u16) -> io::Result<TcpListener> {
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())
+}
+
+/// Whether the next bytes are these, which have to be at most 16. None of them is taken.
+pub async fn begins_with(stream: &tokio::net::TcpStream, expected: &[u8]) -> io::Result<bool> {
+    let (mut space, mut pause) = ([0; 16], Duration::from_millis(2));
+    loop {
+        let length = stream.peek(&mut space[..expected.len()]).await?;
+        let fits = length > 0 && expected.starts_with(&space[..length]);
+        if !fits || length == expected.len() {
+            return Ok(fits);
+        }
+        // the socket stays readable, so nothing tells that more has come
+        tokio::time::sleep(pause).await;
+        pause = (2 * pause).min(Duration::from_secs(1));
+    }
+}
+
+/// How many bytes the other side has confirmed; 0 if the kernel does not tell.
+pub fn bytes_acknowledged(socket: RawFd) -> u64 {
+    // `struct tcp_info` up to `tcpi_bytes_acked`, which the crate libc lacks
+    let mut info = [0u64; 16];
+    let mut length = size_of_val(&info) as libc::socklen_t;
+    // SAFETY: the kernel writes at most `length` bytes.
+    unsafe {
+        libc::getsockopt(
+            socket,
+            libc::IPPROTO_TCP,
+            libc::TCP_INFO,
+            info.as_mut_ptr().cast(),
+            &mut length,
+        )
+    };
+    info[15]
 }
 
 /// Finds peers that are gone. Accepted sockets inherit these options.

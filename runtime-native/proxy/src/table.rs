@@ -2,7 +2,7 @@
 
 use crate::balancer::Balancer;
 use crate::clients::RateLimiter;
-use crate::config::{self, Entries, Entry, Shared, Subnets};
+use crate::config::{self, Entries, Entry, Https, Shared, Subnets};
 use crate::metrics::Metrics;
 use crate::peer_tls::{self, PeerIdentity};
 use crate::tls::Certificate;
@@ -14,10 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+/// The host of the routes for all hosts, and of the certificate for handshakes without a name.
+const ANY_HOST: &str = "*";
+
 #[derive(Default)]
 pub struct Table {
     /// The routes of each host, the longest path first.
     hosts: HashMap<String, Vec<Arc<Route>>>,
+    /// Also those of the proxy's own requests, which have no host.
     pub routes: HashMap<String, Arc<Route>>,
     certificates: HashMap<String, Arc<Certificate>>,
     pub challenges: HashMap<String, String>,
@@ -26,6 +30,10 @@ pub struct Table {
     pub identity: Option<Arc<PeerIdentity>>,
     /// The public keys of the cluster's proxies.
     pub peer_keys: HashSet<Vec<u8>>,
+    /// Of this node.
+    pub is_drained: bool,
+    /// Since the epoch.
+    pub paused_until: Duration,
 }
 
 pub struct Route {
@@ -79,7 +87,7 @@ impl Table {
     pub fn new(entries: &Entries, before: &Table) -> Self {
         let mut table = Self::default();
         let mut parts = Parts::default();
-        let mut routes = Vec::new();
+        let (mut routes, mut nodes) = (Vec::new(), Vec::new());
         for (entry, _) in entries.values() {
             match entry {
                 Entry::Settings(settings) => table.trusted_proxies = settings.trusted_proxies.clone(),
@@ -91,6 +99,7 @@ impl Table {
                 Entry::Challenge(it) => drop(table.challenges.insert(it.token.clone(), it.answer.clone())),
                 Entry::Task(task) => drop(parts.tasks.insert(&task.id, task)),
                 Entry::Peer(peer) => {
+                    nodes.push(peer);
                     let Some(key) = peer_tls::public_key(&peer.key) else {
                         continue;
                     };
@@ -108,8 +117,22 @@ impl Table {
                 }
             }
         }
-        for route in routes {
-            table.add(route, &parts, before);
+        if let Some(own) = nodes.iter().find(|node| node.node_id == parts.node_id) {
+            (table.is_drained, table.paused_until) =
+                (own.is_drained, Duration::from_millis(own.paused_until));
+        }
+        for config in routes {
+            let route = table.add(format!("{}{}", config.host, config.path), config, &parts, before);
+            table.hosts.entry(config.host.clone()).or_default().extend(route);
+            let calls = config
+                .rules
+                .iter()
+                .flat_map(|rules| [&rules.forward_auth, &rules.error_page]);
+            for call in calls.flatten() {
+                if !table.routes.contains_key(&call.route_id()) {
+                    table.add(call.route_id(), &Arc::new(call.route_config()), &parts, before);
+                }
+            }
         }
         for routes in table.hosts.values_mut() {
             routes.sort_by_key(|route| std::cmp::Reverse(route.config.path.len()));
@@ -117,16 +140,19 @@ impl Table {
         table
     }
 
-    fn add(&mut self, config: &Arc<config::Route>, parts: &Parts, before: &Table) {
-        let name = format!("{}{}", config.host, config.path);
-        let Ok(id) = HeaderValue::from_str(&name) else {
-            return;
-        };
+    fn add(
+        &mut self,
+        name: String,
+        config: &Arc<config::Route>,
+        parts: &Parts,
+        before: &Table,
+    ) -> Option<Arc<Route>> {
+        let id = HeaderValue::from_str(&name).ok()?;
         let backends = parts.backends.get(config.service_id.as_str());
         let probation = backends.map_or(0, |backends| backends.probation);
         let mut targets = Vec::new();
         for backend in backends.iter().flat_map(|backends| &backends.tasks) {
-            let place = parts.place_of(backend, *backend.ports.get(&name).unwrap_or(&config.port));
+            let place = parts.place_of(backend, config, &name);
             let (Some(place), Ok(task)) = (place, HeaderValue::from_str(&backend.id)) else {
                 continue;
             };
@@ -160,37 +186,51 @@ impl Table {
             is_watched: probation != 0,
             state,
         });
-        self.hosts
-            .entry(config.host.clone())
-            .or_default()
-            .push(route.clone());
-        self.routes.insert(name, route);
+        self.routes.insert(name, route.clone());
+        Some(route)
     }
 
-    /// The routes of the host, or else of its wildcard.
-    pub fn routes_of(&self, host: &str) -> &[Arc<Route>] {
-        let wildcard = || self.hosts.get(&format!("*.{}", host.split_once('.')?.1));
-        self.hosts.get(host).or_else(wildcard).map_or(&[], Vec::as_slice)
+    /// The routes that a request for the host may belong to, the first that fits: its own, its wildcard's, and those for all hosts.
+    pub fn routes_of(&self, host: &str) -> impl Iterator<Item = &Arc<Route>> + Clone + use<'_> {
+        let of = |host: &str| self.hosts.get(host).map_or(&[][..], Vec::as_slice);
+        let has_all = |routes: &[Arc<Route>]| routes.last().is_some_and(|route| route.config.path == "/");
+        let mut found = [of(host), &[], &[]];
+        if !has_all(found[0]) {
+            found[1] = host
+                .split_once('.')
+                .map_or(&[], |(_, domain)| of(&format!("*.{domain}")));
+            found[2] = if has_all(found[1]) { &[] } else { of(ANY_HOST) };
+        }
+        found.into_iter().flatten()
     }
 
-    pub fn certificate(&self, host: &str) -> Option<Arc<Certificate>> {
-        self.certificates
-            .get(&self.routes_of(host).first()?.config.host)
-            .cloned()
+    /// The host whose certificate a client gets that asks for this name, or for none.
+    pub fn certified_host(&self, name: Option<&str>) -> Option<&str> {
+        let Some(name) = name else {
+            return self.certificates.contains_key(ANY_HOST).then_some(ANY_HOST);
+        };
+        let mut routes = self.routes_of(name.trim_end_matches('.'));
+        Some(&routes.find(|route| route.config.https != Https::Off)?.config.host)
+    }
+
+    pub fn certificate(&self, name: Option<&str>) -> Option<Arc<Certificate>> {
+        self.certificates.get(self.certified_host(name)?).cloned()
     }
 }
 
 impl Parts<'_> {
-    fn place_of(&self, backend: &config::Backend, port: u16) -> Option<Place> {
+    fn place_of(&self, backend: &config::Backend, route: &config::Route, route_id: &str) -> Option<Place> {
         if backend.node_id != self.node_id {
             return self.peers.get(backend.node_id.as_str()).cloned();
         }
         let task = self.tasks.get(backend.id.as_str())?;
+        let port = *backend.ports.get(route_id).unwrap_or(&route.port);
         let port = [port, task.port].into_iter().find(|port| *port != 0)?;
         Some(Place::Task {
             id: task.id.clone(),
             address: SocketAddr::new(task.address, port),
             pid: task.pid,
+            tls: route.tls.then(|| route.host.clone()),
         })
     }
 }

@@ -1,6 +1,5 @@
 //! TLS with clients: the certificate is chosen by the name that they ask for.
 
-use crate::config::Https;
 use crate::proxy::Proxy;
 use crate::table::Table;
 use rustls::ServerConfig;
@@ -67,8 +66,7 @@ impl fmt::Debug for ByName {
 
 impl ResolvesServerCert for ByName {
     fn resolve(&self, hello: ClientHello) -> Option<Arc<CertifiedKey>> {
-        let name = hello.server_name()?.trim_end_matches('.');
-        self.0.table().certificate(name)?.certified_key()
+        self.0.table().certificate(hello.server_name())?.certified_key()
     }
 }
 
@@ -87,13 +85,10 @@ pub async fn accept(proxy: &'static Proxy, stream: TcpStream) -> Option<Box<TlsS
     static CONFIG: OnceLock<Option<Arc<ServerConfig>>> = OnceLock::new();
     let config = CONFIG.get_or_init(|| server_config(proxy).ok()).clone()?;
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await.ok()?;
-    let name = start.client_hello().server_name().unwrap_or_default().to_owned();
+    let name = start.client_hello().server_name().map(str::to_owned);
     let is_settled = |table: &Table| {
-        let has_https = table
-            .routes_of(&name)
-            .iter()
-            .any(|route| route.config.https != Https::Off);
-        (!has_https || table.certificate(&name).is_some()).then_some(())
+        let name = name.as_deref();
+        (table.certified_host(name).is_none() || table.certificate(name).is_some()).then_some(())
     };
     proxy
         .wait_for(Instant::now() + CERTIFICATE_WAIT, is_settled)

@@ -1,13 +1,15 @@
 //! Connections to a task on this node, or to the proxy of another node.
 
 use crate::body::Upload;
+use crate::headers::MAX_FIELDS;
+use crate::multiplexed::Multiplexed;
 use crate::probation::Tally;
 use crate::proxy::Proxy;
-use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, SHARED_WINDOW, STREAM_WINDOW};
+use crate::server::MAX_BUFFER_BYTES;
 use crate::workers::{self, MAX_WORKERS};
-use crate::{lock, peer_tls, sockets};
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use crate::{lock, peer_tls, sockets, task_tls};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use std::io;
 use std::net::SocketAddr;
@@ -35,6 +37,8 @@ pub enum Place {
         id: String,
         address: SocketAddr,
         pid: i32,
+        /// The host to ask for by TLS, if the task speaks that.
+        tls: Option<String>,
     },
     Node {
         id: String,
@@ -45,7 +49,7 @@ pub enum Place {
 
 pub enum Sender {
     Http1(http1::SendRequest<Upload>),
-    Http2(http2::SendRequest<Upload>),
+    Http2(Multiplexed),
 }
 
 pub struct Upstream {
@@ -65,7 +69,8 @@ pub struct Upstream {
 #[derive(Default)]
 struct Pool {
     http1: Vec<(http1::SendRequest<Upload>, Instant)>,
-    http2: Option<(http2::SendRequest<Upload>, Instant)>,
+    /// Also while they are in use.
+    http2: Vec<(Multiplexed, Instant)>,
     is_pruned: bool,
 }
 
@@ -119,7 +124,7 @@ impl Upstream {
     fn close_unused(&self) {
         for pool in &self.pools {
             let mut pool = lock(pool);
-            (pool.http1, pool.http2) = (Vec::new(), None);
+            (pool.http1, pool.http2) = (Vec::new(), Vec::new());
         }
     }
 
@@ -151,7 +156,7 @@ impl Upstream {
     pub fn reuse(&self, http2: bool, is_repeatable: bool) -> Option<Sender> {
         let mut pool = self.pool();
         if http2 {
-            let (sender, used) = pool.http2.as_mut().filter(|(sender, _)| !sender.is_closed())?;
+            let (sender, used) = pool.http2.iter_mut().find(|(sender, _)| sender.has_room())?;
             *used = Instant::now();
             return Some(Sender::Http2(sender.clone()));
         }
@@ -170,7 +175,10 @@ impl Upstream {
             _ if self.withdrawn.load(SeqCst) => return,
             Sender::Http1(sender) if sender.is_closed() => return,
             Sender::Http1(sender) => pool.http1.push((sender, Instant::now())),
-            Sender::Http2(sender) => pool.http2 = Some((sender, Instant::now())),
+            Sender::Http2(sender) => {
+                pool.http2.retain(|(each, _)| !each.sender.is_closed());
+                pool.http2.push((sender, Instant::now()));
+            }
         }
         if pool.http1.len() > MAX_IDLE {
             pool.http1.remove(0);
@@ -182,7 +190,7 @@ impl Upstream {
 
     /// The next request by HTTP/2 opens a new connection.
     pub fn forget_http2(&self) {
-        self.pool().http2 = None;
+        self.pool().http2.clear();
     }
 
     /// Opens a connection. If that fails, the upstream gets no requests until it works again.
@@ -197,10 +205,15 @@ impl Upstream {
     async fn open(&self, proxy: &Proxy, http2: bool) -> io::Result<Sender> {
         let stream = self.dial().await?;
         match &self.place {
-            Place::Task { .. } => handshake(stream, http2).await,
+            Place::Task { tls: None, .. } => handshake(stream, http2, 1).await,
+            Place::Task { tls: Some(host), .. } => {
+                let secured = timeout(HANDSHAKE_TIMEOUT, task_tls::connect(stream, host, http2));
+                handshake(secured.await??, http2, 1).await
+            }
             Place::Node { key, .. } => {
                 let secured = timeout(HANDSHAKE_TIMEOUT, peer_tls::connect(proxy, stream, key, http2));
-                handshake(secured.await??, http2).await
+                // Between nodes, an answer has some fields more.
+                handshake(secured.await??, http2, 2).await
             }
         }
     }
@@ -266,33 +279,30 @@ async fn prune(upstream: Weak<Upstream>) {
         let mut pool = upstream.pool();
         pool.http1
             .retain(|(sender, used)| !sender.is_closed() && used.elapsed() < IDLE);
-        pool.http2.take_if(|(_, used)| used.elapsed() >= IDLE);
-        if pool.http1.is_empty() && pool.http2.is_none() {
+        pool.http2.retain(|(each, used)| {
+            !each.sender.is_closed() && (each.requests() > 0 || used.elapsed() < IDLE)
+        });
+        if pool.http1.is_empty() && pool.http2.is_empty() {
             return *pool = Pool::default();
         }
     }
 }
 
-async fn handshake<S>(stream: S, http2: bool) -> io::Result<Sender>
+/// `room` multiplies the limits for the header of an answer.
+async fn handshake<S>(stream: S, http2: bool, room: usize) -> io::Result<Sender>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let stream = TokioIo::new(stream);
     if http2 {
-        let (sender, connection) = http2::Builder::new(TokioExecutor::new())
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(SHARED_WINDOW)
-            .max_header_list_size(MAX_HEADER_BYTES as u32)
-            .max_send_buf_size(MAX_BUFFER_BYTES)
-            .handshake(stream)
-            .await
-            .map_err(io::Error::other)?;
-        tokio::spawn(connection);
-        return Ok(Sender::Http2(sender));
+        return Multiplexed::handshake(stream).await.map(Sender::Http2);
     }
     let (sender, connection) = http1::Builder::new()
-        .max_buf_size(MAX_BUFFER_BYTES)
-        .handshake(stream)
+        .max_buf_size(MAX_BUFFER_BYTES * room)
+        .max_headers(MAX_FIELDS * room)
+        .allow_spaces_after_header_name_in_responses(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .handshake(TokioIo::new(stream))
         .await
         .map_err(io::Error::other)?;
     tokio::spawn(connection.with_upgrades());

@@ -1,0 +1,153 @@
+//! Percent-encodes what clients leave raw in a URL and the `http` crate refuses, as in `?query=up{job="x"}`. That has to happen
+//! before hyper or h2 read the bytes.
+
+use bytes::Bytes;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, ReadBuf};
+
+/// None if the target is fine as it is.
+pub fn escape(target: &[u8]) -> Option<Vec<u8>> {
+    if !target
+        .iter()
+        .any(|byte| matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x80..))
+    {
+        return None;
+    }
+    let is_text = str::from_utf8(target).is_ok();
+    let (mut escaped, mut in_query) = (Vec::with_capacity(target.len() + 16), false);
+    for &byte in target {
+        in_query |= byte == b'?';
+        let is_refused = match byte {
+            b'<' | b'>' => true,
+            b'"' => in_query,
+            b'`' => !in_query,
+            _ => !byte.is_ascii() && !is_text,
+        };
+        match is_refused {
+            true => escaped.extend(percent_encoding::percent_encode_byte(byte).bytes()),
+            false => escaped.push(byte),
+        }
+    }
+    (escaped.len() > target.len()).then_some(escaped)
+}
+
+/// What to do with the bytes that come next.
+pub enum Step {
+    /// So many stay as they are, also if they have not all come.
+    Pass(usize),
+    /// That cannot be told before more have come.
+    Wait,
+    Replace(usize, Vec<u8>),
+}
+
+/// Finds the targets of requests in a protocol's bytes.
+pub trait Scan {
+    fn step(&mut self, data: &[u8]) -> Step;
+}
+
+/// Bytes that need no change are not copied.
+pub struct Mender<S> {
+    scan: S,
+    passing: usize,
+    held: Vec<u8>,
+    ready: Bytes,
+}
+
+impl<S: Scan> Mender<S> {
+    /// The first `passing` bytes are not scanned.
+    pub fn new(scan: S, passing: usize) -> Self {
+        Self {
+            scan,
+            passing,
+            held: Vec::new(),
+            ready: Bytes::new(),
+        }
+    }
+
+    pub fn poll_read(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+        context: &mut Context,
+        into: &mut ReadBuf,
+    ) -> Poll<io::Result<()>> {
+        while self.ready.is_empty() {
+            let start = into.filled().len();
+            ready!(Pin::new(&mut *stream).poll_read(context, into))?;
+            let Some(mended) = self.mend(&into.filled()[start..]) else {
+                return Poll::Ready(Ok(()));
+            };
+            into.set_filled(start);
+            self.ready = mended.into();
+        }
+        into.put_slice(&self.ready.split_to(self.ready.len().min(into.remaining())));
+        Poll::Ready(Ok(()))
+    }
+
+    /// What the reader gets instead of `read`; None: the same.
+    pub fn mend(&mut self, read: &[u8]) -> Option<Vec<u8>> {
+        let mut joined = std::mem::take(&mut self.held);
+        let was_held = !joined.is_empty();
+        if read.is_empty() {
+            return was_held.then_some(joined);
+        }
+        if was_held {
+            joined.extend_from_slice(read);
+        }
+        let data = if was_held { &joined } else { read };
+        let (mut at, mut copied, mut mended) = (0, 0, Vec::new());
+        loop {
+            let passed = self.passing.min(data.len() - at);
+            (at, self.passing) = (at + passed, self.passing - passed);
+            if at == data.len() {
+                break;
+            }
+            match self.scan.step(&data[at..]) {
+                Step::Pass(length) => self.passing = length,
+                Step::Wait => {
+                    self.held = data[at..].to_vec();
+                    break;
+                }
+                Step::Replace(length, replacement) => {
+                    mended.extend_from_slice(&data[copied..at]);
+                    mended.extend(replacement);
+                    at += length;
+                    copied = at;
+                }
+            }
+        }
+        (was_held || copied > 0 || at < data.len()).then(|| {
+            mended.extend_from_slice(&data[copied..at]);
+            mended
+        })
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::*;
+
+    /// What a reader gets if `input` comes in parts of this size.
+    pub fn in_parts(mut mender: Mender<impl Scan>, input: &[u8], size: usize) -> Vec<u8> {
+        let parts = input.chunks(size).chain([&[][..]]);
+        parts
+            .flat_map(|part| mender.mend(part).unwrap_or_else(|| part.to_vec()))
+            .collect()
+    }
+
+    #[test]
+    fn makes_each_visible_byte_acceptable_and_changes_no_other() {
+        for byte in (0x21..=0x7e).chain(0x80..=0xff) {
+            for target in [vec![b'/', byte], vec![b'/', b'?', byte]] {
+                let is_accepted = |target: &[u8]| hyper::Uri::try_from(target).is_ok();
+                assert_eq!(escape(&target).is_none(), is_accepted(&target), "{target:?}");
+                assert!(
+                    escape(&target).is_none_or(|escaped| is_accepted(&escaped)),
+                    "{target:?}"
+                );
+            }
+        }
+        assert_eq!(escape("/bücher?q=ü".as_bytes()), None);
+    }
+}
