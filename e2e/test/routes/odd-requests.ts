@@ -101,6 +101,10 @@ const ROWS: Record<string, Row> = {
   "100 fields": { head: [GET, HOST, ...Array.from({ length: 97 }, (_, i) => `X-${i}: b`)], status: [200] },
   "200 fields": {
     head: [GET, HOST, ...Array.from({ length: 200 }, (_, i) => `X-${i}: b`)],
+    status: [200, 400],
+  },
+  "1,100 fields": {
+    head: [GET, HOST, ...Array.from({ length: 1_100 }, (_, i) => `X-${i}: b`)],
     status: [431, 400],
   },
 };
@@ -170,8 +174,6 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
       for (const [name, row] of Object.entries(ROWS)) {
         const [ours, theirs = ours] = row.status;
         const { status, answer } = await send(address(), 80, row);
-        // the connection may be reset before all of a header that is too large is sent
-        if (ours === 431 && answer === "") continue;
         const isRight = status === ours && (row.check?.(JSON.parse(/\{.*\}/.exec(answer)![0])) ?? true);
         if (!isRight) differences.push(`${name}: ${answer.slice(0, 600)}`);
         // Its versions differ in the status of a refusal, and newer ones refuse more.
@@ -225,7 +227,7 @@ export function oddRequests(fixture: Fixture, ca: () => string): void {
       const state = readFileSync(`/proc/${proxiesOf(fixture.lab, "node1").at(-1)!.pid}/status`, "utf8");
       assert.ok(Number(/^RssAnon:\s+(\d+)/m.exec(state)![1]) < 100_000, state);
       if (process.env.CREEL_TEST_LONG)
-        await until("slow clients are dropped", async () => slow.every(({ closed }) => closed));
+        await until("slow clients are dropped", async () => slow.every(({ closed }) => closed), 120_000);
       for (const socket of slow) socket.destroy();
       assert.equal((await ask(address(), "http://odd.internal/")).status, 200);
     });

@@ -1,0 +1,123 @@
+// The cluster behind HAProxy, which stands for load balancers and CDNs.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { connect as connectTls } from "node:tls";
+import { creel } from "../../src/cli.ts";
+import { ask, everywhere, seen } from "../../src/sites/sites.ts";
+import { until } from "../../src/wait.ts";
+import { curl, type Edge } from "./edge.ts";
+
+/** The last test retires node2. */
+export function balancers(edge: Edge): void {
+  const own = () => creel(edge.lab);
+  const first = () => edge.addresses[0];
+  const machine = () => first().replace(/\d+$/, "1");
+  const trust = (subnets: string) => own().ok("swarm", "update", "--trusted-proxies", subnets);
+  const readiness = (address: string, status: number) =>
+    until(
+      `${address} answers ${status}`,
+      async () => (await ask(address, `http://${address}/.creel/ready`)).status === status,
+    );
+
+  describe("behind a balancer", () => {
+    before(() => {
+      const [one, two] = edge.addresses;
+      const config = join(edge.lab.dir, "node1", "haproxy.cfg");
+      const lines = [
+        ...["global", "maxconn 100", "defaults", "mode tcp"],
+        ...["client", "server", "connect"].map((name) => `timeout ${name} 60s`),
+        ...["listen text", "bind :8081", `server two ${two}:80 send-proxy`],
+        ...["listen binary", "bind :8082", `server two ${two}:443 send-proxy-v2`],
+        ...["listen nameless", "bind :8083", "mode http", `server two ${two}:443 ssl verify none`],
+        ...["listen checked", "bind :8084", "mode http", "option httpchk GET /.creel/ready"],
+        "http-response set-header X-Node %s",
+        `server two ${two}:80 check inter 200ms fall 1 rise 1 send-proxy-v2 proto h2 check-proto h1`,
+        `server one ${one}:80 backup`,
+      ];
+      writeFileSync(config, `${lines.join("\n")}\n`);
+      const [runner = "", ...args] = edge.lab.command("node1", ["haproxy", "-f", config]);
+      // it ends with the lab
+      spawn(runner, args, { stdio: "ignore" });
+    });
+    const through = (port: number, scheme = "http") =>
+      curl(`${first()}`, `${scheme}://plain.internal:${port}/`, "-H", "X-Forwarded-For: 192.0.2.9");
+
+    it("give a handshake without a name a certificate of the cluster's", async () => {
+      const socket = connectTls({
+        host: first(),
+        port: 443,
+        ca: edge.ca,
+        checkServerIdentity: () => undefined,
+      });
+      await once(socket, "secureConnect");
+      socket.destroy();
+      await until("HAProxy reaches the site", async () => /"site":"site"/.test(await through(8083)));
+    });
+
+    it("take the PROXY protocol, and further X-Forwarded fields, only from trusted addresses", async () => {
+      const socket = connect(80, first());
+      socket.write("PROXY TCP4 192.0.2.7 192.0.2.8 1 80\r\nGET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n");
+      assert.match(await text(socket), /^HTTP\/1.. 400/);
+      await trust(first());
+      for (const [port, scheme] of [
+        [8081, "http"],
+        [8082, "https"],
+      ] as const)
+        await until(`the task sees the client through port ${port}`, async () =>
+          (await through(port, scheme)).includes(`"x-forwarded-for: ${machine()}"`),
+        );
+      const headers = { "x-forwarded-port": "8443", "x-forwarded-prefix": "/cdn", x_forwarded_ssl: "on" };
+      const fields = async () => (await seen(first(), "http://plain.internal/", { headers })).fields.join();
+      assert.doesNotMatch(await fields(), /8443|cdn|ssl/);
+      await trust(`${first()},${machine()}`);
+      await until("the fields pass", async () => /x-forwarded-port: 8443/.test(await fields()));
+      assert.match(await fields(), /x-forwarded-prefix: \/cdn/);
+      assert.doesNotMatch(await fields(), /ssl/);
+    });
+
+    it("serve all other hosts by the host *", async () => {
+      await everywhere(edge.lab, "http://unknown.example/", 404);
+      await own().ok(
+        "service",
+        "update",
+        "-d",
+        "--label-add",
+        "creel.http.any.hosts=*",
+        "--label-add",
+        "creel.http.any.https=optional",
+        "side",
+      );
+      await everywhere(edge.lab, "http://unknown.example/", 200);
+      for (const url of [`http://${first()}/`, "https://unknown.example/"])
+        assert.match(await curl(first(), url), /"site":"side"/);
+      assert.equal((await seen(first(), "http://plain.internal/")).site, "site");
+    });
+
+    it("turn it away during a pause, and before a node is retired", async () => {
+      const [one, two] = edge.addresses;
+      const node = () =>
+        curl(one, "http://unknown.example:8084/").then((it) => /^x-node: (\w+)/m.exec(it)?.[1]);
+      const pause = (Seconds: number) =>
+        edge.lab.rest("node1").post("/creel/routes/pause", { NodeID: "node2", Seconds });
+      await until("HAProxy takes node2", async () => (await node()) === "two");
+      await pause(600);
+      await until("HAProxy leaves node2", async () => (await node()) === "one");
+      await pause(0);
+      await until("HAProxy takes node2 again", async () => (await node()) === "two");
+      await own().ok("service", "rm", "site");
+      const retired = own().ok("node", "retire", "-y", "--balancer-wait", "3s", "node2");
+      await readiness(two, 503);
+      assert.match(
+        await retired,
+        /Waiting for the load balancer to notice that node2 is not ready\n.*is retired/s,
+      );
+      assert.equal(await node(), "one");
+      await readiness(one, 200);
+    });
+  });
+}

@@ -1,0 +1,144 @@
+// Slightly odd requests and answers, and honest clients that are slow or many. Each goes through one proxy, and through two.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect as connectHttp2 } from "node:http2";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import { setTimeout as delay } from "node:timers/promises";
+import { ask, seen } from "../../src/sites/sites.ts";
+import { curl, type Edge } from "./edge.ts";
+
+const PROTOCOLS = [
+  ["--http1.1", "http://plain.internal"],
+  ["--http2-prior-knowledge", "http://plain.internal"],
+  ["--http1.1", "https://plain.internal"],
+  ["--http2", "https://plain.internal"],
+] as const;
+
+export function lenience(edge: Edge): void {
+  const eachWay = (check: (address: string, flag: string, origin: string) => Promise<void>) =>
+    Promise.all(
+      edge.addresses.flatMap((address) => PROTOCOLS.map(([flag, origin]) => check(address, flag, origin))),
+    );
+
+  describe("pass", () => {
+    it("URLs with quotes and brackets, by each protocol", async () => {
+      await eachWay(async (address, flag, origin) => {
+        const output = await curl(address, flag, `${origin}/a<b>/long/enough/to/be/packed?query=up{job="x"}`);
+        assert.match(output, flag === "--http1.1" ? /^HTTP\/1.1 200/ : /^HTTP\/2 200/);
+        assert.ok(
+          output.includes('"url":"/a%3Cb%3E/long/enough/to/be/packed?query=up{job=%22x%22}"'),
+          output,
+        );
+      });
+      const url = 'http://plain.internal/?q="x"';
+      const reused = await curl(
+        edge.addresses[0],
+        "-d",
+        'GET /" HTTP/1.1\r\n',
+        "-w",
+        " new:%{num_connects}",
+        url,
+        url,
+      );
+      assert.deepEqual(reused.match(/"bytes":\d+} new:\d/g), ['"bytes":17} new:1', '"bytes":17} new:0']);
+    });
+
+    it("early hints and hundreds of fields", () =>
+      eachWay(async (address, flag, origin) => {
+        const many = Array.from({ length: 300 }, (_, i) => ["-H", `y-${i}: b`]).flat();
+        const output = await curl(address, flag, ...many, `${origin}/hints?fields=900`);
+        assert.match(
+          output,
+          /^HTTP\/\S+ 103.*\r\nlink: <\/a.css>; rel=preload; as=style\r\n\r\nHTTP\/\S+ 200/,
+        );
+        assert.match(output, /^x-899: b\r$.*"y-299: b"/ms);
+      }));
+
+    it("sloppy answers, and ask only once for one that cannot be read", async () => {
+      for (const address of edge.addresses) {
+        for (const path of ["/folded", "/blank", "/no-reason", "/line-feeds", "/until-close"])
+          assert.equal((await ask(address, `http://plain.internal${path}`)).body, "ok", path);
+        for (const url of [`/garbage?${address}`, `/${address}?fields=3000`]) {
+          const { status, body } = await ask(address, `http://plain.internal${url}`);
+          assert.deepEqual(
+            [status, body],
+            [502, "The site's answer is not valid HTTP, or its header is too large.\n"],
+          );
+          assert.equal((await ask(address, `http://plain.internal/calls?of=${url}`)).body, "1");
+        }
+      }
+    });
+
+    it("more open streams than a task allows on one connection", async () => {
+      const sessions = edge.addresses.map((address) => connectHttp2(`http://${address}`));
+      const headers = { ":authority": "rpc.internal", ":method": "POST", "content-type": "application/grpc" };
+      for (const session of sessions) {
+        const open = async () => (await once(session.request(headers), "response"))[0][":status"];
+        const statuses: number[] = await Promise.all(Array.from({ length: 30 }, open));
+        for (let i = 0; i < 30; i++) statuses.push(await open());
+        assert.deepEqual(new Set(statuses), new Set([200]));
+      }
+      for (const session of sessions) session.destroy();
+    });
+
+    it("a refusal to a client that reads only when it has sent all", async () => {
+      const body = Buffer.alloc(20 << 20, "a");
+      const heads = {
+        413: `POST / HTTP/1.1\r\nHost: limits.internal\r\nContent-Length: ${body.length}\r\n\r\n`,
+        431: "GET / HTTP/1.1\r\nHost: limits.internal\r\nX-A: ",
+      };
+      for (const [status, head] of Object.entries(heads)) {
+        const socket = connect(80, edge.addresses[0]).pause();
+        socket.write(head);
+        await once(socket.end(body), "finish");
+        assert.equal((await text(socket)).split(" ")[1], status);
+      }
+    });
+
+    it("only what comes within the route's timeouts", async () => {
+      const stall = async (address: string) => {
+        const socket = connect(80, address);
+        socket.write("POST / HTTP/1.1\r\nHost: limits.internal\r\nContent-Length: 2\r\n\r\na");
+        assert.match(await text(socket), /^HTTP\/1.1 408 .*has not arrived whole/s);
+      };
+      const wait = async (address: string) =>
+        assert.equal((await ask(address, "http://limits.internal/?wait=50000")).status, 504);
+      const startedAt = Date.now();
+      await Promise.all([...edge.addresses.map(stall), ...edge.addresses.map(wait)]);
+      assert.ok(Date.now() - startedAt < 50_000);
+    });
+
+    it("what a host's own routes leave to its wildcard", async () => {
+      const site = async (url: string) => (await seen(edge.addresses[0], url, { ca: edge.ca })).site;
+      assert.equal(await site("https://a.wild.internal/api"), "side");
+      assert.equal(await site("https://a.wild.internal/"), "site");
+    });
+
+    if (process.env.CREEL_TEST_LONG)
+      it("all of a download that is read slowly, and a header that is typed", async function () {
+        this.timeout(400_000);
+        const bytes = 30 << 20;
+        const read = async (address: string) => {
+          const socket = connect(80, address).pause();
+          socket.write(
+            `GET /large?bytes=${bytes} HTTP/1.1\r\nHost: plain.internal\r\nConnection: close\r\n\r\n`,
+          );
+          let got = 0;
+          for (let second = 0; second < 200; second++) {
+            await delay(1000);
+            got += socket.read(4096)?.length ?? 0;
+          }
+          for await (const chunk of socket) got += chunk.length;
+          assert.ok(got > bytes, `${got} bytes`);
+        };
+        const type = async () => {
+          const socket = connect(80, edge.addresses[0]);
+          for (const letter of "GET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n")
+            await delay(1000, socket.write(letter));
+          assert.match(await text(socket), /^HTTP\/1.0 200/);
+        };
+        await Promise.all([...edge.addresses.map(read), type()]);
+      });
+  });
+}
