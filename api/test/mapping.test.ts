@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import { ServiceSpecSchema } from "@creel/shared/api/service-spec";
 import { SwarmSpecSchema } from "@creel/shared/api/swarm";
-import { Network, Node, Service, Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { Network, Node, Service, Task, TaskError, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Container } from "@creel/shared/gen/engine/v1/container.ts";
 import { parseJson } from "../src/http/json-body.ts";
 import { toInspect, toListEntry } from "../src/map/container-json.ts";
@@ -257,6 +257,18 @@ describe("services", () => {
     );
     assert.deepEqual(json.NetworksAttachments[0].Addresses, ["10.0.1.5/24"]);
     assert.equal(json.DesiredState, "running");
+  });
+
+  it("have tasks that tell whether only their exit status is wrong", () => {
+    const exited = (errCode: TaskError) =>
+      toTask(Task.fromPartial({ spec: service(body).task, status: { errCode } }), () => undefined).Status
+        .Exited;
+    assert.deepEqual(
+      [TaskError.TASK_ERROR_EXITED, TaskError.TASK_ERROR_OUT_OF_MEMORY, TaskError.TASK_ERROR_NONE].map(
+        exited,
+      ),
+      [true, false, undefined],
+    );
   });
 });
 

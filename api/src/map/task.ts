@@ -46,7 +46,7 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
       State: taskStateName(status?.state ?? 0),
       Message: status?.message ?? "",
       Err: status?.err || nodeLossError(task),
-      Exited: status?.errCode === TaskError.TASK_ERROR_EXITED || undefined,
+      Exited: status?.errCode ? status.errCode === TaskError.TASK_ERROR_EXITED : undefined,
       ContainerStatus: hasRun
         ? { ContainerID: status.containerId, PID: status.pid, ExitCode: status.exitCode }
         : undefined,

@@ -16,8 +16,8 @@ export interface Task extends Stored {
     State: string;
     Message: string;
     Err?: string;
-    /** Creel's own: the process has ended with another status than 0, and nothing else is wrong. Nodes of 0.3.0 do not tell. */
-    Exited?: true;
+    /** Creel's own: whether the error is only an exit status other than 0. Absent without an error, and from nodes of 0.3.0. */
+    Exited?: boolean;
     ContainerStatus?: { ContainerID: string; PID: number; ExitCode: number };
     PortStatus: { Ports?: PortConfig[] };
   };

@@ -59,8 +59,9 @@ export class Supervision {
     const wait = calls
       .insist("wait for", id, () => engine.waitContainer(id))
       .then((result) => {
+        const code = result?.error ? TaskError.TASK_ERROR_INTERNAL : TaskError.TASK_ERROR_EXITED;
         exit = result
-          ? { exitCode: result.exitCode, trouble: { code: TaskError.TASK_ERROR_EXITED, text: result.error } }
+          ? { exitCode: result.exitCode, trouble: { code, text: result.error } }
           : { exitCode: -1, trouble: CONTAINER_GONE };
       });
     // it only fails when the task or the worker stops

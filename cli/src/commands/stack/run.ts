@@ -71,8 +71,9 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     await attachAndStart(context, task, hasTerminal(o));
     const { Status } = await waitForTask(context, ID, ENDED, AbortSignal.timeout(END_MS));
     const status = Status.ContainerStatus?.ExitCode ?? 0;
-    if (Status.State !== "complete" && (status <= 0 || Status.Err?.includes("): ")))
-      context.warn(Status.Err ?? Status.Message);
+    // nodes of 0.3.0 tell only by their text
+    const hasOnlyExited = status > 0 && (Status.Exited ?? !Status.Err?.includes("): "));
+    if (Status.State !== "complete" && !hasOnlyExited) context.warn(Status.Err ?? Status.Message);
     if (Status.State !== "complete") throw new Exit(status > 0 ? status : 1);
   } finally {
     // else the managers remove it, a minute after its end
