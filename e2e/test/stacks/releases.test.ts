@@ -4,253 +4,15 @@ import { creel, docker, type Result } from "../../src/cli.ts";
 import { killProgram, leader } from "../../src/faults.ts";
 import { useLab } from "../../src/fixture.ts";
 import { Project } from "../../src/project.ts";
-import { ask, MOUNTS, prepareSites } from "../../src/sites/sites.ts";
+import { ask, prepareSites } from "../../src/sites/sites.ts";
 import { until } from "../../src/wait.ts";
+import { BINDS, FURTHER, program, RELEASES, type Release, WITHOUT_LEADER } from "./release-table.ts";
 
-const PROGRAM = ["/node", "/creel/e2e/src/sites/release.ts"];
-const BINDS = MOUNTS.map(([from, to]) => `${from}:${to}:ro`);
 const PAUSE_MS = 100;
 const DATABASE_PORT = 5500;
-/** Longer than the 30 s after which a silent task once counted as ready. */
-const SLOW_MS = process.env.CREEL_TEST_LONG ? 50_000 : 33_000;
-const HEALTHY = { test: ["CMD", "/node", "--version"], interval: "2s", timeout: "60s" };
 
-type Keys = Record<string, unknown>;
 type AccessLogEntry = { Path: string; Status: number; Cause?: string; Task?: string };
 type Deployment = { Stack: string; Number: number; ProbationUntil?: string; EndedAt?: string };
-
-/** A release of a site, and what must come of it. */
-interface Release {
-  title: string;
-  /** The name of its stack. */
-  name: string;
-  /** The variables of the new version. */
-  environment?: Record<string, string | number>;
-  /** Keys of the site in both versions. */
-  keys?: Keys;
-  /** The port of the new version's route. */
-  routePort?: number;
-  /** Further services, by the version. */
-  others?: (version: number) => Keys;
-  /** Visitors use this published port instead of a route. */
-  published?: number;
-  replicas?: number;
-  placement?: Keys;
-  needsDatabase?: boolean;
-  options?: string[];
-  /** The site writes to a volume. */
-  hasVolume?: boolean;
-  /** Of `creel up`. */
-  status: 0 | 1;
-  says: RegExp;
-  /** How many requests may fail. */
-  failures: number;
-}
-
-function program(environment: Keys, keys: Keys = {}): Keys {
-  return { image: "site", entrypoint: PROGRAM, volumes: BINDS, environment, ...keys };
-}
-
-const SHORT_TIMEOUT = ["--timeout", "20s"];
-const RELEASES: Release[] = [
-  {
-    title: "opens its port and dies 8 s later",
-    name: "dies",
-    environment: { FAULT: "dies" },
-    replicas: 2,
-    status: 1,
-    says: /dies_web\.\d failed on node\d: exit 1[\s\S]*ImportError/,
-    failures: 20,
-  },
-  {
-    title: "listens on another port",
-    name: "port",
-    environment: { PORT: 8001 },
-    options: SHORT_TIMEOUT,
-    status: 1,
-    says: /listens on port 8001, but its route leads to port 8000/,
-    failures: 0,
-  },
-  {
-    title: "listens on 127.0.0.1 and passes its health check",
-    name: "loopback",
-    environment: { FAULT: "loopback" },
-    keys: { healthcheck: HEALTHY },
-    options: SHORT_TIMEOUT,
-    status: 1,
-    says: /listens only on 127\.0\.0\.1:8000/,
-    failures: 0,
-  },
-  {
-    title: "needs long to listen, and has no health check",
-    name: "slow",
-    environment: { DELAY_MS: SLOW_MS },
-    options: ["--probation", "3s"],
-    status: 0,
-    says: /the new version serves beside the old one/,
-    failures: 0,
-  },
-  {
-    title: "answers its health check, and 500 to all else",
-    name: "errors",
-    environment: { FAULT: "errors" },
-    keys: { healthcheck: HEALTHY },
-    status: 1,
-    says: /answers GET \/ with 500 .*the old version: 0 of[\s\S]*Internal Server Error/,
-    failures: 0,
-  },
-  {
-    title: "refuses its own host name",
-    name: "host",
-    environment: { FAULT: "unknown-host" },
-    status: 1,
-    says: /answers GET \/ with 400 .*the old version: 0 of/,
-    failures: 0,
-  },
-  {
-    title: "answers 500, and shares a volume between its replicas",
-    name: "shared",
-    environment: { FAULT: "errors" },
-    hasVolume: true,
-    replicas: 2,
-    status: 1,
-    says: /answers GET \/ with 500 .*the old version: 0 of/,
-    failures: 0,
-  },
-  {
-    title: "answers 500, and has a volume of its own",
-    name: "own",
-    environment: { FAULT: "errors" },
-    hasVolume: true,
-    status: 1,
-    says: /answers GET \/ with 500 \(\d+ of \d+ requests failed\)|answers visitors with errors/,
-    // going back takes a restart
-    failures: Number.POSITIVE_INFINITY,
-  },
-  {
-    title: "dies, and has no room beside the old one",
-    name: "room",
-    environment: { FAULT: "dies" },
-    placement: { max_replicas_per_node: 1 },
-    replicas: 3,
-    status: 1,
-    says: /room_web\.\d failed on node\d: exit 1/,
-    failures: 20,
-  },
-  {
-    title: "answers 500 on a published port",
-    name: "published",
-    environment: { FAULT: "errors" },
-    published: 8090,
-    status: 1,
-    says: /answers GET \/ with 500/,
-    failures: 0,
-  },
-  {
-    title: "has a worker that dies",
-    name: "worker",
-    others: (version) => ({ jobs: program({ FAULT: version === 2 ? "dies" : "" }) }),
-    status: 1,
-    says: /worker_jobs\.1 failed on node\d: exit 1[\s\S]*ImportError/,
-    failures: 0,
-  },
-  {
-    title: "runs out of memory",
-    name: "memory",
-    environment: { FAULT: "grows" },
-    keys: { mem_limit: "200m", memswap_limit: "200m" },
-    status: 1,
-    says: /out of memory/,
-    failures: 20,
-  },
-  {
-    title: "hangs after accepting",
-    name: "hangs",
-    environment: { FAULT: "hangs" },
-    options: SHORT_TIMEOUT,
-    status: 1,
-    says: /accepts connections on port 8000, but does not answer GET \//,
-    failures: 0,
-  },
-  {
-    title: "hangs once it has visitors",
-    name: "later",
-    environment: { FAULT: "hangs-later" },
-    keys: { stop_grace_period: "1s" },
-    status: 1,
-    says: /does not answer GET \//,
-    failures: 20,
-  },
-  {
-    title: "fails a third of its requests",
-    name: "third",
-    environment: { FAULT: "third" },
-    status: 1,
-    says: /answers GET \/ with 500/,
-    failures: 0,
-  },
-  {
-    title: "fails a third of what only visitors ask",
-    name: "posts",
-    environment: { FAULT: "third-of-posts" },
-    options: ["--probation", "60s"],
-    status: 1,
-    says: /answers visitors with errors/,
-    failures: 20,
-  },
-  {
-    title: "has a migration that fails",
-    name: "migration",
-    keys: { depends_on: { migrate: { condition: "service_completed_successfully" } } },
-    others: (version) => ({
-      migrate:
-        version === 2
-          ? program({ FAULT: "dies-at-once" })
-          : program({}, { entrypoint: ["/node", "--version"] }),
-    }),
-    status: 1,
-    says: /migration_migrate failed on node\d: exit 1[\s\S]*ImportError/,
-    failures: 0,
-  },
-  {
-    title: "is good, while the database is away",
-    name: "away",
-    needsDatabase: true,
-    options: ["--probation", "8s"],
-    status: 0,
-    says: /answers GET \/ with 500, like the version before/,
-    failures: 0,
-  },
-  {
-    title: "is good, and moves to another port with its route",
-    name: "moves",
-    environment: { PORT: 8001, DELAY_MS: 2000 },
-    routePort: 8001,
-    options: ["--probation", "3s"],
-    status: 0,
-    says: /is complete/,
-    failures: 0,
-  },
-];
-
-const WITHOUT_LEADER: Release[] = [
-  {
-    title: "is good",
-    name: "kept",
-    status: 0,
-    says: /is complete/,
-    failures: 0,
-    options: ["--probation", "12s"],
-  },
-  {
-    title: "dies",
-    name: "lost",
-    environment: { FAULT: "dies" },
-    status: 1,
-    says: /exit 1[\s\S]*ImportError/,
-    failures: 20,
-  },
-];
 
 describe("a release", function () {
   this.timeout(600_000);
@@ -259,7 +21,7 @@ describe("a release", function () {
   const addresses = () => fixture.lab.nodes.map(({ address }) => address);
 
   function composeFile(
-    { name, published, keys, others, replicas = 1, placement, ...release }: Release,
+    { name, published, keys, others, replicas = 1, deploy, ...release }: Release,
     version: number,
   ): string {
     const port = (version === 2 && release.routePort) || 8000;
@@ -275,10 +37,11 @@ describe("a release", function () {
     };
     const reached = published
       ? { ports: [`${published}:8000`], deploy: { replicas } }
-      : { deploy: { replicas, placement, labels: route } };
+      : { deploy: { replicas, ...deploy, labels: route } };
     const volumes = [...BINDS, ...(release.hasVolume ? ["data:/data"] : [])];
+    const web = program(environment, { ...reached, volumes, ...keys, ...(version === 2 && release.newKeys) });
     return JSON.stringify({
-      services: { web: program(environment, { ...reached, volumes, ...keys }), ...others?.(version) },
+      services: { web, ...others?.(version) },
       volumes: { data: {} },
     });
   }
@@ -329,6 +92,8 @@ describe("a release", function () {
     const output = result.stdout + result.stderr;
     assert.equal(result.code, release.status, output);
     assert.match(output, release.says);
+    if (/^Rolled back: .*_web/m.test(output))
+      assert.match(result.stdout, /^\w+_web is back at the version before$/m);
     assert.ok(
       failures.length <= release.failures,
       `${failures.length} of ${visits.length} requests failed: ${failures.slice(0, 3)}\n${output}`,
@@ -373,7 +138,7 @@ describe("a release", function () {
   describe("that", () => {
     sideBySide({
       ...Object.fromEntries(
-        RELEASES.map((release) => [
+        [...RELEASES, ...(process.env.CREEL_TEST_LONG ? FURTHER : [])].map((release) => [
           `${release.title} ${release.status === 0 ? "is deployed" : "goes back"}`,
           async () =>
             release.needsDatabase

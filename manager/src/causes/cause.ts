@@ -1,7 +1,7 @@
 import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VerdictCode } from "@creel/shared/verdict";
 import { errorCodeOf, type StoreView, type TaskRecord } from "../store/mod.ts";
-import { endText, taskName } from "./format.ts";
+import { endText, nodeName, taskName } from "./format.ts";
 
 /** Why a service has not converged. */
 export interface VerdictCause {
@@ -17,7 +17,11 @@ export function endCode(task: TaskRecord): VerdictCode {
   return task.state === TaskState.TASK_STATE_ORPHANED ? "node-down" : (errorCodeOf(task) ?? "ended");
 }
 
-/** The end of a task as a cause: "web.1 failed on node2: exit 1". */
+/** The end of a task as the cause of a failure: "web.1 failed on node2: exit 1". */
 export function endCause(view: StoreView, task: TaskRecord): VerdictCause {
-  return { code: endCode(task), text: `${taskName(view, task)} ${endText(view, task)}`, task };
+  const text =
+    task.state === TaskState.TASK_STATE_COMPLETE
+      ? `ended with status 0 on ${nodeName(view, task.nodeId)}, but is meant to keep running`
+      : endText(view, task);
+  return { code: endCode(task), text: `${taskName(view, task)} ${text}`, task };
 }

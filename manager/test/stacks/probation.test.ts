@@ -153,6 +153,7 @@ describe("a probation", function () {
     assert.equal(sim.up([web(2, { mayEnd: true })]).state, "failed");
     sim.up([web(1, { mayEnd: true })]);
     assert.equal(sim.up([web(2, { mayEnd: true })]).state, "failed");
+    assert.match(sim.last.error, /s_web\.\d ended with status 0 on host-\w, but is meant to keep running/);
     assert.equal(sim.serving(), "web:1 web:1");
   });
 

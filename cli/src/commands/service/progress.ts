@@ -24,6 +24,11 @@ export function convergedText({ Kind, Name }: Pick<ServiceVerdict, "Kind" | "Nam
     : `verify: Service ${Name} converged`;
 }
 
+/** The line of a service that a failed deployment has taken back. */
+export function undoneText({ Name }: ServiceVerdict): string {
+  return `${Name} is back at the version before`;
+}
+
 /** Why waiting for a service has ended without success. */
 export function failureText(verdict: ServiceVerdict): string {
   const { Name, State, Cause, UpdateFailure: update } = verdict;

@@ -9,7 +9,7 @@ import { followVerdicts } from "../../live/verdicts.ts";
 import { parseDuration } from "../../options/values.ts";
 import { StatusLines } from "../../output/status-lines.ts";
 import { whyLines } from "../../output/why-lines.ts";
-import { convergedText, failureText, progressRow } from "./progress.ts";
+import { convergedText, failureText, progressRow, undoneText } from "./progress.ts";
 
 const GIVE_UP_MS = 60_000;
 const MAX_CAUSES = 8;
@@ -22,6 +22,13 @@ export interface WaitOptions {
   wait?: boolean;
   timeout?: number;
   quiet?: boolean;
+}
+
+/** What is waited for, if not a change that the user has asked for. */
+interface Waiting extends WaitOptions {
+  rollback?: boolean;
+  /** The services go back as a deployment has failed, so their last lines must not read like its success. */
+  isUndo?: boolean;
 }
 
 /** Adds the options for waiting. */
@@ -41,11 +48,7 @@ export function waitOptions(
  * Waits until services have converged, showing progress and reasons. If one cannot converge, prints the cause and sets
  * the exit status to 1. An interrupt ends the waiting, not the change.
  */
-export async function waitFor(
-  context: Context,
-  ids: string[],
-  o: WaitOptions & { rollback?: boolean },
-): Promise<void> {
+export async function waitFor(context: Context, ids: string[], o: Waiting): Promise<void> {
   if (context.planning || (o.detach && !o.wait)) return;
   const causes: string[] = [];
   for (let from = 0; from < ids.length; from += MAX_SERVICES)
@@ -55,14 +58,12 @@ export async function waitFor(
 }
 
 /** Shows a line for each service until all have converged or failed; resolves with the causes of the failures. */
-async function followServices(
-  context: Context,
-  ids: string[],
-  o: WaitOptions & { rollback?: boolean },
-): Promise<string[]> {
+async function followServices(context: Context, ids: string[], o: Waiting): Promise<string[]> {
   const timeout = o.timeout === undefined ? GIVE_UP_MS : Math.ceil(o.timeout / 1e6);
   const query = { service: ids, timeout, rollback: o.rollback ?? false };
   const lines = new StatusLines(o.quiet ?? false);
+  const isNamed = ids.length > 1 || o.isUndo === true;
+  const doneText = o.isUndo ? undoneText : convergedText;
   const open = new Set(ids);
   const causes: string[] = [];
   const show = async ({ Services }: Verdicts): Promise<boolean> => {
@@ -71,15 +72,13 @@ async function followServices(
       if (verdict?.State === "converging") continue;
       open.delete(id);
       if (!verdict) causes.push(`service ${id} is gone`);
-      else if (!isFailure(verdict.State)) lines.finish([convergedText(verdict)]);
+      else if (!isFailure(verdict.State)) lines.finish([doneText(verdict)]);
       else {
-        lines.finish([progressRow(verdict, ids.length > 1).text]);
+        lines.finish([progressRow(verdict, isNamed).text]);
         causes.push(await explained(context, verdict));
       }
     }
-    lines.showRows(
-      Services.filter(({ ID }) => open.has(ID)).map((each) => progressRow(each, ids.length > 1)),
-    );
+    lines.showRows(Services.filter(({ ID }) => open.has(ID)).map((each) => progressRow(each, isNamed)));
     return open.size === 0;
   };
   const states = (signal: AbortSignal) => followVerdicts(context.client, query, signal);

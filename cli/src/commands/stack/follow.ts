@@ -103,7 +103,7 @@ async function waitForUndone(context: Context, { Stack, Steps }: Deployment, o: 
   if (names.length === 0) return;
   const services = await context.client.call("GET /services", { query: stackFilter(Stack) });
   const ids = services.filter(({ Spec }) => names.includes(Spec.Name)).map(({ ID }) => ID);
-  await waitFor(context, ids, { ...o, rollback: true });
+  await waitFor(context, ids, { ...o, rollback: true, isUndo: true });
 }
 
 /** A line for each service that has been deployed, and below them a live line for each of the others. */
