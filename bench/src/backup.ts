@@ -1,8 +1,9 @@
 import { execFile, execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { mountDisk } from "../../tools/src/lab/disk.ts";
 import type { Bench } from "./bench.ts";
 import { folder, startCreel } from "./creel.ts";
 import { type Measure, measure } from "./measure.ts";
@@ -11,6 +12,8 @@ import { dataOn, operationEnded, seconds, startOnVolume } from "./volume.ts";
 
 /** `CREEL_BENCH_FILES=20000` makes a short run. */
 const FILES = Number(process.env.CREEL_BENCH_FILES ?? 1_000_000);
+/** `CREEL_BENCH_DISK=btrfs` or `ext4` puts the node on a new file system, in a file. */
+const DISK = (["btrfs", "ext4"] as const).find((kind) => kind === process.env.CREEL_BENCH_DISK);
 const FILE_BYTES = 5_000;
 const PER_FOLDER = 1_000;
 /** So that files also change between the passes of a backup. */
@@ -26,6 +29,12 @@ function writeFile(data: string, number: number): void {
   writeFileSync(join(folder, String(number % PER_FOLDER)), randomBytes(FILE_BYTES));
 }
 
+/** The processor time of a process's children that have ended, from its file `stat`. */
+function childrenSeconds(stat: string): number {
+  const [user = 0, system = 0] = stat.slice(stat.lastIndexOf(")")).split(" ").slice(14, 16).map(Number);
+  return (user + system) / 100;
+}
+
 /** The backup of a volume in use of which 1 % has changed, beside plain restic on the same files. */
 export const backup: Bench = {
   peers: [],
@@ -33,7 +42,11 @@ export const backup: Bench = {
   rounds: 3,
   async run({ cleanup, rounds, log }): Promise<Measure[]> {
     const dir = folder(cleanup);
-    const lab = await startCreel(join(dir, "c"), 1, 1, cleanup);
+    const disk = join(dir, "d");
+    mkdirSync(disk);
+    if (DISK)
+      cleanup.add(`disk ${disk}`, mountDisk(disk, { kind: DISK, megabytes: Math.ceil(2_000 + FILES / 30) }));
+    const lab = await startCreel(join(disk, "c"), 1, 1, cleanup);
     const [rest, data] = [lab.rest("node1"), dataOn(lab, "node1")];
     log(`writing ${FILES} files, ${(FILES * FILE_BYTES) / 1e9} GB`);
     await startOnVolume(lab, SCRIPT, () => {
@@ -59,11 +72,21 @@ export const backup: Bench = {
     await plain();
     // Each side sees each change once, whatever their order.
     const changed = { creel: 0, restic: 0 };
-    const afterChange = (side: keyof typeof changed, work: () => Promise<unknown>) => () => {
+    const busy = { creel: [] as number[], restic: [] as number[] };
+    const creeld = readFileSync(join(lab.dir, "node1/creeld.pid"), "utf8").trim();
+    const stat = {
+      creel: () => lab.exec("node1", ["cat", `/proc/${creeld}/stat`]).stdout,
+      restic: () => readFileSync("/proc/self/stat", "utf8"),
+    };
+    const afterChange = (side: keyof typeof changed, work: () => Promise<unknown>) => async () => {
       const round = ++changed[side];
       if (round > Math.min(changed.creel, changed.restic))
         for (let i = round % 100; i < FILES; i += 100) writeFile(data, i);
-      return seconds(work);
+      execFileSync("sync");
+      const before = childrenSeconds(stat[side]());
+      const took = await seconds(work);
+      busy[side].push(childrenSeconds(stat[side]()) - before);
+      return took;
     };
     const times = await interleave(rounds, {
       creel: afterChange("creel", ours),
@@ -78,6 +101,10 @@ export const backup: Bench = {
       measure({ name: "the whole backup", unit: "s", better: "less" }, times.creel, peer, {
         of: "ratio",
         atMost: 1.3,
+      }),
+      measure({ name: "processor time of its programs", unit: "s", better: "less" }, busy.creel, {
+        name: "restic",
+        samples: busy.restic,
       }),
     ];
   },

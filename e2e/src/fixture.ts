@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type Disk, mountDisk } from "../../tools/src/lab/disk.ts";
 import { Lab, type LabOptions } from "../../tools/src/lab/lab.ts";
-import { type Disk, mountDisk } from "./disk.ts";
 import { assertNothingLeft, tracesOf } from "./lab-leaks.ts";
 
 // For every `creel` that a test starts. Tests of the probation itself give --probation.

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { appendFileSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
+import { mountDisk } from "../../../tools/src/lab/disk.ts";
 import { creel } from "../../src/cli.ts";
-import { mountDisk } from "../../src/disk.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";

@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { closeSync, ftruncateSync, openSync, rmSync } from "node:fs";
 
-/** A separate file system for a test. */
+/** A separate file system for a lab. */
 export interface Disk {
   kind: "btrfs" | "ext4";
   megabytes: number;
