@@ -11,15 +11,18 @@ import type {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
 import { isFolder } from "@creel/shared/volume-mounts";
-import { removeSnapshot, takeSnapshot } from "./btrfs.ts";
+import { planSnapshots, removeSnapshots, takeSnapshots } from "./btrfs.ts";
 import { DUMP_FILE, RECIPE_FILE, recipeOf, writeDump } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
 import { dataFolder } from "./folders.ts";
-import { Mirror, trimMirrors } from "./mirror.ts";
+import type { Mirror } from "./mirror.ts";
+import type { MirrorKeeper } from "./mirror-keeper.ts";
 import { Moment } from "./moment.ts";
+import { isMountPoint } from "./mount-points.ts";
 import { whilePaused } from "./pause.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, outputOf } from "./programs.ts";
-import { dataVolume, type Place, SERVICE_LABEL, usersOf, withinRoom } from "./volume.ts";
+import { DISK_FILLS, whileSpare, withinRoom } from "./room.ts";
+import { dataVolume, type Place, SERVICE_LABEL, usersOf } from "./volume.ts";
 
 /** A volume or folder to back up. */
 interface Source extends Place {
@@ -28,9 +31,13 @@ interface Source extends Place {
 
 type Result = Partial<StepResult>;
 
+/** With a longer pause, the result says what would shorten it. */
+const LONG_PAUSE_MS = 1_000;
+
 /** By a snapshot of their file system; else each by its dump if it has one, and the others with one pause. */
 export async function backUpVolumes(
   context: StepContext,
+  keeper: MirrorKeeper,
   repository: Repository,
   { volumes, keepAll }: BackUpVolumes,
 ): Promise<Result> {
@@ -38,11 +45,11 @@ export async function backUpVolumes(
   for (const request of volumes) sources.push({ ...(await placeOf(context, request)), request });
   const moment = new Moment(context, repository);
   try {
-    let result: Result = {};
-    if (!(await bySnapshot(context, moment, sources))) {
+    let result = await bySnapshot(context, moment, sources);
+    if (!result) {
       const rest: Source[] = [];
       for (const source of sources) if (!(await byDump(context, moment, source))) rest.push(source);
-      if (rest.length > 0) result = await byPause(context, moment, rest);
+      if (rest.length > 0) result = await byPause(context, keeper, moment, rest);
     }
     return { ...result, snapshots: await moment.confirm() };
   } catch (error) {
@@ -56,19 +63,41 @@ async function placeOf(context: StepContext, { as, createdAt }: BackUpVolume): P
   return isFolder(name) ? dataFolder(name) : await dataVolume(context, name, createdAt);
 }
 
-async function bySnapshot(context: StepContext, moment: Moment, sources: Source[]): Promise<boolean> {
-  if (sources.some(({ name }) => isFolder(name))) return false;
+/** Undefined if that cannot be done. */
+async function bySnapshot(
+  context: StepContext,
+  moment: Moment,
+  sources: Source[],
+): Promise<Result | undefined> {
+  const plan = await planSnapshots(
+    context,
+    sources.map(({ mountpoint }) => mountpoint),
+  );
+  if (!plan) return undefined;
+  await removeSnapshots(context);
   try {
     const time = context.clock.now();
-    const paths = await takeSnapshot(
-      context,
-      sources.map(({ mountpoint }) => mountpoint),
-    );
-    for (const [i, path] of paths?.entries() ?? [])
-      await moment.store(context, { as: labelled(sources[i]!, "snapshot"), path, time });
-    return paths !== undefined;
+    let isTaken = false;
+    const take = async (inner: StepContext) => {
+      isTaken = await takeSnapshots(inner, plan);
+    };
+    let result: Result = {};
+    // the snapshots of several subvolumes are of one moment only in a pause
+    if (plan.subvolumes.length > 1) {
+      await flush(context, context.dir);
+      result = await whilePaused(context, sources, maxPauseOf(sources), take);
+    } else await take(context);
+    if (!isTaken) return undefined;
+    // a snapshot holds the room of what tasks overwrite meanwhile
+    await whileSpare(context, async (inner) => {
+      for (const [i, source] of sources.entries()) {
+        const place = { path: plan.paths[i]!, isMountPoint: isMountPoint(source.mountpoint) };
+        await moment.store(inner, { as: labelled(source, "snapshot"), ...place, time });
+      }
+    });
+    return result;
   } finally {
-    await removeSnapshot(context);
+    await removeSnapshots(context);
   }
 }
 
@@ -89,39 +118,57 @@ async function byDump(context: StepContext, moment: Moment, source: Source): Pro
   return true;
 }
 
-/** The tasks are paused only while their last changes are copied to mirrors, which are stored afterwards. */
-async function byPause(context: StepContext, moment: Moment, sources: Source[]): Promise<Result> {
-  const mirrors = sources.map(({ mountpoint }) => new Mirror(context, mountpoint));
+async function byPause(
+  context: StepContext,
+  keeper: MirrorKeeper,
+  moment: Moment,
+  sources: Source[],
+): Promise<Result> {
+  let isFilled = false;
   try {
-    context.progress("copying");
-    await withinRoom(context, async (inner) => {
-      for (const mirror of mirrors) await mirror.fill(inner);
-    });
+    return await keeper.using(
+      sources.map(({ mountpoint }) => mountpoint),
+      (mirrors) =>
+        whileSpare(context, async (spare) => {
+          spare.progress("copying");
+          await withinRoom(spare, async (inner) => {
+            for (const mirror of mirrors) await mirror.fill(inner);
+          });
+          isFilled = true;
+          return await fromMirrors(spare, moment, sources, mirrors);
+        }),
+    );
   } catch (error) {
-    await trimMirrors(context);
     context.signal.throwIfAborted();
+    if (isFilled && error !== DISK_FILLS) throw error;
     const message = `the pause had to wait for the repository (${messageOf(error)})`;
     const result = await withoutMirrors(context, moment, sources);
     return { ...result, message: result.paused ? message : "" };
   }
+}
+
+/** The tasks are paused only while their last changes are copied to the mirrors, which are stored afterwards. */
+async function fromMirrors(
+  context: StepContext,
+  moment: Moment,
+  sources: Source[],
+  mirrors: Mirror[],
+): Promise<Result> {
+  const time = context.clock.now();
+  const pause = await whilePaused(context, sources, maxPauseOf(sources), (paused) =>
+    withinRoom(paused, async (inner) => {
+      for (const mirror of mirrors) await mirror.finish(inner);
+    }),
+  );
+  for (const { request } of sources) await placeOf(context, request);
   try {
-    const time = context.clock.now();
-    const pause = await whilePaused(context, sources, maxPauseOf(sources), (paused) =>
-      withinRoom(paused, async (inner) => {
-        for (const mirror of mirrors) await mirror.finish(inner);
-      }),
-    );
-    for (const { request } of sources) await placeOf(context, request);
-    try {
-      for (const [i, { path }] of mirrors.entries())
-        await moment.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
-    } finally {
-      for (const mirror of mirrors) await mirror.keep();
-    }
-    return pause;
+    for (const [i, { path }] of mirrors.entries())
+      await moment.store(context, { as: labelled(sources[i]!, methodOf(pause)), path, time });
   } finally {
-    await trimMirrors(context);
+    if (context.signal.reason !== DISK_FILLS) for (const mirror of mirrors) await mirror.keep();
   }
+  const advice = "with btrfs or a dump command, there would be none";
+  return { ...pause, message: pause.pausedFor > LONG_PAUSE_MS ? advice : "" };
 }
 
 /** For a node without room or rsync: the files are stored while the tasks run, and what has changed once more while they are paused. */
@@ -138,7 +185,12 @@ async function withoutMirrors(context: StepContext, moment: Moment, sources: Sou
       const path = source.mountpoint;
       const chmod = ["-exec", "chmod", "u+", "{}", "+"];
       await outputOf(inner, ["find", path, "-type", "f", ...changedAfter(began), ...chmod]);
-      await moment.store(inner, { as: labelled(source, methodOf({ paused })), path, urgent: true });
+      await moment.store(inner, {
+        as: labelled(source, methodOf({ paused })),
+        path,
+        urgent: true,
+        isMountPoint: isMountPoint(path),
+      });
     }
   });
   for (const { request } of sources) await placeOf(context, request);

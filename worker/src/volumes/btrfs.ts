@@ -1,7 +1,11 @@
-import { existsSync, realpathSync, statfsSync, statSync } from "node:fs";
+// Snapshots of btrfs, which take the same short time however many files there are.
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { isWithin } from "@creel/shared/data-files";
+import { removeTree } from "@creel/shared/remove-tree";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
+import { DATA } from "./mirror.ts";
+import { isMountPoint, mountPointsIn } from "./mount-points.ts";
 import { isInstalled, lastLines, runProgram } from "./programs.ts";
 
 const BTRFS = 0x9123683e;
@@ -10,46 +14,75 @@ const ROOT_INODE = 256;
 
 type Environment = Pick<VolumeEnvironment, "dir" | "clock">;
 
-/**
- * Takes a snapshot of the btrfs subvolume that holds the folders, and returns their paths in it; undefined if that cannot be
- * done. {@link removeSnapshot} removes it.
- */
-export async function takeSnapshot(context: StepContext, folders: string[]): Promise<string[] | undefined> {
-  const paths = folders.map((folder) => realpathSync(folder));
-  const [path = ""] = paths;
-  if (statfsSync(path).type >>> 0 !== BTRFS || !isInstalled("btrfs")) return undefined;
-  const { dev } = statSync(path);
-  let root = path;
-  while (statSync(root).ino !== ROOT_INODE) {
-    if (root === "/" || statSync(dirname(root)).dev !== dev) return undefined;
-    root = dirname(root);
-  }
-  if (!paths.every((each) => isWithin(root, each) && statSync(each).dev === dev)) return undefined;
-  await removeSnapshot(context);
-  const snapshot = snapshotPath(context);
-  const { code, errors } = await runProgram(context, [
-    "btrfs",
-    "subvolume",
-    "snapshot",
-    "-r",
-    root,
-    snapshot,
-  ]);
-  if (code !== 0) context.logger.warn({ error: lastLines(errors) }, "could not take a snapshot for a backup");
-  // A snapshot lacks the subvolumes below its root, and a volume that is one would lose its name.
-  const nested = ["find", ...paths, "-inum", String(ROOT_INODE), "-print", "-quit"];
-  if (code !== 0 || (await runProgram(context, nested)).output?.length) return undefined;
-  return paths.map((each) => join(snapshot, relative(root, each)));
+/** What has to be snapshot for some folders, and where each of them is then. */
+export interface SnapshotPlan {
+  subvolumes: string[];
+  paths: string[];
 }
 
-/** Removes the snapshot, if there is one. */
-export async function removeSnapshot(environment: Environment): Promise<void> {
-  const path = snapshotPath(environment);
-  const context = { clock: environment.clock, signal: new AbortController().signal };
-  if (existsSync(path)) await runProgram(context, ["btrfs", "subvolume", "delete", path]);
+/** Undefined unless snapshots would have all that is in these folders or files. */
+export async function planSnapshots(
+  context: StepContext,
+  folders: string[],
+): Promise<SnapshotPlan | undefined> {
+  const sources = folders.map((folder) => realpathSync(folder));
+  const isBtrfs = (path: string) => statfsSync(path).type >>> 0 === BTRFS;
+  if (![context.dir, ...sources].every(isBtrfs) || !isInstalled("btrfs")) return undefined;
+  const [subvolumes, paths] = [new Set<string>(), [] as string[]];
+  for (const source of sources) {
+    const root = subvolumeOf(source);
+    if (root === undefined || mountPointsIn(source).length > 0) return undefined;
+    subvolumes.add(root);
+    paths.push(join(snapshotOf(context, root), relative(root, source)));
+  }
+  // a snapshot lacks the subvolumes below its root
+  const nested = [
+    "find",
+    ...sources,
+    ..."-mindepth 1 -type d -inum".split(" "),
+    String(ROOT_INODE),
+    "-print",
+    "-quit",
+  ];
+  const { output } = await runProgram(context, nested, { lowPriority: true });
+  return output?.length === 0 ? { subvolumes: [...subvolumes], paths } : undefined;
+}
+
+/** Returns whether all were taken, which they are not on another disk than the data root's. {@link removeSnapshots} removes them. */
+export async function takeSnapshots(context: StepContext, { subvolumes }: SnapshotPlan): Promise<boolean> {
+  for (const root of subvolumes) {
+    const snapshot = snapshotOf(context, root);
+    mkdirSync(dirname(snapshot), { recursive: true, mode: 0o700 });
+    const { code, errors } = await runProgram(context, [
+      ..."btrfs subvolume snapshot -r".split(" "),
+      root,
+      snapshot,
+    ]);
+    if (code === 0) continue;
+    context.logger.warn({ error: lastLines(errors) }, "could not take a snapshot for a backup");
+    return false;
+  }
+  return true;
+}
+
+/** Removes the snapshots, if there are any. */
+export async function removeSnapshots({ dir, clock }: Environment): Promise<void> {
+  const all = join(dir, "snapshots");
+  const ofRelease3 = join(dir, "snapshot");
+  const paths = (existsSync(all) ? readdirSync(all) : []).map((name) => join(all, name, DATA));
+  const context = { clock, signal: new AbortController().signal };
+  for (const path of [...paths, ofRelease3].filter(existsSync))
+    await runProgram(context, ["btrfs", "subvolume", "delete", path]);
+  await removeTree(all);
+}
+
+/** Undefined if the path is mounted from elsewhere within its subvolume. */
+function subvolumeOf(path: string): string | undefined {
+  if (statSync(path).ino === ROOT_INODE) return path;
+  return path === "/" || isMountPoint(path) ? undefined : subvolumeOf(dirname(path));
 }
 
 /** Always the same, since restic finds the previous backup by its path. */
-function snapshotPath({ dir }: Environment): string {
-  return join(dir, "snapshot");
+function snapshotOf({ dir }: Environment, subvolume: string): string {
+  return join(dir, "snapshots", createHash("sha256").update(subvolume).digest("hex").slice(0, 24), DATA);
 }

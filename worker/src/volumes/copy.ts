@@ -8,9 +8,10 @@ import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { connectForTransfer } from "@creel/shared/tls";
 import { failure, type StepContext } from "./environment.ts";
 import { flush, lastLines, outputOf, requireProgram, runProgram } from "./programs.ts";
+import { requireRoom, withinRoom } from "./room.ts";
 import { scratchFor } from "./scratch.ts";
 import { prefetch } from "./unpack.ts";
-import { dataVolume, findVolume, requireRoom, requireUnused, withinRoom } from "./volume.ts";
+import { dataVolume, findVolume, requireUnused } from "./volume.ts";
 
 /** rsync's "remote shell": it joins rsync to the descriptor 3, which creeld joins to the other node. */
 const SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
@@ -38,7 +39,7 @@ export function copy(outer: StepContext, request: Copy): Promise<void> {
     if (request.first) {
       if (await findVolume(context, request.volume))
         await requireUnused(context, await dataVolume(context, request.volume, 0));
-      requireRoom(context, bytes);
+      requireRoom(context.dir, bytes);
       await prefetch(context, request.prefetch);
     }
     const pass = async (options: string[]) => {

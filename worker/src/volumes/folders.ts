@@ -2,14 +2,12 @@
 
 import * as fs from "node:fs";
 import { hostname } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { removeTree, removeTreeSync } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
 import { DATA } from "./mirror.ts";
+import { isMountPoint, isOwnEntry } from "./mount-points.ts";
 import { hasContent, move, type Place, requireUnused } from "./volume.ts";
-
-/** How the names of Creel's own entries in a folder begin. */
-const OWN = ".creel-";
 
 /** The folder or file at this path, which has to be there. */
 export function dataFolder(path: string): Place {
@@ -78,18 +76,16 @@ function moveEntries(from: string, to: string): void {
   fs.chmodSync(to, mode);
   const inside = (folder: string, name: Buffer) => Buffer.concat([Buffer.from(`${folder}/`), name]);
   for (const name of fs.readdirSync(from, "buffer"))
-    if (!name.toString().startsWith(OWN)) fs.renameSync(inside(from, name), inside(to, name));
+    if (!isOwnEntry(name.toString())) fs.renameSync(inside(from, name), inside(to, name));
 }
 
 function beside(path: string, suffix: string): string {
-  return isMountPoint(path) ? join(path, `${OWN}${suffix}`) : `${path}.${suffix}`;
+  return isMountPoint(path) && fs.statSync(path).isDirectory()
+    ? join(path, `.creel-${suffix}`)
+    : `${path}.${suffix}`;
 }
 
-function isMountPoint(path: string): boolean {
-  const stats = fs.statSync(path, { throwIfNoEntry: false });
-  return stats?.isDirectory() === true && stats.dev !== fs.statSync(dirname(path)).dev;
-}
-
-function resolved(path: string): string {
+/** The path without links, if it exists. */
+export function resolved(path: string): string {
   return fs.existsSync(path) ? fs.realpathSync(path) : path;
 }

@@ -2,31 +2,42 @@
 // since, and never waits for the repository.
 
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, statfsSync, statSync } from "node:fs";
-import { readFile, realpath, rm, writeFile } from "node:fs/promises";
+import { existsSync, mkdirSync, readFileSync, statSync } from "node:fs";
+import { readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
 import { removeTree } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
+import { OWN_ENTRIES } from "./mount-points.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
+import { freeShare } from "./room.ts";
 
 /** The name of the stored folder in every snapshot of files. */
 export const DATA = "_data";
 
-const RSYNC = ["rsync", "-lptgoDHAXS", "--numeric-ids", "--modify-window=-1", "--whole-file", "--force"];
+const RSYNC = [
+  "rsync",
+  "-lptgoDHAXS",
+  "--numeric-ids",
+  "--modify-window=-1",
+  "--whole-file",
+  "--force",
+  ...OWN_ENTRIES.map((name) => `--exclude=/${name}`),
+];
+/** What tells find's entries apart, and changes with each change of them. */
+const IDENTITY = "%D %i %s %C@ %T@\\n";
 /** rsync's exit statuses for files that it could not copy, and for those that vanished under it. */
 const [INCOMPLETE, VANISHED] = [23, 24];
 /** Such files go by `cp`, which is faster and clones them where the file system can. */
 const LARGE = { bytes: 4 << 20, count: 64 };
-/** Passes are repeated until one is this short, or not much shorter than the one before. */
-const SHORT_PASS_MS = 1_500;
+/** Passes are repeated until one or its copying is this short, or it is not much shorter than the one before. */
+const SHORT_MS = { pass: 1_500, copying: 500 };
 const MAX_PASSES = 5;
-/** Shares of the disk that have to be free to make a mirror, and to keep it for the next backup. */
-const FREE = { toMake: 0.12, toKeep: 0.2 };
+/** The share of the disk that has to stay free to make a mirror. */
+const FREE_TO_MAKE = 0.12;
 /** A mirror that takes no more than this share of the free room is made on a fuller disk too. */
 const SMALL_SHARE = 0.25;
-const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
 
 type Context = Pick<StepContext, "dir" | "tempDir" | "clock" | "signal">;
 
@@ -50,38 +61,44 @@ interface Changes {
 export class Mirror {
   /** The copy. */
   readonly path: string;
+  /** It has the copy, and what is known of it. */
+  readonly dir: string;
   readonly #source: string;
-  readonly #dir: string;
   #progress: Progress | undefined;
 
   constructor({ dir }: Pick<Context, "dir">, source: string) {
     this.#source = source;
-    this.#dir = join(mirrorsIn(dir), createHash("sha256").update(source).digest("hex").slice(0, 24));
-    this.path = join(this.#dir, DATA);
+    this.dir = join(mirrorsIn(dir), createHash("sha256").update(source).digest("hex").slice(0, 24));
+    this.path = join(this.dir, DATA);
   }
 
   /** Copies while the source changes, until little is left. Throws if the disk has no room for that. */
   async fill(context: Context): Promise<void> {
     this.#progress = await this.#stored();
-    await rm(join(this.#dir, "progress"), { force: true });
+    await rm(join(this.dir, "progress"), { force: true });
     if (!this.#progress) await this.#begin(context);
     if (!this.#isFolder()) return;
-    let [before, isCompared] = [Number.POSITIVE_INFINITY, false];
+    let [before, isFilled] = [Number.POSITIVE_INFINITY, false];
     for (let passes = 0; passes < MAX_PASSES; passes++) {
       const began = context.clock.now();
       await flush(context, this.#source);
-      const changes = await this.#look(context);
+      const [all, unchanged] = [join(context.tempDir, "all"), join(context.tempDir, "unchanged")];
+      const changes = await this.#look(context, { all, unchanged });
+      const isKnown = this.#progress !== undefined && (await this.#hasSeen(context, unchanged));
+      const looked = context.clock.now();
       let isWhole = !this.#progress || (await this.#copy(context, changes, true));
-      // once all by size and time, for a mirror that is new, and for changes while the clock was wrong
-      if (!isCompared) isWhole = (await this.#rsync(context, ["-r", "--delete"], true)) && isWhole;
+      // all by size and time, for a mirror that is new, and for changes that the times do not show
+      if (!isKnown) isWhole = (await this.#rsync(context, ["-r", "--delete"], true)) && isWhole;
       if (!isWhole) continue;
-      isCompared = true;
+      isFilled = true;
+      const copying = context.clock.now() - looked;
+      await rename(all, join(this.dir, "seen"));
       this.#progress = { since: began - FILE_TIME_LAG_MS, folders: await this.#present(context, changes) };
       const took = context.clock.now() - began;
-      if (took < SHORT_PASS_MS || took > 0.7 * before) return;
+      if (took < SHORT_MS.pass || copying < SHORT_MS.copying || took > 0.7 * before) return;
       before = took;
     }
-    if (!isCompared) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
+    if (!isFilled) throw failure(`rsync could not copy all files of ${this.#source} on ${hostname()}`);
   }
 
   /** Copies the rest, while nothing writes to the source. */
@@ -100,12 +117,12 @@ export class Mirror {
   async keep(): Promise<void> {
     if (!this.#progress) return await this.remove();
     const { since, folders } = this.#progress;
-    await writeFile(join(this.#dir, "source"), this.#source);
-    await writeFile(join(this.#dir, "progress"), JSON.stringify([bootId(), since, [...folders]]));
+    await writeFile(join(this.dir, "source"), this.#source);
+    await writeFile(join(this.dir, "progress"), JSON.stringify([bootId(), since, [...folders]]));
   }
 
   remove(): Promise<void> {
-    return removeTree(this.#dir);
+    return removeTree(this.dir);
   }
 
   #isFolder(): boolean {
@@ -115,7 +132,7 @@ export class Mirror {
   /** A mirror is not written through to the disk, so it does not count after the machine has restarted. */
   async #stored(): Promise<Progress | undefined> {
     try {
-      const [boot, since, folders] = JSON.parse(await readFile(join(this.#dir, "progress"), "utf8"));
+      const [boot, since, folders] = JSON.parse(await readFile(join(this.dir, "progress"), "utf8"));
       return boot === bootId() && this.#isFolder() ? { since, folders: new Map(folders) } : undefined;
     } catch {
       // there is none, or it was cut off
@@ -125,21 +142,37 @@ export class Mirror {
 
   async #begin(context: Context): Promise<void> {
     await this.remove();
-    mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
+    mkdirSync(this.dir, { recursive: true, mode: 0o700 });
     // du fails if a file vanishes, and still has the sum
     const { output } = await runProgram(context, ["du", "-sB1", this.#source], { lowPriority: true });
     const [before, after] = [0, Number.parseInt(String(output), 10) || 0].map((bytes) =>
-      freeShare(this.#dir, bytes),
+      freeShare(this.dir, bytes),
     );
-    if (after! < Math.min(FREE.toMake, (1 - SMALL_SHARE) * before!))
+    if (after! < Math.min(FREE_TO_MAKE, (1 - SMALL_SHARE) * before!))
       throw failure(`${hostname()} has no room for a copy`);
   }
 
-  async #look(context: Context): Promise<Changes> {
+  /** Whether the last pass has seen all these entries as they are. It has not if the clock was wrong, or another disk was mounted. */
+  async #hasSeen(context: Context, entries: string): Promise<boolean> {
+    const seen = join(this.dir, "seen");
+    if (!existsSync(seen)) return false;
+    for (const file of [seen, entries])
+      await outputOf(context, ["sort", "-u", "-S", "32M", "-T", context.tempDir, "-o", file, file]);
+    const { code, output } = await runProgram(context, ["comm", "-13", seen, entries]);
+    return code === 0 && output?.length === 0;
+  }
+
+  /** `lists`: files that get the {@link IDENTITY} of each entry, and of each that seems unchanged. */
+  async #look(context: Context, lists: { all?: string; unchanged?: string } = {}): Promise<Changes> {
     const changed = this.#progress ? changedAfter(this.#progress.since) : ["-false"];
-    const tests = [..."( -type d -printf".split(" "), "D %i %P\\0", ")", ",", ...changed];
+    const listing = (file: string | undefined) => (file ? ["-fprintf", file, IDENTITY] : ["-true"]);
+    const expression = [
+      ...OWN_ENTRIES.flatMap((name) => ["-path", `./${name}`, "-prune", "-o"]),
+      ...["(", ...listing(lists.all), ",", "-type", "d", "-printf", "D %i %P\\0", ","],
+      ...[...changed, "-printf", "%y %s,%n %P\\0", "-o", ...listing(lists.unchanged), ")"],
+    ];
     const changes: Changes = { folders: new Map(), touched: [], files: [] };
-    for (const line of await find(context, this.#source, [...tests, "-printf", "%y %s,%n %P\\0"])) {
+    for (const line of await find(context, this.#source, expression)) {
       const end = line.indexOf(" ", 2);
       const [type, facts, path] = [line[0], line.slice(2, end), line.slice(end + 1)];
       if (type === "D") changes.folders.set(path, facts);
@@ -205,39 +238,17 @@ export class Mirror {
   }
 }
 
-/** Removes the mirrors that are of no use any more, and all if the disk has little room. None may be in use. */
-export async function trimMirrors({ dir, clock }: Pick<Context, "dir" | "clock">): Promise<void> {
-  const all = mirrorsIn(dir);
-  for (const name of existsSync(all) ? readdirSync(all) : []) {
-    const progress = statSync(join(all, name, "progress"), { throwIfNoEntry: false });
-    const isUseful =
-      progress !== undefined &&
-      clock.now() - progress.mtimeMs < MAX_UNUSED_MS &&
-      existsSync(readFileSync(join(all, name, "source"), "utf8"));
-    if (isUseful && freeShare(all, 0) >= FREE.toKeep) continue;
-    // first, so that a part of it never counts as a mirror
-    await rm(join(all, name, "progress"), { force: true });
-    await removeTree(join(all, name));
-  }
-}
-
 /** What find prints, with a character for each byte. Files may vanish meanwhile. */
 async function find(context: Context, root: string, expression: string[]): Promise<string[]> {
-  const { code, output, errors } = await runProgram(context, ["find", root, ...expression]);
+  const { code, output, errors } = await runProgram(context, ["find", ".", ...expression], { cwd: root });
   if (code !== 0 && (errors === "" || errors.replace(/^.*No such file or directory\n/gm, "") !== ""))
     throw failure(`find failed on ${hostname()}: ${lastLines(errors) || `exit ${code}`}`);
   if (!output) throw failure(`${root} has too many folders and changed files`);
   return output.toString("latin1").split("\0").slice(0, -1);
 }
 
-/** The share of the disk that is free once so many more bytes are on it. */
-function freeShare(path: string, bytes: number): number {
-  const { bavail, bfree, blocks, bsize } = statfsSync(path);
-  // as df counts: without the blocks that are reserved
-  return (bavail - bytes / bsize) / (blocks - bfree + bavail);
-}
-
-function mirrorsIn(dir: string): string {
+/** The folder with a node's mirrors. */
+export function mirrorsIn(dir: string): string {
   return join(dir, "mirrors");
 }
 

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { messageOf } from "@creel/shared";
 import type { Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { StepContext } from "./environment.ts";
+import { isMountPoint } from "./mount-points.ts";
 import { confirmationTags, list, type StoreOptions, store } from "./repository.ts";
 import { forget } from "./retention.ts";
 
@@ -14,7 +15,7 @@ export class Moment {
   readonly #context: StepContext;
   readonly #repository: Repository;
   readonly #id: string;
-  readonly #stored: RepositorySnapshot[] = [];
+  #stored: RepositorySnapshot[] = [];
   #mayHaveSnapshots = false;
 
   constructor(context: StepContext, repository: Repository) {
@@ -29,12 +30,14 @@ export class Moment {
       this.#mayHaveSnapshots = true;
     };
     if (options.urgent) onWork();
-    this.#stored.push(await store(context, this.#repository, { ...options, as, onWork }));
+    const snapshot = await store(context, this.#repository, { ...options, as, onWork });
+    // only the last one of a volume is confirmed
+    this.#stored = [...this.#stored.filter(({ volume }) => volume !== as.volume), snapshot];
   }
 
   /** Stores files that are changing, which only makes the next pass short. */
   async storeDraft(as: RepositorySnapshot, path: string): Promise<void> {
-    await store(this.#context, this.#repository, { as, path, draft: true });
+    await store(this.#context, this.#repository, { as, path, draft: true, isMountPoint: isMountPoint(path) });
   }
 
   /** Makes the snapshots backups. */

@@ -5,6 +5,7 @@ import { basename, dirname, join } from "node:path";
 import { isCreelError } from "@creel/shared";
 import type { OpenRepository, Repository, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { failure, type StepContext } from "./environment.ts";
+import { OWN_ENTRIES } from "./mount-points.ts";
 import { lastLines } from "./programs.ts";
 import { restic } from "./restic.ts";
 
@@ -33,6 +34,8 @@ export interface StoreOptions {
   /** The snapshot has this folder under its own name, or with `content` only what is in it. */
   path: string;
   content?: boolean;
+  /** It may have what restores keep in a mount point, which is left out. */
+  isMountPoint?: boolean;
   /** When the files were as they are; default: now. */
   time?: number;
   /** Files may change or vanish meanwhile. The result is no backup. */
@@ -171,6 +174,8 @@ export async function store(
   const host = `${escaped(as.series)}${as.writer && `~${as.writer}`}`;
   const args = ["backup", "--json", "--host", host, "--tag", tags.join()];
   if (options.time) args.push("--time", new Date(time).toISOString().slice(0, 19).replace("T", " "));
+  const literal = path.replace(/[\\*?[]/g, "\\$&");
+  if (options.isMountPoint) for (const name of OWN_ENTRIES) args.push("--exclude", `${literal}/${name}`);
   args.push(content ? "." : `./${basename(path)}`);
   const env: Record<string, string> = options.time ? { TZ: "UTC" } : {};
   const run = { cwd: content ? path : dirname(path), lowPriority: !urgent, env, onOutput };

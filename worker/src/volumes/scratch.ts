@@ -1,6 +1,6 @@
 // A restore or a move fills a scratch volume. Its folder becomes that of the real volume only when it is whole.
 import { createHash } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import type { Install, Release, StepResult, Tidy } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
@@ -8,7 +8,8 @@ import { TASK_LABEL } from "@creel/shared/task-template";
 import { isFolder, SCRATCH_PREFIX } from "@creel/shared/volume-mounts";
 import { removeRestoreContainer } from "./dump.ts";
 import { failure, type StepContext, type VolumeEnvironment } from "./environment.ts";
-import { installFolder, tidyFolder } from "./folders.ts";
+import { installFolder, resolved, tidyFolder } from "./folders.ts";
+import { mountPointsIn, mountPointWithin } from "./mount-points.ts";
 import { changedAfter, outputOf } from "./programs.ts";
 import {
   creationTime,
@@ -40,12 +41,30 @@ export async function scratchFor(
   return await create(context, scratchName(context, name), { ...options.labels, [FOR]: name });
 }
 
+/**
+ * Throws unless the content of the volume, folder or file can be exchanged. A mount point in it would go along with the former content,
+ * and cover the new one when it is mounted again.
+ */
+export async function requireExchangeable(context: StepContext, name: string): Promise<void> {
+  const place = isFolder(name) ? name : (await findVolume(context, name))?.mountpoint;
+  if (place === undefined || !existsSync(place)) return;
+  const path = resolved(place);
+  // a folder may itself be one: then its entries are exchanged
+  const inner =
+    isFolder(name) && statSync(path).isDirectory() ? mountPointsIn(path)[0] : mountPointWithin(path);
+  if (inner !== undefined)
+    throw failure(
+      `${name} cannot be exchanged while ${inner} is a mount point on ${hostname()}: unmount that, or restore beside it with --to and copy the files`,
+    );
+}
+
 /** Gives volumes the folders of their scratch volumes. Returns when each was created, and where its former content is. */
 export async function install(context: StepContext, request: Install): Promise<Partial<StepResult>> {
   const numbers: Record<string, number> = {};
   const kept: Record<string, string> = {};
   // before any is changed, so that they stay of one moment
   for (const name of request.volumes) {
+    await requireExchangeable(context, name);
     const place = isFolder(name) ? { name, mountpoint: name } : await findVolume(context, name);
     if (place && request.volumes.length > 1) await requireUnused(context, place);
   }
@@ -124,6 +143,8 @@ export async function release(context: StepContext, { volumes }: Release): Promi
   for (const { name, fromCreatedAt, copiedAt } of volumes) {
     if (!(await findVolume(context, name))) continue;
     const volume = await dataVolume(context, name, fromCreatedAt);
+    const mounted = mountPointWithin(resolved(volume.mountpoint));
+    if (mounted !== undefined) throw failure(`${mounted} is a mount point, whose files others may need`);
     const changed = await outputOf(context, [
       "find",
       volume.mountpoint,

@@ -12,10 +12,10 @@ import { removeTree } from "@creel/shared/remove-tree";
 import type { ClusterServer } from "@creel/shared/tls";
 import { listAnonymous } from "./anonymous.ts";
 import { backUpVolumes } from "./backup.ts";
-import { removeSnapshot } from "./btrfs.ts";
+import { removeSnapshots } from "./btrfs.ts";
 import { copy } from "./copy.ts";
 import type { StepContext, VolumeEnvironment } from "./environment.ts";
-import { trimMirrors } from "./mirror.ts";
+import { MirrorKeeper } from "./mirror-keeper.ts";
 import { Offers } from "./offers.ts";
 import { resumePaused } from "./pause.ts";
 import { listSnapshots, openRepository } from "./repository.ts";
@@ -30,8 +30,6 @@ const PROGRESS_MS = 1_000;
 const MEASURE_TIMEOUT_MS = 30_000;
 const MAX_REMEMBERED = 1_000;
 const MAX_QUEUED = 100;
-/** How often mirrors are checked for room that tasks need. */
-const TRIM_MS = 60_000;
 
 /** Undoes what a creeld that died in a step has left: paused tasks, a volume without its folder, temporary files. */
 export async function recoverVolumes(
@@ -41,7 +39,7 @@ export async function recoverVolumes(
   const steps = [
     () => resumePaused(environment),
     () => completeInstalls(environment),
-    () => removeSnapshot(environment),
+    () => removeSnapshots(environment),
     () => remove(join(environment.dir, "temp")),
     () => remove(environment.runDir),
   ];
@@ -96,26 +94,13 @@ class Steps {
   readonly #running = new Map<AbortController, Promise<unknown>>();
   /** Backups share the journal of paused tasks and the place for a snapshot. */
   readonly #backups = new Semaphore(1, MAX_QUEUED);
-
-  #trimmer: { cancel(): void } | undefined;
+  readonly #mirrors: MirrorKeeper;
 
   constructor(environment: VolumeEnvironment, recovered: Promise<void>) {
     this.#environment = environment;
     this.#recovered = recovered;
     this.offers = new Offers(environment);
-    this.#trimLater();
-  }
-
-  #trimLater(): void {
-    const { clock, logger } = this.#environment;
-    this.#trimmer = clock.after(TRIM_MS, async () => {
-      await this.#backups
-        .run(() => trimMirrors(this.#environment))
-        .catch((error: unknown) =>
-          logger.warn({ error: messageOf(error) }, "could not remove a volume's mirror"),
-        );
-      if (this.#trimmer) this.#trimLater();
-    });
+    this.#mirrors = new MirrorKeeper(environment);
   }
 
   do(step: Step, abort: AbortController, progress: (text: string) => void): Promise<Result> {
@@ -133,8 +118,7 @@ class Steps {
   }
 
   async stop(): Promise<void> {
-    this.#trimmer?.cancel();
-    this.#trimmer = undefined;
+    this.#mirrors.stop();
     this.offers.close();
     for (const abort of this.#running.keys()) abort.abort(new CreelError("stopped", { what: "creeld" }));
     await Promise.all(this.#running.values());
@@ -177,10 +161,10 @@ class Steps {
         return { snapshots: await listSnapshots(context, repository!) };
       case "backUpVolume":
         return await inTurn(() =>
-          backUpVolumes(context, repository!, { volumes: [kind.value], keepAll: false }),
+          backUpVolumes(context, this.#mirrors, repository!, { volumes: [kind.value], keepAll: false }),
         );
       case "backUpVolumes":
-        return await inTurn(() => backUpVolumes(context, repository!, kind.value));
+        return await inTurn(() => backUpVolumes(context, this.#mirrors, repository!, kind.value));
       case "listAnonymous":
         return { anonymous: await listAnonymous(context) };
       case "tryService":
@@ -198,6 +182,7 @@ class Steps {
       case "offer":
         return { offered: await this.offers.add(context, kind.value) };
       case "copy":
+        if (kind.value.first) await this.#mirrors.trim(kind.value.offered?.bytes);
         return void (await copy(context, kind.value));
       case "install":
         return await install(context, kind.value);

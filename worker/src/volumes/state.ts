@@ -7,7 +7,7 @@ import { append } from "@creel/shared";
 import type { BackUpState, Repository, StepResult } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { StepContext } from "./environment.ts";
 import { store } from "./repository.ts";
-import { withinRoom } from "./volume.ts";
+import { withinRoom } from "./room.ts";
 
 /** The name of the state's file in a snapshot. */
 export const STATE_FILE = "cluster.backup";

@@ -14,8 +14,8 @@ import { SecretsAndConfigs } from "../tasks/secrets-and-configs.ts";
 import { containerSpec } from "../tasks/spec.ts";
 import { lastOutput, removeRestoreContainer, restoreContainerName } from "./dump.ts";
 import type { StepContext } from "./environment.ts";
+import { withinRoom } from "./room.ts";
 import { scratchFor } from "./scratch.ts";
-import { withinRoom } from "./volume.ts";
 
 const LOOK_MS = 250;
 /** For a database to recover its files, and for a program to start on empty volumes. */

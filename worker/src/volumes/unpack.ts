@@ -8,7 +8,7 @@ import {
   rmdirSync,
   rmSync,
 } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import type { ContainerSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Repository, Unpack } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { removeTree } from "@creel/shared/remove-tree";
@@ -19,9 +19,10 @@ import { stageOf } from "./folders.ts";
 import { DATA } from "./mirror.ts";
 import { flush, outputOf } from "./programs.ts";
 import { restic } from "./restic.ts";
-import { scratchFor } from "./scratch.ts";
+import { withinRoom } from "./room.ts";
+import { requireExchangeable, scratchFor } from "./scratch.ts";
 import { STATE_FILE } from "./state.ts";
-import { hasContent, withinRoom } from "./volume.ts";
+import { hasContent } from "./volume.ts";
 
 /** Fills the operation's scratch volume from a snapshot. restic reads each file again, and compares it with the snapshot. */
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
@@ -39,21 +40,20 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
       ? stageOf(context, request.volume)
       : join(dirname(scratch.mountpoint), "unpacked");
     if (isStaged && !isFiles) throw failure(`snapshot ${id.slice(0, 8)} is a dump: restore it into a volume`);
+    if (!trial) await requireExchangeable(context, request.volume);
     await removeTree(target);
+    // on a new machine, the folders above may be missing
+    mkdirSync(dirname(target), { recursive: true });
     mkdirSync(target, { recursive: true, mode: 0o700 });
     const hasHoles = (await outputOf(context, ["restic", "restore", "--help"])).includes("--sparse");
     const options = [...(hasHoles ? ["--sparse"] : []), ...(trial ? ["--no-cache"] : [])];
     context.progress("downloading");
-    await restic(
-      context,
-      repository,
-      ["restore", id, "--no-lock", "--verify", "--target", target, ...options],
-      {
-        lowPriority: trial,
-      },
-    );
-    // a folder that was stored without a mirror has its own name
-    const stored = readdirSync(target).includes(DATA) ? DATA : basename(snapshot!.volume);
+    const args = ["restore", id, "--no-lock", "--verify", "--target", target, ...options];
+    // a folder may be on another disk than the volumes
+    await withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target);
+    // a folder that was stored without a mirror has its own name, or that to which a link has led
+    const [only = DATA, ...others] = readdirSync(target);
+    const stored = others.length === 0 && isFolder(snapshot!.volume) ? only : DATA;
     const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
     const path = join(target, expected);
     if (!existsSync(path) || lstatSync(path).isSymbolicLink())

@@ -1,5 +1,5 @@
 // A node's volumes, the containers that use them, and the room for them.
-import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync, statfsSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, opendirSync, openSync, renameSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { isCreelError } from "@creel/shared";
@@ -7,11 +7,8 @@ import { isWithin } from "@creel/shared/data-files";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import type { Volume } from "@creel/shared/gen/engine/v1/engine.ts";
 import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts";
-import { failure, type StepContext, type VolumeEnvironment, watched } from "./environment.ts";
+import { failure, type VolumeEnvironment } from "./environment.ts";
 
-/** So much of a disk stays free for the node's tasks: a twentieth, and at most this. */
-const MAX_RESERVE = 1 << 30;
-const ROOM_CHECK_MS = 200;
 /** The removal of many files takes long. */
 const REMOVE_TIMEOUT_MS = 3_600_000;
 
@@ -77,27 +74,6 @@ export async function requireUnused(context: WithEngine, volume: Place): Promise
   const user = (await usersOf(context, volume)).find(isActive);
   if (user)
     throw failure(`container ${user.name} on ${hostname()} uses volume ${volume.name}: stop it first`);
-}
-
-/** Throws unless so many more bytes fit on the disk of the volumes. */
-export function requireRoom({ dir }: StepContext, bytes: number): void {
-  const { bavail, blocks, bsize } = statfsSync(dir);
-  const free = bavail * bsize;
-  const reserve = Math.min((blocks * bsize) / 20, MAX_RESERVE);
-  if (free - reserve >= bytes) return;
-  const needed = bytes > 0 ? `${megabytes(bytes)} are needed, ` : "";
-  throw failure(
-    `no room on ${hostname()}: ${needed}${megabytes(free)} are free, and ${megabytes(reserve)} stay free for its tasks`,
-  );
-}
-
-/** Runs work that writes to the disk of the volumes, and ends it before the disk is full. */
-export function withinRoom<T>(context: StepContext, work: (context: StepContext) => Promise<T>): Promise<T> {
-  return watched(context, ROOM_CHECK_MS, () => requireRoom(context, 0), work);
-}
-
-function megabytes(bytes: number): string {
-  return `${Math.round(bytes / 1e6)} MB`;
 }
 
 /** Whether the volume has any file. */

@@ -1,0 +1,95 @@
+// Mirrors have room only while nothing else needs it.
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { messageOf, type Timer } from "@creel/shared";
+import { removeTree } from "@creel/shared/remove-tree";
+import type { VolumeEnvironment } from "./environment.ts";
+import { Mirror, mirrorsIn } from "./mirror.ts";
+import { freeShare } from "./room.ts";
+
+/** So much of the disk has to be free for mirrors to stay until the next backup. */
+const FREE_TO_KEEP = 0.2;
+const MAX_UNUSED_MS = 8 * 24 * 3_600_000;
+/** How often it looks at the room, and at whether mirrors are still of use. */
+const LOOK_MS = { room: 1_000, use: 60_000 };
+
+type Environment = Pick<VolumeEnvironment, "dir" | "clock" | "logger">;
+
+/** Removes a node's mirrors when the disk fills or they are of no use, also while a backup works with others. */
+export class MirrorKeeper {
+  readonly #environment: Environment;
+  readonly #inUse = new Set<string>();
+  #trimmed: Promise<void> = Promise.resolve();
+  #trimmedAt = 0;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+    this.#lookLater();
+  }
+
+  /** Runs work with the mirrors of these paths, which stay meanwhile. */
+  async using<T>(sources: string[], work: (mirrors: Mirror[]) => Promise<T>): Promise<T> {
+    const mirrors = sources.map((source) => new Mirror(this.#environment, source));
+    for (const { dir } of mirrors) this.#inUse.add(dir);
+    try {
+      await this.#trimmed;
+      return await work(mirrors);
+    } finally {
+      for (const { dir } of mirrors) this.#inUse.delete(dir);
+      await this.trim();
+      this.#lookLater();
+    }
+  }
+
+  /** Removes those that are of no use, and as many as it takes to leave room beside so many more bytes. */
+  trim(bytes = 0): Promise<void> {
+    this.#trimmed = this.#trimmed
+      .then(() => this.#remove(bytes))
+      .catch((error: unknown) =>
+        this.#environment.logger.warn({ error: messageOf(error) }, "could not remove a volume's mirror"),
+      );
+    return this.#trimmed;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
+
+  async #remove(bytes: number): Promise<void> {
+    const { clock } = this.#environment;
+    this.#trimmedAt = clock.now();
+    for (const dir of this.#all()) {
+      if (this.#inUse.has(dir)) continue;
+      const progress = statSync(join(dir, "progress"), { throwIfNoEntry: false });
+      const isUseful =
+        progress !== undefined &&
+        clock.now() - progress.mtimeMs < MAX_UNUSED_MS &&
+        existsSync(readFileSync(join(dir, "source"), "utf8"));
+      if (isUseful && freeShare(dir, bytes) >= FREE_TO_KEEP) continue;
+      // first, so that a part of it never counts as a mirror
+      await rm(join(dir, "progress"), { force: true });
+      await removeTree(dir);
+    }
+  }
+
+  #all(): string[] {
+    const all = mirrorsIn(this.#environment.dir);
+    return existsSync(all) ? readdirSync(all).map((name) => join(all, name)) : [];
+  }
+
+  /** A node without mirrors does not wake up for them. */
+  #lookLater(): void {
+    const { clock, dir } = this.#environment;
+    this.#timer?.cancel();
+    if (this.#isStopped || this.#all().length === 0) return;
+    this.#timer = clock.after(LOOK_MS.room, async () => {
+      const isDue = Math.abs(clock.now() - this.#trimmedAt) >= LOOK_MS.use;
+      if (isDue || (existsSync(dir) && freeShare(dir) < FREE_TO_KEEP)) await this.trim();
+      this.#lookLater();
+    });
+  }
+}
