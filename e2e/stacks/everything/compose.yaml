@@ -24,12 +24,12 @@ services:
           for place in uploads files bound anonymous cache memory; do echo $$n > /$$place/new; busybox mv /$$place/new /$$place/n; done
           sleep 0.2
         done
-    volumes: ["uploads:/uploads", "./files:/files", "bound:/bound", /anonymous, "cache:/cache"]
+    volumes: ["uploads:/uploads", "./files:/files", "./settings:/settings:ro", "bound:/bound", /anonymous, "cache:/cache"]
     tmpfs: [/memory]
     deploy: {placement: {constraints: [node.hostname==node1]}}
     <<: *stop
   proxy:
-    image: programs:1
+    image: ${PROXY:-programs:1}
     command: [sleep, "9999"]
     volumes: ["uploads:/www:ro"]
     labels: {creel.backup: "false"}

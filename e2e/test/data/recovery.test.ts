@@ -48,8 +48,16 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     await lab.rest("node2").call("POST", "/images/load", await busyboxImage("registry.invalid/app:1"));
     cpSync(join(root, "e2e/stacks/everything"), path("shop"), { recursive: true });
     for (const folder of ["shop/files", "bound"]) mkdirSync(path(folder));
-    writeFileSync(path("shop/.env"), `BOUND=${path("bound")}\n`);
-    await ok("up", "-f", path("shop/compose.yaml"));
+    writeFileSync(path("shop/settings"), "only read");
+    // only the stack's history has this image
+    const old = await busyboxImage("registry.invalid/old:1", [
+      { path: "version", content: Buffer.from("old") },
+    ]);
+    await lab.rest("node1").call("POST", "/images/load", old);
+    for (const proxy of ["registry.invalid/old:1", ""]) {
+      writeFileSync(path("shop/.env"), `BOUND=${path("bound")}\nPROXY=${proxy}\n`);
+      await ok("up", "-f", path("shop/compose.yaml"));
+    }
     await creel(lab, "node2").ok("rmi", "registry.invalid/app:1");
     // two replicas, each with its own data under one name
     const script = "[ -e /data/slot ] || echo $SLOT > /data/slot; exec sleep 9999";
@@ -103,7 +111,7 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     );
 
     for (const { name } of lab.nodes) await lab.kill(name);
-    for (const folder of ["shop/files", "bound"]) rmSync(path(folder), { recursive: true });
+    for (const folder of ["shop", "bound"]) rmSync(path(folder), { recursive: true });
     for (const { name } of lab.nodes) {
       rmSync(path(`${name}/data`), { recursive: true });
       await lab.restart(name);
@@ -120,6 +128,7 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     const options = ["--repository", repository.path, "--password-file", repository.passwordFile];
     const recovery = await ok("cluster", "recover", "prod", "root@node1", "root@node2", ...options);
     assert.match(recovery, /The cluster's state is that of backup \w{8} of \S+, made on node1/);
+    assert.match(recovery, /Restoring .*shop_data.* by this cluster before its recovery/);
     assert.match(recovery, /shop_cache was left out of the backups, and starts empty/);
 
     assert.ok((await until("the database answers", rows, 240_000, 1_000)) >= committed);
@@ -138,5 +147,8 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     );
     assert.ok(numbers[3]! >= written && numbers[0]! - numbers[3]! <= 1, `${start}, after ${written}`);
     for (const slot of ["1", "2"]) assert.equal(await ok("exec", `twins.${slot}`, "cat", "/data/slot"), slot);
+    assert.equal(await ok("exec", "shop_app", "cat", "/settings"), "only read");
+    await ok("stack", "rollback", "shop");
+    assert.equal(await ok("exec", "shop_proxy", "cat", "/version"), "old");
   });
 });

@@ -1,4 +1,4 @@
-// The folders and files on nodes that services write to, and which of them are backed up.
+// The folders and files on nodes that services mount, and which of them are backed up.
 
 import type { ClusterVolumeState } from "@creel/shared/api/cluster-volumes";
 import { isWithin } from "@creel/shared/data-files";
@@ -6,6 +6,7 @@ import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { FolderHome } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import type { Mount } from "@creel/shared/gen/engine/v1/container.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { hostnameOf } from "@creel/shared/node-name";
 import { factsIn } from "@creel/shared/stack";
 import { hostPathOf } from "@creel/shared/volume-mounts";
@@ -14,7 +15,8 @@ import { isTemplate } from "../locations/mod.ts";
 import { nodePathsOf, runsAnywhere } from "../locations/node-paths.ts";
 import { isLive, isPerNode, isReady, type StoreView, stackOf } from "../store/mod.ts";
 import { type Holding, stateOn } from "./holding.ts";
-import { exclusionBy, isAskedFor, mountsOf } from "./labels.ts";
+import { exclusionBy, isAskedFor, mountsOf, writersOf } from "./labels.ts";
+import { writerOf } from "./recovery.ts";
 import { configIn } from "./settings.ts";
 
 /** What is mounted from here is no data: kernel interfaces, sockets, the engine's own files, the time zone. */
@@ -23,7 +25,7 @@ const NO_DATA =
 /** Folders of the node's system, which nobody wants exchanged by a restore. */
 const SYSTEM = /^\/(|bin|boot|etc|home|lib|lib64|root|sbin|tmp|usr|var|var\/(lib|log|tmp))$/;
 
-/** Why a folder that a service writes to is not backed up. */
+/** Why a folder that a service mounts is not backed up. */
 export interface Reason {
   text: string;
   /** Somebody has chosen that, or there is nothing to lose. */
@@ -47,7 +49,8 @@ export function foreignReason(
   mount: Mount,
   path: string,
 ): Reason | undefined {
-  const gap = (text: string): Reason => ({ text, isChosen: false });
+  // what tasks only read is no gap: it comes from somewhere else
+  const gap = (text: string): Reason => ({ text, isChosen: mount.readOnly });
   if (isNodeInterface(path)) return { text: "it belongs to the node, and has no data", isChosen: true };
   if (SYSTEM.test(path)) return gap("it is a folder of the node's system");
   if (isTemplate(path)) return gap("its path differs between tasks");
@@ -55,11 +58,23 @@ export function foreignReason(
     return gap("the repository is in it");
   if (isAskedFor(service, mount)) return undefined;
   if (runsAnywhere(service)) return { text: "its service has creel.volumes=anywhere", isChosen: true };
+  if (mount.readOnly && !isOfProject(view, service, path))
+    return gap(
+      "its tasks only read it, and need it on a new machine too; the label creel.backup=true backs it up",
+    );
   return stackOf(service) === undefined
     ? gap(
         "it is a folder of the node, and its service is in no stack; the label creel.backup=true backs it up",
       )
     : undefined;
+}
+
+/** Whether the path is in the folder of the stack's compose file, which lies on nodes. */
+function isOfProject(view: StoreView, service: Service, path: string): boolean {
+  const { paths = [] } = view.of(STACK_RECORDS).get(stackOf(service) ?? "") ?? {};
+  return paths.some(
+    (each) => /^\.(\/|$)/.test(each.path) && each.nodePath !== "" && isWithin(each.nodePath, path),
+  );
 }
 
 const known = new WeakMap<StoreView, Holding[]>();
@@ -74,15 +89,23 @@ export function folderHoldings(view: StoreView): Holding[] {
 function findHoldings(view: StoreView): Holding[] {
   const mounting = view.services().filter(({ spec }) => spec?.task?.container?.mounts.some(hostPathOf));
   const lasting = mounting.filter(({ spec }) => factsIn(spec?.labels).runOf === undefined);
-  const paths = new Set(lasting.flatMap((service) => ownPaths(view, service)));
+  const written = lasting.flatMap((service) => ownPaths(view, service, true));
+  // a restore of data must not take back the project around it
+  const paths = new Set(
+    lasting
+      .flatMap((service) => ownPaths(view, service))
+      .filter((path) => written.includes(path) || !written.some((each) => isWithin(path, each))),
+  );
   const records = view.of(BACKUP_RECORDS).list();
   const all = [...paths].sort().flatMap((path) => {
     const services = lasting.filter((service) => mountsOf(service, path).length > 0);
     const recorded = records.flatMap(({ id, home, last }) =>
       home && last?.volume === path ? holdingAt(view, path, services, home, id) : [],
     );
-    const writers = services.filter((service) => ownPaths(view, service).includes(path));
-    const nodes = new Set(writers.flatMap((service) => nodesOf(view, service, path)));
+    const users = services.filter((service) =>
+      ownPaths(view, service, written.includes(path)).includes(path),
+    );
+    const nodes = new Set(users.flatMap((service) => nodesOf(view, service, path)));
     const holdings = [...recorded];
     for (const node of nodes) {
       const series = folderSeries(path, hostnameOf(node));
@@ -94,7 +117,7 @@ function findHoldings(view: StoreView): Holding[] {
         holdingAt(view, path, services, homeOn(node), namesake ? `${series}-${node.id}` : series),
       );
     }
-    return holdings;
+    return writersOf(services, path).length > 0 ? holdings : withoutSpareCopies(view, holdings);
   });
   const isPart = ({ name, nodeId }: Holding) =>
     all.some(
@@ -102,6 +125,21 @@ function findHoldings(view: StoreView): Holding[] {
         other.included && other.nodeId === nodeId && other.name !== name && isWithin(other.name, name),
     );
   return all.filter((holding) => !isPart(holding));
+}
+
+/**
+ * Nothing is lost with a node if tasks only read the files, and another node has them: a restore would replace those with older ones.
+ * After a recovery, each copy has yet to come back.
+ */
+function withoutSpareCopies(view: StoreView, holdings: Holding[]): Holding[] {
+  const isPresent = ({ state }: Holding) => state === "present";
+  const isInherited = ({ series }: Holding) => {
+    const last = view.of(BACKUP_RECORDS).get(series)?.last;
+    return last !== undefined && last.writer !== writerOf(view);
+  };
+  return holdings.some(isPresent)
+    ? holdings.filter((each) => isPresent(each) || isInherited(each))
+    : holdings;
 }
 
 /** The name under which the backups of a node's folder are kept. */
@@ -114,9 +152,9 @@ export function homeOn(node: Node): FolderHome {
   return { nodeId: node.id, hostname: hostnameOf(node), engineId: node.description?.engineId ?? "" };
 }
 
-function ownPaths(view: StoreView, service: Service): string[] {
+function ownPaths(view: StoreView, service: Service, writing = false): string[] {
   return (service.spec?.task?.container?.mounts ?? []).flatMap((mount) => {
-    const path = mount.readOnly ? undefined : hostPathOf(mount);
+    const path = writing && mount.readOnly ? undefined : hostPathOf(mount);
     return path === undefined || foreignReason(view, service, mount, path) ? [] : path;
   });
 }

@@ -1,4 +1,4 @@
-// Every place that tasks write to, and whether it is backed up.
+// Every place that tasks write to, the paths of nodes that they read, and whether it is backed up.
 import type { BackupPlace } from "@creel/shared/api/backups";
 import { isWithin } from "@creel/shared/data-files";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -10,7 +10,7 @@ import { hostPathOf, isFolder, isNamedVolume } from "@creel/shared/volume-mounts
 import { dataMounts } from "../locations/mod.ts";
 import { runsAnywhere } from "../locations/node-paths.ts";
 import { isPerNode, type StoreView } from "../store/mod.ts";
-import { foreignReason, type Reason } from "./folders.ts";
+import { folderHoldings, foreignReason, isNodeInterface, type Reason } from "./folders.ts";
 import type { Holding } from "./holding.ts";
 import { allHoldings } from "./inventory.ts";
 import { exclusionBy, exclusionOf, mountsOf } from "./labels.ts";
@@ -56,7 +56,7 @@ function placeOf(view: StoreView, holding: Holding): BackupPlace {
   };
 }
 
-/** What a service writes to beside its holdings. */
+/** What a service writes to, or reads from its node, beside its holdings. */
 function otherPlaces(
   view: StoreView,
   service: Service,
@@ -75,13 +75,17 @@ function otherPlaces(
   };
   const isUnnamed = (mount: Mount) => mount.type === "volume" && !isNamedVolume(mount);
   const isMounted = ({ target }: { target: string }) => mounts.some((mount) => mount.target === target);
+  const isListed = (mount: Mount) => {
+    const path = hostPathOf(mount);
+    return !mount.readOnly || (path !== undefined && !isNodeInterface(path));
+  };
   const unnamed = new Set([
     ...mounts.filter((mount) => isUnnamed(mount) && !mount.readOnly).map(({ target }) => target),
     ...anonymous.filter((each) => !isMounted(each)).map(({ target }) => target),
   ]);
   return [
     ...mounts
-      .filter((mount) => !mount.readOnly && mount.type !== "image" && !isUnnamed(mount) && !isHeld(mount))
+      .filter((mount) => isListed(mount) && mount.type !== "image" && !isUnnamed(mount) && !isHeld(mount))
       .map((mount) => {
         const path = hostPathOf(mount);
         const kind = path ? "folder" : mount.type === "tmpfs" ? "memory" : "volume";
@@ -102,7 +106,13 @@ function otherPlaces(
 function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
   const unused = chosen("no task has used it yet");
   const path = hostPathOf(mount);
-  if (path !== undefined) return foreignReason(view, service, mount, path) ?? unused;
+  if (path !== undefined)
+    return (
+      foreignReason(view, service, mount, path) ??
+      (isAroundData(view, mount, path)
+        ? chosen("its tasks only read it; the folders in it that tasks write to are listed on their own")
+        : unused)
+    );
   if (mount.type === "tmpfs" || mount.volumeOptions.type === "tmpfs") return chosen("it is in memory");
   if (runsAnywhere(service)) return chosen("its service has creel.volumes=anywhere");
   if (dataMounts(service.spec).includes(mount)) return unused;
@@ -110,6 +120,10 @@ function mountReason(view: StoreView, service: Service, mount: Mount): Reason {
     return gap(`the plugin ${mount.volumeDriver} has its data`);
   const { device } = mount.volumeOptions;
   return gap(device === undefined ? "its name differs for each task or node" : `its data is on ${device}`);
+}
+
+function isAroundData(view: StoreView, { readOnly }: Mount, path: string): boolean {
+  return readOnly && folderHoldings(view).some(({ name }) => isWithin(path, name));
 }
 
 function anonymousReason(mounts: Mount[], target: string, hasContent: boolean): Reason {

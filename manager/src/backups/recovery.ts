@@ -43,7 +43,11 @@ export function isOwn(view: StoreView, { clusterId, writer, time }: RepositorySn
 export function snapshotText(view: StoreView, snapshot: RepositorySnapshot): string {
   const { id, time, hostname, clusterId } = snapshot;
   const other = clusterId === view.cluster().id ? "another cluster with this id" : `cluster ${clusterId}`;
-  const whose = isOwn(view, snapshot) ? "this cluster" : other;
+  const former = isRehearsal(view)
+    ? "the cluster that this one rehearses"
+    : "this cluster before its recovery";
+  const own = snapshot.writer === writerOf(view) ? "this cluster" : former;
+  const whose = isOwn(view, snapshot) ? own : other;
   return `backup ${id.slice(0, 8)} of ${timeText(time).slice(0, 19)}Z, made on ${hostname} by ${whose}`;
 }
 

@@ -6,10 +6,10 @@ import { hostnameOf } from "@creel/shared/node-name";
 import { hostPathOf } from "@creel/shared/volume-mounts";
 import { isReady, type StoreView, type TaskRecord } from "../store/mod.ts";
 
-/** Whether the task mounts the folder or a part of it; with `writing`, so that it can change it. */
-export function mountsFolder({ spec }: TaskRecord, path: string, writing = false): boolean {
+/** Whether the task mounts the folder or a part of it. */
+export function mountsFolder({ spec }: TaskRecord, path: string): boolean {
   const mounts = spec.container?.mounts ?? [];
-  return mounts.some((mount) => isWithin(path, hostPathOf(mount) ?? "") && !(writing && mount.readOnly));
+  return mounts.some((mount) => isWithin(path, hostPathOf(mount) ?? ""));
 }
 
 /** The node that a folder's home is now, and whether it has the disk on which the folder was. */

@@ -28,7 +28,7 @@ export function folderNodes(view: StoreView, task: TaskRecord): DataNodes | unde
     .of(BACKUP_RECORDS)
     .list()
     .flatMap(({ home, last }) =>
-      home && last && mountsFolder(task, last.volume, true) ? { home, last, ...findHome(view, home) } : [],
+      home && last && mountsFolder(task, last.volume) ? { home, last, ...findHome(view, home) } : [],
     );
   const limits = [...Map.groupBy(homes, ({ last }) => last.volume)].flatMap(([path, all]): DataNodes[] => {
     const present = all.flatMap(({ node, hasDisk }) => (node && hasDisk && isReady(node) ? node.id : []));

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { StackRecord } from "@creel/shared/gen/cluster/v1/stack_records.ts";
 import {
   BackupRecord,
   Operation,
@@ -7,6 +8,7 @@ import {
 } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { BACKUP_CONFIG_ID, BACKUP_CONFIGS, BACKUP_RECORDS, RECOVERIES } from "@creel/shared/kinds/backups";
+import { STACK_RECORDS } from "@creel/shared/kinds/stack-record";
 import { STACK_LABEL } from "@creel/shared/stack";
 import { backupStatus } from "../../src/backups/describe.ts";
 import { holdingsNamed } from "../../src/backups/inventory.ts";
@@ -59,6 +61,33 @@ describe("what backups cover", () => {
     service(sim, "proxy", [volume("uploads", { readOnly: true })], { "creel.backup": "false" });
     assert.deepEqual(moments(sim), ["data,wal", "uploads,/srv/bound,/srv/shop"]);
     assert.deepEqual(problems(sim), []);
+  });
+
+  it("is also what tasks only read of the stack's project, and other such paths are named", () => {
+    const sim = cluster();
+    const paths = [".", "./site", "./data"].map((path) => ({ path, nodePath: `/srv/shop${path.slice(1)}` }));
+    const read = ["/srv/shop", "/srv/shop/site", "/mnt/films", "/etc/localtime"].map((path) =>
+      bind(path, { readOnly: true }),
+    );
+    service(sim, "app", [bind("/srv/shop/data"), ...read], IN_STACK);
+    sim.apply(write([STACK_RECORDS.put(StackRecord.fromPartial({ id: "shop", paths }))]));
+    assert.deepEqual(moments(sim), ["/srv/shop/data", "/srv/shop/site"]);
+    const named = backupStatus(sim.view, sim.now).Places?.filter(({ NotBackedUp }) =>
+      /only read it/.test(NotBackedUp),
+    );
+    assert.deepEqual([named?.map(({ Name }) => Name), problems(sim)], [["/srv/shop", "/mnt/films"], []]);
+  });
+
+  it("is no lost copy of what tasks only read and another node has, unless a recovery has yet to bring it back", () => {
+    const sim = cluster();
+    const home = { nodeId: "gone", hostname: "old", engineId: "disk" };
+    const last = { volume: "/srv/site", hostname: "old" };
+    service(sim, "web", [bind("/srv/site", { readOnly: true })], { "creel.backup": "true" });
+    record(sim, { id: "/srv/site@old", home, last });
+    const states = () => holdingsNamed(sim.view, "/srv/site").map(({ state }) => state);
+    assert.deepEqual(states(), ["present"]);
+    sim.apply(write([RECOVERIES.put(Recovery.fromPartial({ id: BACKUP_CONFIG_ID, writer: "new" }))]));
+    assert.deepEqual(states(), ["node removed", "present"]);
   });
 
   it("has gaps, which are problems unless a label has chosen them", () => {
@@ -160,6 +189,8 @@ describe("a cluster that was restored", () => {
     const home = { nodeId: "gone", hostname: "old", engineId: "disk" };
     record(sim, { id: "/srv/shop@old", home, last: { volume: "/srv/shop", hostname: "old" } });
     service(sim, "app", [bind("/srv/shop")], IN_STACK);
+    service(sim, "reader", [bind("/srv/shop", { readOnly: true })], IN_STACK);
+    assert.deepEqual(sim.perNode("reader").n1, undefined);
     assert.match(
       sim.view.recordsOfService("app")[0]!.err,
       /was on old: restore its backup with creel backup restore \/srv\/shop/,
