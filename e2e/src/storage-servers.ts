@@ -6,6 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Lab } from "../../tools/src/lab/lab.ts";
+import { writeCertificates } from "../../tools/src/vm/certificates.ts";
 import { program } from "./cli.ts";
 import { installed } from "./clients.ts";
 import { until } from "./wait.ts";
@@ -76,6 +77,22 @@ export class StorageServer {
     ];
     const command = [join(newerPrograms(), "rclone"), "serve", "restic", ...options, dir];
     return new StorageServer(command, { host, port }, [`rest:http://creel:secret@${host}:${port}/`]).start();
+  }
+
+  /** rclone's server for restic, with a certificate of an authority of its own. */
+  static withOwnAuthority(lab: Lab): Promise<StorageServer> {
+    const [dir, host, port] = [join(lab.dir, "tls"), hostOf(lab), 8443];
+    writeCertificates(dir, [host]);
+    writeFileSync(join(dir, "variables"), `RESTIC_CACERT=${join(dir, "ca.pem")}\n`);
+    mkdirSync(join(dir, "files"));
+    const tls = ["--cert", join(dir, "server-cert.pem"), "--key", join(dir, "server-key.pem")];
+    const options = ["--addr", `${host}:${port}`, ...tls, "--config", ""];
+    const command = [join(newerPrograms(), "rclone"), "serve", "restic", ...options, join(dir, "files")];
+    return new StorageServer(command, { host, port }, [
+      `rest:https://${host}:${port}/`,
+      "--env-file",
+      join(dir, "variables"),
+    ]).start();
   }
 
   /** OpenSSH's server, for SFTP only. */

@@ -11,6 +11,7 @@ import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { takeOffline } from "../../src/offline.ts";
 import { StorageServer } from "../../src/storage-servers.ts";
 import { until } from "../../src/wait.ts";
+import { Webhooks } from "../../src/webhooks.ts";
 
 /** Declares a test of the long run. */
 const long = (title: string, test: () => Promise<void>) => process.env.CREEL_TEST_LONG && it(title, test);
@@ -32,6 +33,12 @@ describe("backups that succeed can be relied on", function () {
   const { ok, fails } = on("node1");
   const path = (...names: string[]) => join(fixture.lab.dir, ...names);
   const fileOf = (volume: string, name = "file") => path("node1/data/volumes", volume, "_data", name);
+  /** Runs a script on node1, in the lab's folder. */
+  const sh = (script: string) => {
+    const { code, stdout, stderr } = fixture.lab.exec("node1", ["sh", "-ec", `cd ${path()}; ${script}`]);
+    assert.equal(code, 0, stderr);
+    return stdout.trim();
+  };
   /** Starts a service with a volume of its name at /data. */
   const service = async (
     name: string,
@@ -113,6 +120,99 @@ describe("backups that succeed can be relied on", function () {
   });
 
   long(
+    "a folder that is a mount point is restored in it, and one with a mount point in it is left alone",
+    async () => {
+      sh("mkdir -p real bound outer/inner; mount --bind real bound; mount -t tmpfs none outer/inner");
+      const binds = ["bound", "outer"].flatMap((name) => [
+        "--mount",
+        `type=bind,source=${path(name)},target=/${name}`,
+      ]);
+      await service("mounted", ["--label", "creel.backup=true", ...binds]);
+      const write = (text: string) => sh(`echo ${text} | tee bound/file bound/.creel-notes outer/inner/file`);
+      write("old");
+      await ok("backup", "run", "mounted");
+      write("new");
+      const task = await ok("ps", "-q");
+      assert.match(
+        await fails("backup", "restore", "mounted"),
+        /outer cannot be exchanged while \S+inner is a mount point/,
+      );
+      assert.equal(await ok("ps", "-q"), task);
+      await ok("backup", "restore", path("outer"), "--to", path("beside"));
+      await ok("backup", "restore", "--only", path("bound"));
+      assert.equal(
+        sh("cat real/file real/.creel-notes beside/inner/file outer/inner/file | xargs"),
+        "old old old new",
+      );
+      await ok("backup", "run", "mounted");
+      assert.doesNotMatch(
+        repository.restic("ls", "latest", "--tag", `volume=${path("bound")}`),
+        /creel-replaced/,
+      );
+      await ok("backup", "undo", path("bound"));
+      assert.equal(sh("cat real/file"), "new");
+    },
+  );
+
+  long("a volume with a mount point is backed up with it, and not restored over it", async () => {
+    await service("nested");
+    const inner = fileOf("nested", "inner");
+    sh(`mkdir ${inner}; mount -t tmpfs none ${inner}; echo mounted > ${inner}/file`);
+    await ok("backup", "run", "nested");
+    const task = await ok("ps", "-q");
+    assert.match(
+      await fails("backup", "restore", "nested"),
+      /nested cannot be exchanged while \S+inner is a mount point/,
+    );
+    assert.equal(await ok("ps", "-q"), task);
+    sh(`umount ${inner}`);
+    await ok("backup", "restore", "nested");
+    assert.equal(await ok("exec", "nested", "cat", "/data/inner/file"), "mounted");
+  });
+
+  long("a rehearsal runs no schedule and sends nothing, while production does", async () => {
+    const [spare, hooks] = [on("node2"), await Webhooks.start(fixture.lab)];
+    try {
+      const call = `wget -qO- ${hooks.url("/")}$NODE`;
+      const job = [
+        "--mode",
+        "replicated-job",
+        "--label",
+        "creel.schedule=*/5 * * * * *",
+        "--env",
+        "NODE={{.Node.Hostname}}",
+      ];
+      await ok("service", "create", "-d", "--name", "tick", ...job, "busybox", "sh", "-c", call);
+      await ok("alert", "add", "--name", "team", hooks.url("/alert"));
+      await ok("backup", "run");
+      repository.restic("restore", "latest", "--tag", "state", "--target", path("drill"));
+      await spare.ok(
+        "cluster",
+        "restore",
+        path("drill/cluster.backup"),
+        "--password-file",
+        repository.passwordFile,
+        "--rehearse",
+      );
+      const runsOf = async () => (await spare.ok("job", "history", "tick")).match(/^\d+/gm);
+      const [runs, calls] = [await runsOf(), hooks.accepted("/node1").length];
+      // to the rehearsal, node1 is down, which is an alert after ten seconds
+      await until(
+        "production has run its job four times",
+        async () => hooks.accepted("/node1").length >= calls + 4,
+        300_000,
+        1_000,
+      );
+      assert.match(await spare.fails("status"), /node1 is down/);
+      assert.deepEqual([hooks.accepted("/alert", /node1 is down/), await runsOf()], [[], runs]);
+      await spare.ok("swarm", "leave", "--force");
+      await ok("alert", "rm", "team");
+    } finally {
+      hooks.stop();
+    }
+  });
+
+  long(
     "a trial fails if the service does not start on the copy, and says so if it needs the network",
     async () => {
       const check = ["--health-cmd", "test -e /tmp/up", "--health-interval", "1s", "--health-retries", "60"];
@@ -166,6 +266,23 @@ describe("backups that succeed can be relied on", function () {
       2,
       "the last one, and its confirmation",
     );
+    await ok("backup", "status");
+  });
+
+  long("an image that no node has any more is a problem until it is back", async () => {
+    const load = async () =>
+      fixture.lab.rest("node1").call("POST", "/images/load", await busyboxImage("registry.invalid/own:1"));
+    await load();
+    await ok("service", "create", "-d", "--name", "rare", "--replicas", "0", "registry.invalid/own:1");
+    await ok("backup", "run");
+    await ok("rmi", "--force", "registry.invalid/own:1");
+    await ok("backup", "run");
+    assert.match(
+      await fails("backup", "status"),
+      /image registry.invalid\/own:1\S* is not in the last backup/,
+    );
+    await load();
+    await ok("backup", "run");
     await ok("backup", "status");
   });
 

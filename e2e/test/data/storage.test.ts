@@ -2,7 +2,17 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { creel, docker } from "../../src/cli.ts";
 import { FolderRepository, operationsEnded } from "../../src/database/backups.ts";
@@ -125,16 +135,78 @@ if (process.env.CREEL_TEST_LONG !== undefined) {
       assert.equal(await ok("backup", "ls", "-q"), "");
     });
 
-    it("a newer restic", async () => {
-      const programs = [
+    it("a newer restic beside an older one, with RESTIC_CACERT: changes the password, and repairs a pack", async () => {
+      const { lab } = fixture;
+      server = await StorageServer.withOwnAuthority(lab);
+      await assert.rejects(init(server.initArguments[0]!), /certificate signed by unknown authority/);
+      await init(...server.initArguments);
+      const upgrade = [
         "mount",
         "--bind",
         join(newerPrograms(), "restic"),
         execFileSync("which", ["restic"]).toString().trim(),
       ];
-      for (const { name } of fixture.lab.nodes) assert.equal(fixture.lab.exec(name, programs).code, 0);
-      await init(join(fixture.lab.dir, "newer"));
-      await roundTrip(/with a pause/);
+      assert.equal(lab.exec("node1", upgrade).code, 0);
+      writeFileSync(join(lab.dir, "password"), "another horse");
+      await ok("backup", "password", "--password-file", join(lab.dir, "password"));
+      assert.equal(readdirSync(join(lab.dir, "tls/files/keys")).length, 2, "the former keys are removed");
+      // without a warning of node2
+      await init(...server.initArguments);
+
+      const content = randomBytes(3 << 20);
+      rmSync(file("large"), { force: true });
+      writeFileSync(file("file"), content);
+      await ok("backup", "run", "data");
+      const data = join(lab.dir, "tls/files/data");
+      const packs = readdirSync(data, { recursive: true, encoding: "utf8" }).map((name) => join(data, name));
+      const pack = packs.find((each) => statSync(each).size > content.length) ?? assert.fail("no large pack");
+      writeFileSync(pack, readFileSync(pack).fill(0, 1_000, 2_000));
+      await fails(/verify failed/, "backup", "verify", "data");
+      assert.match(await ok("backup", "run", "data"), /backed up as \w{8}.*; backup \w{8} restores/);
+      rmSync(file("file"));
+      await ok("backup", "restore", "data");
+      assert.deepEqual(readFileSync(file("file")), content);
+    });
+  });
+
+  describe("volumes on a small ext4", function () {
+    this.timeout(900_000);
+    const fixture = useLab({ nodes: 1, disk: { kind: "ext4", megabytes: 700 } });
+    const { ok, file, init } = withKeeper(fixture);
+
+    it("have a copy that gives way to tasks, also while its upload hangs", async () => {
+      const { dir } = fixture.lab;
+      const mirrors = join(dir, "node1/data/backups/mirrors");
+      await init(join(dir, "repository"));
+      const { blocks, bsize } = statfsSync(dir);
+      const leave = (share: number) => {
+        rmSync(join(dir, "filler"), { force: true });
+        const bytes = Math.floor((statfsSync(dir).bavail - share * blocks) * bsize);
+        execFileSync("fallocate", ["-l", String(bytes), join(dir, "filler")]);
+      };
+      const isGone = async () => readdirSync(mirrors).length === 0;
+      writeFileSync(file("file"), Buffer.alloc(100 << 20, 1));
+      await ok("backup", "run", "data");
+      assert.ok(!(await isGone()));
+      leave(0.15);
+      await until("the idle copy is removed", isGone, 30_000);
+
+      leave(0.5);
+      // on node1, the next restic never ends
+      const hanging = `#!/bin/sh\nrm ${dir}/hang 2>&- && exec sleep 999\nexec ${newerPrograms()}/restic "$@"\n`;
+      writeFileSync(join(dir, "restic"), hanging, { mode: 0o755 });
+      writeFileSync(join(dir, "hang"), "");
+      const replace = `mount --bind ${dir}/restic "$(which restic)"`;
+      assert.equal(fixture.lab.exec("node1", ["sh", "-c", replace]).code, 0);
+      const backup = ok("backup", "run", "data");
+      await until("the upload has begun", async () => !existsSync(join(dir, "hang")), 300_000, 500);
+      assert.equal(await ok("exec", "keeper", "echo", "not paused"), "not paused\n");
+      leave(0.07);
+      await until("the copy in use is removed", isGone, 30_000);
+      assert.match(
+        await backup,
+        /backed up as .*the pause had to wait for the repository \(the node's disk was filling up\)/,
+      );
     });
   });
 
@@ -146,7 +218,30 @@ if (process.env.CREEL_TEST_LONG !== undefined) {
     it("are backed up from a snapshot, which is removed", async () => {
       await init(join(fixture.lab.dir, "repository"));
       await roundTrip(/data: .* from a snapshot of its file system/);
-      assert.ok(!existsSync(join(fixture.lab.dir, "node1/data/backups/snapshot")));
+      assert.ok(!existsSync(join(fixture.lab.dir, "node1/data/backups/snapshots")));
+    });
+
+    it("and so are folders, with a pause only if they are in another subvolume", async () => {
+      const path = (name: string) => join(fixture.lab.dir, name);
+      mkdirSync(path("real"));
+      symlinkSync(path("real"), path("link"));
+      execFileSync("btrfs", ["subvolume", "create", path("own")]);
+      for (const [name, pause] of [
+        ["link", "\n"],
+        ["own", "; the pause took"],
+      ] as const) {
+        const bind = ["--mount-add", `type=bind,source=${path(name)},target=/${name}`];
+        await ok("service", "update", "-q", "--label-add", "creel.backup=true", ...bind, "keeper");
+        writeFileSync(path(`${name}/file`), "old");
+        assert.match(
+          await ok("backup", "run", "data"),
+          new RegExp(`${name}: .* from a snapshot of its file system${pause}`),
+        );
+        writeFileSync(path(`${name}/file`), "new");
+        await ok("backup", "restore", "data");
+        assert.equal(readFileSync(path(`${name}/file`), "utf8"), "old");
+      }
+      await ok("service", "update", "-q", "--mount-rm", "/link", "--mount-rm", "/own", "keeper");
     });
 
     it("do not move to a node without room, and their tasks go on", async () => {
@@ -162,6 +257,20 @@ if (process.env.CREEL_TEST_LONG !== undefined) {
       );
       assert.equal(await docker(fixture.lab).ok("ps", "-q"), task);
       assert.match(await ok("volume", "ls", "--cluster"), /^data +node1 /m);
+    });
+
+    it("move with what is mounted in them, and leave that file system as it is", async () => {
+      const shared = join(fixture.lab.dir, "shared");
+      rmSync(file("large"), { force: true });
+      for (const folder of [shared, file("inner")]) mkdirSync(folder);
+      writeFileSync(join(shared, "file"), "mounted");
+      assert.equal(fixture.lab.exec("node1", ["mount", "--bind", shared, file("inner")]).code, 0);
+      assert.match(
+        await ok("volume", "move", "data", "node2"),
+        /node1 keeps its old copy .*inner is a mount point/,
+      );
+      assert.equal(await ok("exec", "keeper", "cat", "/data/inner/file"), "mounted");
+      assert.equal(readFileSync(join(shared, "file"), "utf8"), "mounted");
     });
   });
 }

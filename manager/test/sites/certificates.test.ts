@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { setTimeout as delay } from "node:timers/promises";
 import { createLogger } from "@creel/shared";
 import { HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
+import { Recovery } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { write } from "@creel/shared/kind";
 import { ACME_ACCOUNTS, HTTP_SETTINGS, ONLY } from "@creel/shared/kinds/routes";
 import type { ControllerContext } from "../../src/controllers/controller.ts";
@@ -13,6 +15,8 @@ import { listRoutes } from "../../src/sites/list.ts";
 import { probeOf } from "../../src/sites/name-check.ts";
 import { parseCertificate } from "../../src/sites/secrets.ts";
 import type { Web } from "../../src/sites/web.ts";
+import { type RestoredCluster, stateOfOnlyManager } from "../../src/startup/restored-cluster.ts";
+import { encodeSnapshot } from "../../src/store/mod.ts";
 import { Sim } from "../support/sim.ts";
 import { aServiceSpec } from "../support/specs.ts";
 
@@ -116,6 +120,23 @@ describe("the certificates of routes", () => {
     await Promise.all([woken(), new AcmeController(web, noDns).run(context)]);
     assert.equal(web.orders, 2, "the account has had its share of orders");
     assert.equal(Date.parse(certificate().Failure!.RetryAt), sim.now + 2 * HOUR);
+  });
+
+  it("are ordered by a cluster that was recovered, but not by a rehearsal", async () => {
+    for (const rehearsal of [false, true]) {
+      const { sim, context, woken } = cluster();
+      await clusterCertificates().run(context);
+      const web = busyAuthority(sim);
+      const recovery = Recovery.fromPartial({ id: "recovery", rehearsal });
+      const restored = { state: encodeSnapshot(sim.view), identity: { nodeId: "n1" }, recovery };
+      sim.store.restore(stateOfOnlyManager(restored as RestoredCluster, { raftId: 1, addr: "" }).data);
+      const ordered = woken().then(() => web.orders);
+      await new AcmeController(web, noDns).run(context);
+      assert.equal(
+        await (rehearsal ? Promise.race([ordered, delay(500, web.orders)]) : ordered),
+        rehearsal ? 0 : 1,
+      );
+    }
   });
 
   it("are ordered with a new account once the old one is deactivated", async () => {
