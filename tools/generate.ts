@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { errorCodesPage } from "./src/generate/error-codes.ts";
 import { openApiDocument } from "./src/generate/openapi.ts";
+import { requireFields } from "./src/generate/required.ts";
 import { narrowStrings } from "./src/generate/unions.ts";
 import { root } from "./src/root.ts";
 
@@ -18,6 +19,7 @@ const GENERATORS: Record<string, (path: string) => void> = {
     const args = ["generate", "--output", join(fresh, "proto")];
     execFileSync(join(root, "node_modules/.bin/buf"), args, { cwd: join(root, "proto"), stdio: "inherit" });
     narrowStrings(path);
+    requireFields(path);
   },
   "docs/errors.md": (path) => writeFileSync(path, errorCodesPage()),
   "docs/openapi.json": (path) => writeFileSync(path, openApiDocument(version)),

@@ -127,7 +127,10 @@ function subjectOf({ route, params, query, body }: Call, view: ClusterView | und
 }
 
 function nameOf(view: ClusterView, kind: ObjectKind, ref: string): string | undefined {
-  if (kind === "task") return view.task(ref) && taskName(view.task(ref)!);
+  if (kind === "task") {
+    const task = view.task(ref);
+    return task && taskName(task);
+  }
   if (kind === "node") return view.node(ref)?.description?.hostname;
   if (kind !== "service" && kind !== "network" && kind !== "secret" && kind !== "config") return undefined;
   return view[`${kind}s`]().find(({ id, spec }) => id === ref || spec?.name === ref)?.spec?.name;

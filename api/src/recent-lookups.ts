@@ -1,4 +1,4 @@
-import type { Clock, Millis } from "@creel/shared";
+import { type Clock, dropOldest, type Millis } from "@creel/shared";
 import { digestOf, fullName, withoutDigest } from "@creel/shared/image-reference";
 import type { ResolvedImage } from "./image-digest.ts";
 
@@ -29,7 +29,7 @@ export class RecentLookups {
     const key = fullName(withoutDigest(ref));
     this.#lookups.delete(key);
     this.#lookups.set(key, { byTag: digestOf(ref) === undefined, result, at: this.#clock.now() });
-    if (this.#lookups.size > MAX_LOOKUPS) this.#lookups.delete(this.#lookups.keys().next().value!);
+    dropOldest(this.#lookups, MAX_LOOKUPS);
   }
 
   /** The last request that has led to this reference. */

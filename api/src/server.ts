@@ -181,7 +181,7 @@ function addErrorHandlers(app: FastifyInstance, { logger }: ApiContext): void {
 
 /** Responds 501 to REST routes of Docker's that Creel does not implement, and 404 to all others. */
 function sendNotFound({ method, url }: FastifyRequest, reply: FastifyReply): void {
-  const route = findDockerRestRoute(method, url.split("?")[0]!);
+  const route = findDockerRestRoute(method, url.split("?")[0]);
   sendError(
     reply,
     route ? new CreelError("route_not_implemented", { method, route }) : new CreelError("page_not_found"),

@@ -44,12 +44,12 @@ export async function pinImage(
   const isUnchanged = container.image === current && options.resolve !== "always";
   const pin = isUnchanged ? keepOrRefresh : digestOf(container.image) ? keepDigest : resolveTag;
   const { resolved, ...result } = await pin(context, spec, options);
-  const placement = spec.task!.placement ?? Placement.fromPartial({});
+  const placement = spec.task.placement ?? Placement.fromPartial({});
   const isSameImage = container.image === current;
   const imagePlatforms = isSameImage
-    ? options.existing!.task!.placement?.imagePlatforms
+    ? options.existing!.task.placement?.imagePlatforms
     : platformsOf(resolved);
-  if (imagePlatforms?.length) spec.task!.placement = { ...placement, imagePlatforms };
+  if (imagePlatforms?.length) spec.task.placement = { ...placement, imagePlatforms };
   if (!resolved || isSameImage) return result;
   return {
     ...result,
@@ -72,11 +72,11 @@ const keepOrRefresh: Pin = async (context, spec, options) => {
   const image = imageOf(spec);
   spec.imageByTag = existing!.imageByTag;
   spec.rolledBackFrom = existing?.rolledBackFrom;
-  const isForced = spec.task!.forceUpdate !== existing!.task!.forceUpdate;
+  const isForced = spec.task.forceUpdate !== existing!.task.forceUpdate;
   const tag = withoutDigest(image);
   if (!isForced || resolve === "never" || tag === image) return { warnings: [] };
   if (spec.imageByTag || isTagOfStack(spec)) {
-    const container = spec.task!.container!;
+    const container = spec.task.container;
     container.image = tag;
     const result = await resolveTag(context, spec, { ...options, resolve: "always" });
     const why = container.image !== image && (await whyNotTaken(context, spec));
@@ -127,7 +127,7 @@ const keepDigest: Pin = async (context, spec, { auth, resolve, lookup }) => {
 const resolveTag: Pin = async (context, spec, { auth, existing, resolve, lookup }) => {
   // a lookup that has led to the tag alone has failed
   if (resolve === "never" || (resolve === "client" && !lookup)) return { warnings: [] };
-  const container = spec.task!.container!;
+  const container = spec.task.container;
   const tag = withDefaultTag(container.image);
   const found = resolve === "client" ? "it could not be resolved" : await tryResolve(context, tag, auth);
   if (typeof found === "object") {
@@ -184,7 +184,7 @@ async function volumeWarnings(
   existing: ServiceSpec | undefined,
   image: ResolveReply,
 ): Promise<string[]> {
-  const targets = spec.task!.container!.mounts.map(({ target }) => posix.resolve("/", target));
+  const targets = spec.task.container.mounts.map(({ target }) => posix.resolve("/", target));
   const unnamed = image.volumes.filter((path) => !targets.includes(posix.resolve("/", path)));
   if (unnamed.length === 0) return [];
   const before = existing ? (await cluster.findImages(imageOf(existing))).found[0]?.image.volumes : [];

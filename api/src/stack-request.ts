@@ -72,7 +72,7 @@ async function readService(
 ): Promise<StackService> {
   const spec = fromServiceBody(body.Spec);
   if (body.MayEnd && nodesWithout(STACK_RESOURCES, view.nodes()).length === 0) spec.mayEnd = true;
-  const container = spec.task!.container!;
+  const container = spec.task.container;
   const auth = readRegistryAuth(body.RegistryAuth ?? undefined);
   container.registryAuth = auth;
   if (body.ImageID) {
@@ -86,10 +86,10 @@ async function readService(
   const lookup = lookups.of(container.image);
   const resolve = body.ImageID ? "changed" : "never";
   // else the update would count as forced, which resolves the tag again
-  spec.task!.forceUpdate = existing?.task?.forceUpdate ?? 0;
+  spec.task.forceUpdate = existing?.task?.forceUpdate ?? 0;
   append(warnings, (await pinImage(context, spec, { auth, existing, resolve, lookup })).warnings);
   return {
-    spec: { ...spec, task: { ...spec.task!, forceUpdate: 0 }, imageByTag: false },
+    spec: { ...spec, task: { ...spec.task, forceUpdate: 0 }, imageByTag: false },
     dependsOn: (body.DependsOn ?? []).map(({ Service, Condition, Restart, Optional }) => ({
       service: Service,
       condition: Condition,
@@ -109,16 +109,16 @@ async function earlierBuild(
   spec: ServiceSpec,
   inputs: string | null | undefined,
 ): Promise<string | undefined> {
-  const imageOf = (each: ServiceSpec) => each.task!.container!.image;
+  const imageOf = (each: ServiceSpec) => each.task.container.image;
   const earlier = deploymentsOf(view, spec.labels[STACK_LABEL])
     .flatMap(({ content }) => contentOf(view, content).services)
     .findLast(
       (each) =>
         inputs &&
         each.buildInputs === inputs &&
-        each.spec!.name === spec.name &&
-        withoutDigest(imageOf(each.spec!)) === imageOf(spec),
+        each.spec.name === spec.name &&
+        withoutDigest(imageOf(each.spec)) === imageOf(spec),
     );
-  const image = earlier && imageOf(earlier.spec!);
+  const image = earlier && imageOf(earlier.spec);
   return image && (await cluster.findImages(image)).found.length > 0 ? image : undefined;
 }

@@ -8,7 +8,7 @@ export const disturbedSamples = { repeated: 0, kept: 0 };
 
 /** CPU ticks since boot: stolen ones, and all. */
 function ticks(): { stolen: number; all: number } {
-  const [, ...fields] = readFileSync("/proc/stat", "utf8").split("\n", 1)[0]!.split(/ +/);
+  const [, ...fields] = readFileSync("/proc/stat", "utf8").split("\n", 1)[0].split(/ +/);
   const times = fields.slice(0, 8).map(Number);
   return { stolen: times[7] ?? 0, all: times.reduce((sum, each) => sum + each) };
 }

@@ -74,7 +74,7 @@ function shortenLog(entry: LogLine, room: number): string[] {
   for (let at = 0; at < entry.log.length; ) {
     let end = Math.min(at + step, entry.log.length);
     // not between the halves of a character
-    if (end < entry.log.length && /[\uD800-\uDBFF]/.test(entry.log[end - 1]!)) end--;
+    if (end < entry.log.length && /[\uD800-\uDBFF]/.test(entry.log.charAt(end - 1))) end--;
     parts.push(`${JSON.stringify({ ...entry, log: entry.log.slice(at, end) })}\n`);
     at = end;
   }

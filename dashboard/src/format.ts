@@ -50,5 +50,8 @@ export function timeOfDay(time: string | number, withSeconds = true): string {
 
 export function sentence(text: string): string {
   // names keep their case
-  return text.replace(/^(the|one|job|no|a|deployment) /, (word) => word[0]!.toUpperCase() + word.slice(1));
+  return text.replace(
+    /^(the|one|job|no|a|deployment) /,
+    (word) => word.charAt(0).toUpperCase() + word.slice(1),
+  );
 }

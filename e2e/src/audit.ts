@@ -118,7 +118,7 @@ class Process {
   mounts(): Map<string, string> {
     const lines = readFileSync(join(this.proc, "mountinfo"), "utf8").trim().split("\n");
     return new Map(
-      lines.map((line) => [line.split(" ")[4]!, line.slice(line.indexOf(" - ") + 3).split(" ")[0]!]),
+      lines.map((line) => [line.split(" ")[4]!, line.slice(line.indexOf(" - ") + 3).split(" ")[0]]),
     );
   }
   has(path: string): boolean {

@@ -74,7 +74,7 @@ export async function runBuildahConformance(lab: Lab, pattern: string): Promise<
   await registryWith(lab, IMAGES);
   for (const [name, kind] of Object.entries(IMAGES))
     await lab.rest("node1").post("/images/load", await standIn(kind, name));
-  const hosts = [...new Set(Object.keys(IMAGES).map((name) => name.split("/")[0]!))];
+  const hosts = [...new Set(Object.keys(IMAGES).map((name) => name.split("/")[0]))];
   const mirrors = hosts.map((host) =>
     [
       "[[registry]]",

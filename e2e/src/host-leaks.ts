@@ -59,7 +59,7 @@ function names(dir: string): string[] {
 
 /** Whether the first part of a name is an id of the set, possibly shortened. */
 function belongs(name: string, ids: ReadonlySet<string>): boolean {
-  const id = name.split("-")[0]!;
+  const id = name.split("-")[0];
   return ids.has(id) || [...ids].some((each) => each.startsWith(id) && id.length >= 12);
 }
 
@@ -125,7 +125,7 @@ function processes(lab: Lab, node: string, { running }: DaemonState): string[] {
 
 function interfaces(lab: Lab, node: string, { endpoints }: DaemonState): string[] {
   const lines = readFileSync(`/proc/${lab.node(node).pid}/net/dev`, "utf8").split("\n");
-  const veths = lines.map((line) => line.split(":")[0]!.trim()).filter((name) => name.startsWith("cv"));
+  const veths = lines.map((line) => line.split(":")[0].trim()).filter((name) => name.startsWith("cv"));
   return veths.length > endpoints ? [`interfaces ${veths.join(" ")}, for ${endpoints} endpoints`] : [];
 }
 

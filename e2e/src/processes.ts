@@ -38,7 +38,7 @@ export async function memoryHolds(pid: number, text: string): Promise<boolean> {
     for (const line of readFileSync(`/proc/${pid}/maps`, "utf8").split("\n")) {
       const [range, mode] = line.split(" ");
       if (!mode?.startsWith("rw")) continue;
-      const [from, to] = range!.split("-").map((number) => Number.parseInt(number, 16));
+      const [from, to] = range.split("-").map((number) => Number.parseInt(number, 16));
       const buffer = Buffer.alloc(to! - from!);
       // Regions that cannot be read are skipped.
       const { bytesRead } = await memory

@@ -107,7 +107,7 @@ class TaskEvent implements ClusterEvent {
   get attributes(): Record<string, string> {
     const { before, after } = this.change;
     const view = this.view();
-    const task = (after ?? before)!;
+    const task = after ?? before;
     const state = (each: TaskRecord | undefined) => enumName(TaskState, "TASK_STATE_", each?.state ?? 0);
     const desired = (each: TaskRecord | undefined) =>
       enumName(TaskState, "TASK_STATE_", each?.desiredState ?? 0);

@@ -102,7 +102,7 @@ function undoIfFailed(
   for (const service of services) {
     const failure = failureOf(view, service, pinnedRevisions(kind, service.spec, object.id), rotation, now);
     if (failure === undefined) continue;
-    const message = `service ${service.spec!.name}: ${failure}`;
+    const message = `service ${service.spec.name}: ${failure}`;
     const text = `rotation of ${kind.name} ${object.spec?.name} undone: ${message}`;
     const status = { state: "rollback_started", startedAt: now, completedAt: 0, message: text } as const;
     const changedTogether = ({ spec, previousSpec, jobStatus }: Service) =>

@@ -48,8 +48,9 @@ export function countedNames(devices: NamedDevice[]): Record<string, string> {
   return Object.fromEntries(
     sorted.map(({ kind, name, paths }) => {
       const key = JSON.stringify([kind, paths.length > 0 ? paths : name]);
-      if (!firsts.has(key)) firsts.set(key, name);
-      return [`${kind}=${name}`, firsts.get(key)!];
+      const first = firsts.get(key) ?? name;
+      firsts.set(key, first);
+      return [`${kind}=${name}`, first];
     }),
   );
 }

@@ -62,7 +62,7 @@ function inStored<Name extends string>(
     | undefined,
 ): string[] {
   return Object.entries<Option>(options).flatMap(([name, option]) => {
-    const value = stored?.[(name[0]!.toLowerCase() + name.slice(1)) as Uncapitalize<Name>];
+    const value = stored?.[(name.charAt(0).toLowerCase() + name.slice(1)) as Uncapitalize<Name>];
     if (!givesRoot(option, value)) return [];
     if (!Array.isArray(value)) return value === true ? option.flag : `${option.flag}=${value}`;
     return value.map((each) => `${option.flag} ${typeof each === "string" ? each : each.hostPath}`);

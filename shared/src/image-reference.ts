@@ -112,7 +112,7 @@ export function digestOf(ref: string): string | undefined {
 
 /** An image reference without its digest. */
 export function withoutDigest(ref: string): string {
-  return ref.split("@")[0]!;
+  return ref.split("@")[0];
 }
 
 /** Whether the reference is an image's id, not a name. */

@@ -7,6 +7,9 @@ export interface Stored {
   meta: Meta | undefined;
 }
 
+/** An object as it is read from the store. */
+export type WithMeta<T> = T & { meta: Meta };
+
 /** As `ifVersion`: the object must not exist yet. */
 export const ABSENT = -1;
 
@@ -18,15 +21,15 @@ export interface Kind<T extends Stored> {
   /** Part of the stored data: it never changes. */
   readonly name: string;
   decode(bytes: Uint8Array): T;
-  put(object: T, ifVersion?: number): ObjectWrite;
+  put(object: T, ifVersion?: number): ObjectWrite & { value: Buffer };
   remove(id: string, ifVersion?: number): ObjectWrite;
 }
 
 /** The objects of one kind in a view of the store. They are frozen. */
 export interface Objects<T extends Stored> {
   readonly size: number;
-  get(id: string): T | undefined;
-  list(): T[];
+  get(id: string): WithMeta<T> | undefined;
+  list(): WithMeta<T>[];
 }
 
 interface Codec<T> {

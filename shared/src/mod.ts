@@ -4,7 +4,7 @@ export { Backoff, backoff } from "./backoff.ts";
 export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";
-export { append, maxOf, minOf } from "./lists.ts";
+export { append, dropOldest, isNonEmpty, maxOf, minOf, type NonEmpty } from "./lists.ts";
 export { createLogger, LOG_LEVELS, type Logger, redactSecrets, setLogLevel } from "./log.ts";
 export { loopFailureText } from "./loop-failure.ts";
 export type { Plan, PlannedService, PlannedTask, Unplaced } from "./plan.ts";

@@ -50,7 +50,7 @@ export class SimulatedEngine {
   running(): string[] {
     const found: string[] = [];
     for (const { state, spec } of this.containers.values())
-      if (state?.status === "running") found.push(spec!.labels[TASK_LABEL]!);
+      if (state?.status === "running") found.push(spec.labels[TASK_LABEL]!);
     return found;
   }
 
@@ -145,7 +145,7 @@ export class SimulatedEngine {
       inspectContainer: (id) =>
         call(1, () => {
           const container = this.#get(id);
-          return { ...container, state: { ...container.state! } };
+          return { ...container, state: { ...container.state } };
         }),
       waitContainer: (id) => call(0, () => this.#wait(id)),
       isListening: () => call(1, () => true),
@@ -192,12 +192,12 @@ export class SimulatedEngine {
 
   #start(id: string): void {
     const { state, name, spec } = this.#get(id);
-    if (state!.status === "running") throw new CreelError("not_modified");
+    if (state.status === "running") throw new CreelError("not_modified");
     this.onStart(this.#get(id));
-    Object.assign(state!, { status: "running", pid: 100 + this.#created });
-    this.#trace.log(this.#machine, `${name} runs ${spec!.image}`);
+    Object.assign(state, { status: "running", pid: 100 + this.#created });
+    this.#trace.log(this.#machine, `${name} runs ${spec.image}`);
     for (const listener of this.#listeners) listener(id);
-    const image = spec!.image;
+    const image = spec.image;
     if (image.startsWith("broken")) void this.#sleep(200 * this.#random.next()).then(() => this.exit(id, 1));
     if (image.startsWith("job")) void this.#sleep(60_000 * this.#random.next()).then(() => this.exit(id, 0));
   }
@@ -205,8 +205,8 @@ export class SimulatedEngine {
   async #stop(id: string, grace: number): Promise<void> {
     await this.#restarts.get(id);
     const container = this.#get(id);
-    if (container.state!.status !== "running") throw new CreelError("not_modified");
-    const slow = container.spec!.image.startsWith("slow");
+    if (container.state.status !== "running") throw new CreelError("not_modified");
+    const slow = container.spec.image.startsWith("slow");
     this.#stopping.add(id);
     await this.#sleep(slow ? grace * 1000 : 300 * this.#random.next());
     this.#stopping.delete(id);
@@ -215,7 +215,7 @@ export class SimulatedEngine {
 
   #wait(id: string): Promise<Exit> {
     const { state } = this.#get(id);
-    if (state!.status === "exited") return Promise.resolve({ exitCode: state!.exitCode, error: "" });
+    if (state.status === "exited") return Promise.resolve({ exitCode: state.exitCode, error: "" });
     const waiter = Promise.withResolvers<Exit>();
     this.#waiting.set(id, [...(this.#waiting.get(id) ?? []), waiter]);
     return waiter.promise;

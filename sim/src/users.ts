@@ -115,11 +115,11 @@ export class Users {
     if (services.length === 0 || (roll < 0.15 && services.length < MAX_SERVICES)) return this.#create();
     if (roll < 0.25) return this.#createDatabase();
     const service = this.#world.pick(services);
-    const name = service.spec!.name;
+    const name = service.spec.name;
     if (roll < 0.42) return this.#scale(service);
     if (roll < 0.6) return this.#update(service);
     if (roll < 0.65)
-      return { description: `roll ${name} back`, kind: this.#change(service, service.spec!, true) };
+      return { description: `roll ${name} back`, kind: this.#change(service, service.spec, true) };
     if (roll < 0.7)
       return { description: `remove ${name}`, kind: { $case: "removeService", value: service.id } };
     return roll < 0.9 ? this.#availability(view) : this.#role(view);
@@ -198,7 +198,7 @@ export class Users {
   }
 
   #scale(service: Service): Command | undefined {
-    const spec = service.spec!;
+    const spec = service.spec;
     if (spec.mode?.$case !== "replicated") return undefined;
     const replicas = this.#world.randomInt(0, spec.name.startsWith(DATABASE) ? 1 : MAX_REPLICAS);
     const kind = this.#change(service, { ...spec, mode: { $case: "replicated", value: { replicas } } });
@@ -206,12 +206,12 @@ export class Users {
   }
 
   #update(service: Service): Command {
-    const spec = service.spec!;
+    const spec = service.spec;
     const image = this.#image();
-    const container = { ...spec.task!.container!, image };
-    const forced = this.#world.chance(0.3) ? spec.task!.forceUpdate + 1 : spec.task!.forceUpdate;
-    const restart = ServiceSpec.fromPartial({ task: { restart: this.#restart(image) } }).task!.restart;
-    const task = { ...spec.task!, container, restart, forceUpdate: forced };
+    const container = { ...spec.task.container, image };
+    const forced = this.#world.chance(0.3) ? spec.task.forceUpdate + 1 : spec.task.forceUpdate;
+    const restart = ServiceSpec.fromPartial({ task: { restart: this.#restart(image) } }).task.restart;
+    const task = { ...spec.task, container, restart, forceUpdate: forced };
     const update = ServiceSpec.fromPartial({ update: this.#updateConfig() }).update!;
     if (spec.name.startsWith(DATABASE)) update.order = "stop-first";
     return {
@@ -260,7 +260,7 @@ function setAvailability(node: Node, availability: Availability): Command {
 }
 
 function nodeChange(node: Node, change: Partial<NonNullable<Node["spec"]>>): Kind {
-  const value = { id: node.id, version: node.meta!.version, spec: { ...node.spec!, ...change } };
+  const value = { id: node.id, version: node.meta!.version, spec: { ...node.spec, ...change } };
   return { $case: "updateNode", value };
 }
 

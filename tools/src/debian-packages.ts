@@ -21,7 +21,7 @@ function mirror(): string {
     .trim()
     .split("\n");
   // Updates and security fixes have separate archives, such as bookworm-security.
-  const main = lines.map((line) => line.split(" ")).find(([release]) => /^[a-z]+$/.test(release!));
+  const main = lines.map((line) => line.split(" ")).find(([release]) => /^[a-z]+$/.test(release));
   if (main === undefined)
     throw new Error("apt has no mirror of Debian's main archive: add one to /etc/apt/sources.list.d");
   return main[1]!;

@@ -31,7 +31,7 @@ export async function applyAssignments(
   const routing = assignments.routing ?? (assignments.full ? NO_ROUTES : undefined);
   if (routing) proxy?.update(routing);
   for (const [i, task] of assignments.setTasks.entries()) {
-    task.spec = assignments.specs[assignments.specOf[i]!];
+    task.spec = assignments.specs[assignments.specOf[i]!]!;
     if (isStopping(task)) tasks.set(task);
   }
   for (const id of assignments.removeTasks) {

@@ -49,7 +49,7 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
       Firing: byId(view.of(ALERTS).list())
         .filter(({ endedAt }) => endedAt === 0)
         .map(({ problem }) => ({
-          ...limitedProblem(fromStoredProblem(problem!), scope),
+          ...limitedProblem(fromStoredProblem(problem), scope),
           State: "firing" as const,
         })),
     };

@@ -36,7 +36,7 @@ export function portForwardHandlers(rest: RestTable, { engine }: ApiContext): vo
       if (!state?.pid) throw new CreelError("conflict", { message: `container ${name} is not running` });
       const hosts = [
         "127.0.0.1",
-        ...endpoints.map(({ address }) => address.split("/")[0]!).filter(Boolean),
+        ...endpoints.map(({ address }) => address.split("/")[0]).filter(Boolean),
         "::1",
       ];
       const socket = await turns.run(() => connectWithin(state.pid, port, hosts, name));

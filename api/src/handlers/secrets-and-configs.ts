@@ -66,9 +66,9 @@ function registerResource(resource: Resource, rest: RestTable, { cluster }: ApiC
       .filter(
         ({ id, spec }) =>
           anyOf(filters, "id", (wanted) => id.startsWith(wanted)) &&
-          anyOf(filters, "name", (wanted) => spec!.name.startsWith(wanted)) &&
-          anyOf(filters, "names", (wanted) => spec!.name === wanted) &&
-          labelsMatch(filters, "label", spec!.labels),
+          anyOf(filters, "name", (wanted) => spec.name.startsWith(wanted)) &&
+          anyOf(filters, "names", (wanted) => spec.name === wanted) &&
+          labelsMatch(filters, "label", spec.labels),
       )
       .map((object) => toSecretOrConfig(object, readable));
   });

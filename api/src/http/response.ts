@@ -52,7 +52,7 @@ export function onceAnswered(response: ServerResponse, listener: (status: number
 
 /** The path for the log, without the query, which may contain secrets. */
 export function pathOf(url: string): string {
-  return url.split("?")[0]!.slice(0, MAX_LOGGED_PATH);
+  return url.split("?")[0].slice(0, MAX_LOGGED_PATH);
 }
 
 /** Creel's error for anything that a route throws. */

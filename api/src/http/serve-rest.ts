@@ -1,4 +1,4 @@
-import type { CreelError } from "@creel/shared";
+import type { CreelError, NonEmpty } from "@creel/shared";
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
 import { type Call, callerOf, checkCall, type Guard, type Identify, setCaller } from "../access.ts";
 import type { Query } from "./query.ts";
@@ -26,20 +26,20 @@ const served = new WeakMap<FastifyRequest, Served>();
 export function serveRest(app: FastifyInstance, table: RestTable, checks: Checks): void {
   // Fastify's wildcard can only end a path, so routes with a `*name` share one of its routes
   const groups = Map.groupBy(table.entries, ({ route }) => `${route.method} ${fastifyPath(route.path)}`);
-  const [streamed, parsed] = [true, false].map((streams) =>
-    [...groups.values()].filter((entries) => entries[0]!.route.streamsBody === streams),
+  const { streamed = [], parsed = [] } = Object.groupBy(groups.values(), ([{ route }]) =>
+    route.streamsBody ? "streamed" : "parsed",
   );
-  for (const entries of parsed!) app.route(fastifyRoute(entries, checks));
+  for (const entries of parsed) app.route(fastifyRoute(entries, checks));
   app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser("*", (_request, payload, done) => done(null, payload));
-    for (const entries of streamed!) scope.route(fastifyRoute(entries, checks));
+    for (const entries of streamed) scope.route(fastifyRoute(entries, checks));
   });
   for (const cleanup of table.cleanups) app.addHook("onClose", async () => void (await cleanup()));
 }
 
-function fastifyRoute(entries: RestEntry[], { identify, guards, planned }: Checks): RouteOptions {
-  const { method, path } = entries[0]!.route;
+function fastifyRoute(entries: NonEmpty<RestEntry>, { identify, guards, planned }: Checks): RouteOptions {
+  const { method, path } = entries[0].route;
   return {
     method,
     url: fastifyPath(path),

@@ -1,6 +1,6 @@
 import { StringDecoder } from "node:string_decoder";
 import type { BuildEvent, BuildFailure, StepStatus } from "@creel/builder";
-import { append, messageOf } from "@creel/shared";
+import { append, dropOldest, messageOf } from "@creel/shared";
 import { sourceLines } from "@creel/shared/source-lines";
 import { errorMessageLine } from "../http/stream.ts";
 import { progressBar } from "./progress.ts";
@@ -63,7 +63,7 @@ export class RecentImages {
   add(id: string): boolean {
     const known = this.#ids.delete(id);
     this.#ids.add(id);
-    if (this.#ids.size > MAX_RECENT) this.#ids.delete(this.#ids.values().next().value!);
+    dropOldest(this.#ids, MAX_RECENT);
     return known;
   }
 }

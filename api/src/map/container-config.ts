@@ -19,13 +19,13 @@ const flags = (names: string[]) =>
 /** The ports that the container or its image exposes, as `80/tcp`. */
 export function exposedPortsOf({ mergedExposedPorts, spec }: Container): string[] {
   // an engine that has not been restarted since an upgrade does not report those of the image
-  const ports = mergedExposedPorts.length > 0 ? mergedExposedPorts : spec!.exposedPorts;
+  const ports = mergedExposedPorts.length > 0 ? mergedExposedPorts : spec.exposedPorts;
   return ports.map((port) => (port.includes("/") ? port : `${port}/tcp`)).filter(isPort);
 }
 
 /** `Config` of inspect: the requested configuration merged with the image's. */
 export function toConfig(container: Container): Api.Container["Config"] {
-  const spec = container.spec!;
+  const spec = container.spec;
   const { HostConfig: _host, NetworkingConfig: _networking, ...requested } = originalBody(spec);
   const ports = exposedPortsOf(container);
   return {
@@ -57,7 +57,7 @@ export function toConfig(container: Container): Api.Container["Config"] {
 
 /** `HostConfig` of inspect: the requested configuration over Docker's defaults. */
 export function toHostConfig(container: Container): Api.Container["HostConfig"] {
-  const spec = container.spec!;
+  const spec = container.spec;
   const requested = originalBody(spec).HostConfig ?? {};
   const resources = spec.resources;
   // the requested body has them as Binds, Mounts or Tmpfs
@@ -169,7 +169,7 @@ function volumesOf(
   { mounts, spec }: Container,
   requested: CreateContainer["Volumes"],
 ): CreateContainer["Volumes"] {
-  const own = new Set(spec!.mounts.map(({ target }) => target));
+  const own = new Set(spec.mounts.map(({ target }) => target));
   const image = mounts.filter(({ type, target }) => type === "volume" && !own.has(target));
   const volumes = { ...requested, ...flags(image.map(({ target }) => target)) };
   return Object.keys(volumes).length > 0 ? volumes : null;

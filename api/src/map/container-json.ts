@@ -16,7 +16,7 @@ export function toInspect(container: Container): AtLeast<Api.Container> {
     Created: fromNanos(container.createdNanos),
     Path: container.path,
     Args: container.args,
-    State: toState(container.state!),
+    State: toState(container.state),
     Image: container.imageId,
     ResolvConfPath: container.resolvConfPath,
     HostnamePath: container.hostnamePath,
@@ -45,11 +45,11 @@ const entries = new WeakMap<Container, Api.ContainerEntry>();
 export function toListEntry(container: Container, nowMillis: number): Api.ContainerEntry {
   const entry = entries.get(container) ?? toLastingEntry(container);
   entries.set(container, entry);
-  return { ...entry, Status: statusLine(container.state!, nowMillis) };
+  return { ...entry, Status: statusLine(container.state, nowMillis) };
 }
 
 function toLastingEntry(container: Container): Api.ContainerEntry {
-  const spec = container.spec!;
+  const spec = container.spec;
   return {
     Id: container.id,
     Names: namesOf(container),
@@ -59,7 +59,7 @@ function toLastingEntry(container: Container): Api.ContainerEntry {
     Created: nanosToSeconds(container.createdNanos),
     Ports: toPortList(container.ports, exposedPorts(container)),
     Labels: container.mergedLabels,
-    State: container.state!.status,
+    State: container.state.status,
     // it depends on the time
     Status: "",
     HostConfig: { NetworkMode: networkModeOf(spec) },
@@ -107,7 +107,7 @@ function commandLine(container: Container): string {
 
 /** Docker lists exposed ports only of running containers. */
 function exposedPorts(container: Container): string[] {
-  return container.state!.status === "running" ? exposedPortsOf(container) : [];
+  return container.state.status === "running" ? exposedPortsOf(container) : [];
 }
 
 function toState(state: ContainerState): AtLeast<Api.Container["State"]> {
@@ -141,9 +141,9 @@ function toState(state: ContainerState): AtLeast<Api.Container["State"]> {
 
 /** All mounts except those of `--tmpfs`, which Docker lists only in `HostConfig`. */
 function toMountPoints(container: Container): Api.MountPoint[] {
-  const tmpfs = Object.keys(originalBody(container.spec!).HostConfig?.Tmpfs ?? {});
+  const tmpfs = Object.keys(originalBody(container.spec).HostConfig?.Tmpfs ?? {});
   const own = container.mounts.filter(({ type, target }) => type !== "tmpfs" || !tmpfs.includes(target));
-  const names = new Map(container.spec!.mounts.map(({ target, source }) => [target, source]));
+  const names = new Map(container.spec.mounts.map(({ target, source }) => [target, source]));
   return own.map((mount) => toMountPoint(mount, names.get(mount.target) ?? ""));
 }
 

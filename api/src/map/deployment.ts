@@ -10,7 +10,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
   const { stack, number, state, steps } = deployment;
   const current = state === "queued" ? currentDeployment(view, stack)?.number : undefined;
   const dependencies = new Map(
-    contentOf(view, deployment.content).services.map(({ spec, dependsOn }) => [spec!.name, dependsOn]),
+    contentOf(view, deployment.content).services.map(({ spec, dependsOn }) => [spec.name, dependsOn]),
   );
   return {
     Stack: stack,
@@ -40,7 +40,7 @@ export function toDeployment(deployment: Stored, view: ClusterView): Deployment 
 
 /** What a deployment changes. */
 export function toChanges({ changes }: Stored, view: ClusterView): StackChange[] {
-  const ids = new Map(view.services().map(({ id, spec }) => [spec!.name, id]));
+  const ids = new Map(view.services().map(({ id, spec }) => [spec.name, id]));
   return changes.map(({ kind, name, action, details, keys }) => ({
     Kind: kind,
     Name: name,

@@ -21,7 +21,7 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
     swarmInfo(context, ofCluster),
   ]);
   const count = (...states: string[]) =>
-    listed.containers.filter((container) => states.includes(container.state!.status)).length;
+    listed.containers.filter((container) => states.includes(container.state.status)).length;
   const ofKind = (kind: string) => pluginsOfKind(info.plugins, kind);
   const ofDevices = (info.cdi?.problems ?? []).map((text) => `WARNING: ${text}`);
   const warnings = [...info.warnings, ...ofDevices, ...context.warnings(), ...ofCluster];

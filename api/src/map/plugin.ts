@@ -17,7 +17,7 @@ export function toPlugin(plugin: EnginePlugin, isAdmin: boolean): Plugin {
     ...(plugin.reference !== "" && { PluginReference: plugin.reference }),
     Settings: isAdmin
       ? settings
-      : { ...settings, Args: [], Env: settings.Env.map((entry) => entry.split("=")[0]!) },
+      : { ...settings, Args: [], Env: settings.Env.map((entry) => entry.split("=")[0]) },
     Config: config,
   };
 }

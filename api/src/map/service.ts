@@ -44,7 +44,7 @@ export function toService(
     Version: { Index: service.meta?.version ?? 0 },
     CreatedAt: fromMillis(service.meta?.createdAt ?? 0),
     UpdatedAt: fromMillis(service.meta?.updatedAt ?? 0),
-    Spec: toServiceSpec(spec!, defaults),
+    Spec: toServiceSpec(spec, defaults),
     PreviousSpec: service.previousSpec && toServiceSpec(service.previousSpec, defaults),
     Endpoint: {
       Spec: published ? toEndpointSpec(spec?.endpoint) : {},
@@ -123,7 +123,7 @@ function toServiceSpec(spec: ServiceSpec, defaults: boolean): Api.ServiceSpec {
   return {
     Name: spec.name,
     Labels: spec.labels,
-    TaskTemplate: toTemplate(spec.task!, defaults, spec),
+    TaskTemplate: toTemplate(spec.task, defaults, spec),
     Mode: toMode(spec),
     UpdateConfig: toUpdateConfig(spec.update, defaults),
     RollbackConfig: toUpdateConfig(spec.rollback, defaults),
@@ -190,7 +190,7 @@ export function toTemplate(
   const section = <T>(name: string, value: T, hasDefault = false) =>
     absent.includes(name) && !hasDefault ? undefined : value;
   return {
-    ContainerSpec: toServiceContainer(task.container!, defaults, empty),
+    ContainerSpec: toServiceContainer(task.container, defaults, empty),
     Resources: section(
       "Resources",
       {

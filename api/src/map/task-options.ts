@@ -6,10 +6,10 @@ function renamed(fields: object, change: (letter: string) => string): Record<str
   const given = Object.entries(fields).filter(([, value]) =>
     Array.isArray(value) ? value.length > 0 : value || value === 0,
   );
-  const inList = (item: unknown) => (typeof item === "object" ? renamed(item!, change) : item);
+  const inList = (item: unknown) => (item && typeof item === "object" ? renamed(item, change) : item);
   return Object.fromEntries(
     given.map(([name, value]) => [
-      change(name[0]!) + name.slice(1),
+      change(name.charAt(0)) + name.slice(1),
       Array.isArray(value) ? value.map(inList) : value,
     ]),
   );

@@ -29,7 +29,7 @@ export async function checkDeployment(scope: Scope, images: ImageContext, reques
   for (const service of content.services) {
     await checkStackService(scope, images, service, request.content === undefined).catch((error: unknown) => {
       if (!isCreelError(error, "not_allowed")) throw error;
-      const { name } = service.spec!;
+      const { name } = service.spec;
       const text = `${service.origin && `${service.origin}: `}${error.message}`;
       // what stays unchanged needs no right, but only the leader can tell
       const canLock = nodesWithout(GRANTS, view.nodes()).length === 0;
@@ -60,9 +60,9 @@ function rollbackContent({ view }: Scope, request: Deploy): StackContent {
 }
 
 function checkFile(scope: Scope, stack: string, kind: FileKind, { spec, value }: StackFile): void {
-  const existing = scope.view[`${kind}s`]().find((object) => object.spec?.name === spec!.name);
+  const existing = scope.view[`${kind}s`]().find((object) => object.spec?.name === spec.name);
   if (!existing) {
-    checkNewFile(scope, kind, spec!);
+    checkNewFile(scope, kind, spec);
     return;
   }
   // first, so that no answer tells whether the user has guessed another stack's value
@@ -70,7 +70,7 @@ function checkFile(scope: Scope, stack: string, kind: FileKind, { spec, value }:
   const { data } = existing.revisions.find(({ number }) => number === existing.revision)!;
   const isSame =
     stackValue(stack, data).id === value &&
-    isDeepStrictEqual({ ...spec!.labels }, { ...existing.spec!.labels });
+    isDeepStrictEqual({ ...spec.labels }, { ...existing.spec.labels });
   if (!isSame) checkFileChange(scope, kind, existing.id, spec);
 }
 
@@ -80,11 +80,11 @@ async function checkStackService(
   service: StackService,
   isRollback: boolean,
 ): Promise<void> {
-  const spec = withoutIds(service.spec!);
+  const spec = withoutIds(service.spec);
   const existing = scope.view.serviceByName(spec.name)?.spec;
   if (existing) scope.checkOwns("update the service", existing);
   else scope.checkNew("service", spec);
-  const granted = existing ? unlistedInTask(scope, existing.task!) : [];
+  const granted = existing ? unlistedInTask(scope, existing.task) : [];
   if (granted.length > 0)
     throw scope.refuse(`change the service ${spec.name}: an admin has given it ${granted.join(", ")}`);
   await checkService(scope, images, spec, existing, isRollback);
@@ -92,12 +92,12 @@ async function checkStackService(
 
 /** A deployment finds secrets and configs by their names, whatever ids the request has. */
 function withoutIds(spec: ServiceSpec): ServiceSpec {
-  const container = spec.task!.container!;
+  const container = spec.task.container;
   const [secrets, configs] = [container.secrets, container.configs].map((all) =>
     all.map((each) => ({ ...each, id: "" })),
   );
   return {
     ...spec,
-    task: { ...spec.task!, container: { ...container, secrets: secrets!, configs: configs! } },
+    task: { ...spec.task, container: { ...container, secrets: secrets!, configs: configs! } },
   };
 }

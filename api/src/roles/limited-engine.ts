@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { dropOldest } from "@creel/shared";
 import type { RunStepRequest, StepRecord } from "@creel/shared/gen/engine/v1/build.ts";
 import { NetworkAttachment } from "@creel/shared/gen/engine/v1/container.ts";
 import { GATEWAY_BRIDGE } from "@creel/shared/owners";
@@ -177,7 +178,7 @@ function deployerBuilds(
     createImage: async (request, options) => {
       for (const name of request.names) await take(name);
       const image = await builds.createImage(request, options);
-      if (built.add(image.ref).size > MAX_BUILT) built.delete(built.values().next().value!);
+      dropOldest(built.add(image.ref), MAX_BUILT);
       return image;
     },
   };

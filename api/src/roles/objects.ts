@@ -23,13 +23,13 @@ export type FileKind = "secret" | "config";
 export async function checkUpdate(scope: Scope, images: ImageContext, update: UpdateService): Promise<void> {
   const service = scope.view.service(update.id);
   scope.checkOwns("update the service", service?.spec);
-  const existing = service!.spec!;
-  const spec = update.rollback ? service!.previousSpec : update.spec;
+  const existing = service.spec;
+  const spec = update.rollback ? service.previousSpec : update.spec;
   // the leader says that there is nothing to roll back to
   if (!spec) return;
   scope.checkOwns("give another stack the service", spec);
   if (!update.rollback) keepRegistryAuth(spec, existing);
-  const granted = unlistedInTask(scope, existing.task!);
+  const granted = unlistedInTask(scope, existing.task);
   if (granted.length === 0) return await checkService(scope, images, spec, existing, update.rollback);
   if (!isOnlyScaled(spec, existing))
     throw scope.refuse(
@@ -81,8 +81,8 @@ function keepRegistryAuth({ task }: ServiceSpec, existing: ServiceSpec): void {
 function isOnlyScaled(spec: ServiceSpec, existing: ServiceSpec): boolean {
   // clients do not name the revisions of secrets and configs
   const comparable = ({ task, labels, endpoint }: ServiceSpec) => {
-    const copy = TaskSpec.fromPartial(task!);
-    for (const file of [...copy.container!.secrets, ...copy.container!.configs])
+    const copy = TaskSpec.fromPartial(task);
+    for (const file of [...copy.container.secrets, ...copy.container.configs])
       Object.assign(file, { revision: 0, fromDriver: undefined });
     const { labels: all, endpoint: ports } = ServiceSpec.fromPartial({ labels, endpoint });
     return [copy, all, ports?.ports ?? []];
@@ -127,15 +127,15 @@ export function checkFileChange(scope: Scope, kind: FileKind, id: string, spec?:
     if (!user?.task?.container?.[`${kind}s`].some((reference) => reference.id === id)) continue;
     if (!scope.owns(user) || unlistedInTask(scope, user.task).length > 0)
       throw scope.refuse(
-        `change the ${kind} ${existing!.name}: the service ${user.name} uses it, which they may not change`,
+        `change the ${kind} ${existing.name}: the service ${user.name} uses it, which they may not change`,
       );
   }
   // labels tell a plugin which of its values is meant
   if ((existing as SecretSpec).driver)
-    throw scope.refuse(`change the ${kind} ${existing!.name}: it has a driver`);
+    throw scope.refuse(`change the ${kind} ${existing.name}: it has a driver`);
   if (!spec) return;
   scope.checkOwns(`give another stack the ${kind}`, spec);
-  const added = Object.entries(spec.labels).filter(([name, value]) => existing!.labels[name] !== value);
+  const added = Object.entries(spec.labels).filter(([name, value]) => existing.labels[name] !== value);
   refuseUnlisted(scope, `${kind} ${spec.name}`, unlistedLabels(scope, Object.fromEntries(added)));
 }
 

@@ -16,7 +16,7 @@ import {
   type Healthcheck,
   type Mount,
 } from "@creel/shared/gen/engine/v1/container.ts";
-import type { Kind, Objects, Stored } from "@creel/shared/kind";
+import type { Kind, Objects, Stored, WithMeta } from "@creel/shared/kind";
 import { DEPLOYMENTS } from "@creel/shared/kinds/deployment";
 import type { ClusterView } from "../backend.ts";
 import type { Scope } from "./scope.ts";
@@ -53,14 +53,11 @@ export function redactedView(scope: Scope): ClusterView {
   const { view } = scope;
   // the tasks of a service share their spec
   const hidden = new Map<TaskSpec, TaskSpec>();
-  const taskSpec = (spec: TaskSpec | undefined, isOwn: boolean) => {
-    if (!spec) return undefined;
-    if (!hidden.has(spec)) hidden.set(spec, hideTaskSpec(spec, isOwn));
-    return hidden.get(spec);
-  };
+  const taskSpec = (spec: TaskSpec, isOwn: boolean) =>
+    spec && hidden.getOrInsertComputed(spec, () => hideTaskSpec(spec, isOwn));
   const service = (each: Service): Service => {
     const isOwn = scope.owns(each.spec);
-    const hide = (spec: ServiceSpec | undefined) =>
+    const hide = (spec: ServiceSpec) =>
       spec && {
         ...spec,
         labels: isOwn ? spec.labels : hideLabels(spec.labels),
@@ -74,7 +71,12 @@ export function redactedView(scope: Scope): ClusterView {
         : update.message,
       failure: update.failure && shownError(scope, isOwn, update.failure),
     };
-    return { ...each, spec: hide(each.spec), previousSpec: hide(each.previousSpec), updateStatus };
+    return {
+      ...each,
+      spec: hide(each.spec),
+      previousSpec: each.previousSpec && hide(each.previousSpec),
+      updateStatus,
+    };
   };
   const task = (each: Task): Task => {
     const isOwn = scope.owns(view.service(each.serviceId)?.spec);
@@ -93,7 +95,7 @@ export function redactedView(scope: Scope): ClusterView {
   const of = <T extends Stored>(kind: Kind<T>): Objects<T> => {
     const all = view.of(kind);
     if (kind.name !== DEPLOYMENTS.name) return all;
-    const hide = (each: Stored) => hideDeployment(scope, each as Deployment) as Stored as T;
+    const hide = (each: Stored) => hideDeployment(scope, each as Deployment) as Stored as WithMeta<T>;
     return { size: all.size, get: (id) => one(all.get(id), hide), list: () => all.list().map(hide) };
   };
   const config = (each: Config): Config =>
@@ -140,7 +142,7 @@ function hideDeployment(scope: Scope, deployment: Deployment): Deployment {
 }
 
 function hideSecret(secret: Secret): Secret {
-  const spec = secret.spec!;
+  const spec = secret.spec;
   return spec.driver
     ? { ...secret, spec: { ...spec, driver: { ...spec.driver, options: hideValues(spec.driver.options) } } }
     : secret;
@@ -171,7 +173,7 @@ function hideCluster(cluster: Cluster): Cluster {
 }
 
 function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
-  const container = { ...spec.container!, registryAuth: undefined };
+  const container = { ...spec.container, registryAuth: undefined };
   if (isOwn) return { ...spec, container };
   const { runOptions } = container;
   return {
@@ -199,7 +201,7 @@ function hideTaskSpec(spec: TaskSpec, isOwn: boolean): TaskSpec {
 export function redactedContainer(container: Container): Container {
   const { id, name, createdNanos, imageId, image, state, endpoints, ports, restartCount, networks } =
     container;
-  const spec = container.spec!;
+  const spec = container.spec;
   const labels = hideLabels(spec.labels);
   const { tty, resources, restart, networkMode, readOnly, exposedPorts, security } = spec;
   return Container.fromPartial({

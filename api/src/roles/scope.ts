@@ -75,7 +75,7 @@ export class Scope {
   }
 
   /** Refuses an existing object that is not the user's; `what` is as in `update the service`. */
-  checkOwns(what: string, object: Named | undefined): void {
+  checkOwns(what: string, object: Named | undefined): asserts object {
     if (!this.owns(object)) throw this.refuse(`${what} ${object?.name}: it is not of ${this.stacksText()}`);
   }
 

@@ -25,7 +25,7 @@ export class LogEntryReader {
       if (end === 0) break;
       const entry = buffer.subarray(raw ? at : at + 8, end);
       const time = entry.toString("latin1", 0, TIME);
-      yield { time, stream: raw ? 1 : buffer[at]!, text: entry.subarray(TIME + 1) };
+      yield { time, stream: raw ? 1 : buffer.readUInt8(at), text: entry.subarray(TIME + 1) };
       at = end;
     }
     this.#pending = Buffer.from(buffer.subarray(at));

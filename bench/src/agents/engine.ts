@@ -42,7 +42,7 @@ export function simulatedEngine(number: number): Engine {
     },
     async inspectContainer(id) {
       const pid = pids.get(id)!;
-      return { ...blank, id, state: { ...blank.state!, pid, status: pid === 0 ? "created" : "running" } };
+      return { ...blank, id, state: { ...blank.state, pid, status: pid === 0 ? "created" : "running" } };
     },
     waitContainer: (id) => new Promise((resolve) => ended.set(id, resolve)),
     isListening: async () => true,

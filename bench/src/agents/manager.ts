@@ -30,7 +30,7 @@ async function start(request: ManagerRequest & { do: "create" | "join" }): Promi
     logger: createLogger("warn"),
     raft: { encryptionKey: Buffer.alloc(32, 1) },
   });
-  const { workerToken, managerToken } = manager.view().cluster().rootCa!;
+  const { workerToken, managerToken } = manager.view().cluster().rootCa;
   answer({ ready: addr, workerToken, managerToken });
 }
 

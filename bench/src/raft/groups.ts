@@ -70,9 +70,9 @@ export async function startCreelGroup(
       return agreed ? leaders[0] : undefined;
     });
   return {
-    leader: async () => `127.0.0.1:${ports[(await leading())! - 1]}`,
+    leader: async () => `127.0.0.1:${ports[(await leading()) - 1]}`,
     proposeInLeader: async (inFlight, seconds) => {
-      const child = children[(await leading())! - 1]!;
+      const child = children[(await leading()) - 1]!;
       return new Promise((resolve, reject) => {
         const timeout = setTimeout(
           () => reject(new Error("the leader's process has not responded")),

@@ -54,7 +54,7 @@ export function bySocket(socket: string, image: string, cleanup: Cleanup): Start
     const { value, done } = await lines.next();
     if (done) throw new Error("the engine's client has ended");
     const [begun, ...ids] = (value as string).split(" ");
-    return { begun: BigInt(begun!), ids };
+    return { begun: BigInt(begun), ids };
   };
 }
 

@@ -32,7 +32,7 @@ export function parsePlatform(text: string, node: Platform): Platform {
     .split("/");
   if (parts.length > 3 || !parts.every((part) => /^[a-z0-9_.-]+$/.test(part)))
     throw invalidPlatform("it is not of this form");
-  if (parts.length > 1) return normalize(parts[0]!, parts[1]!, parts[2] ?? "");
+  if (parts[1] !== undefined) return normalize(parts[0], parts[1], parts[2] ?? "");
   const [only = ""] = parts;
   if (KNOWN_SYSTEMS.has(only)) return { ...node, os: only };
   if (KNOWN_ARCHITECTURES.has(only) || ARCHITECTURES[only]) return normalize(node.os, only, "");

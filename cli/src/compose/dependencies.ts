@@ -8,7 +8,7 @@ export function referencedService(
   const [, kind, name] = /^(service|container):(.+)$/.exec(value ?? "") ?? [];
   if (kind === "service") return name;
   if (name === undefined) return undefined;
-  const named = Object.keys(services).find((key) => services[key]!.container_name === name);
+  const named = Object.entries(services).find(([, each]) => each.container_name === name)?.[0];
   return named ?? (Object.hasOwn(services, name) ? name : undefined);
 }
 
@@ -69,7 +69,7 @@ export function startedTogether(service: Service, services: Model["services"]): 
 /** A service's `depends_on`, and the services that it links to, or whose volumes or namespaces it uses. */
 function declaredDependencies(service: Service, services: Model["services"]): Map<string, Dependency> {
   const found = new Map<string, Dependency>();
-  for (const link of service.links ?? []) found.set(link.split(":")[0]!, {});
+  for (const link of service.links ?? []) found.set(link.split(":")[0], {});
   for (const entry of service.volumes_from ?? []) found.set(volumesSource(entry, services).service ?? "", {});
   for (const [name, dependency] of Object.entries(service.depends_on ?? {})) found.set(name, dependency);
   for (const [, name] of joinedBy(service, services)) found.set(name, { ...found.get(name), restart: true });

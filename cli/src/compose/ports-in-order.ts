@@ -24,19 +24,19 @@ export function withPortsInOrder<C extends ServiceChange>(changes: C[], current:
   const held = new Map(current.map(({ ID, Spec }) => [ID, new Set(portsOf(Spec).map(keyOf))]));
   const waiting = [...changes];
   const ordered: C[] = [];
-  while (waiting.length > 0) {
-    const free = waiting.findIndex((change) => blockers(change, waiting, held).length === 0);
-    if (free >= 0) {
-      const [change] = waiting.splice(free, 1);
-      ordered.push(change!);
-      if (change!.current) held.set(change!.current.ID, new Set(portsOf(change!.spec).map(keyOf)));
+  for (let [first] = waiting; first; [first] = waiting) {
+    const change = waiting.find((each) => blockers(each, waiting, held).length === 0);
+    if (change) {
+      waiting.splice(waiting.indexOf(change), 1);
+      ordered.push(change);
+      if (change.current) held.set(change.current.ID, new Set(portsOf(change.spec).map(keyOf)));
       continue;
     }
-    const [blocker] = blockers(waiting[0]!, waiting, held);
-    const wanted = new Set(portsOf(waiting[0]!.spec).map(keyOf));
-    const { ID, Spec } = blocker!.current;
+    const blocker = blockers(first, waiting, held)[0]!;
+    const wanted = new Set(portsOf(first.spec).map(keyOf));
+    const { ID, Spec } = blocker.current;
     const spec = withoutPorts(Spec, wanted);
-    ordered.push({ ...blocker!, spec, fields: ["EndpointSpec.Ports"] });
+    ordered.push({ ...blocker, spec, fields: ["EndpointSpec.Ports"] });
     held.set(ID, new Set(portsOf(spec).map(keyOf)));
   }
   return ordered;

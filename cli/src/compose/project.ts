@@ -286,5 +286,7 @@ function rawValues(text: string): Map<string, string | null> {
     .split(/\r?\n/)
     .map((line) => line.trimStart())
     .filter((line) => line !== "" && !line.startsWith("#"));
-  return new Map(lines.map((line) => line.split(/=(.*)/s)).map(([name, value]) => [name!, value ?? null]));
+  return new Map(
+    lines.map((line) => line.split(/=(.*)/s)).map(([name = "", value]) => [name, value ?? null]),
+  );
 }

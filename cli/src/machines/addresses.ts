@@ -68,6 +68,9 @@ export async function probe(machine: Machine, endpoints: string[]): Promise<Map<
     ) & done; wait`;
   const output = await machine.run("try the other machines' addresses", script);
   return new Map(
-    [...output.matchAll(/^(\S+) (open|closed)$/gm)].map(([, at, state]) => [at!, state as "open" | "closed"]),
+    [...output.matchAll(/^(\S+) (open|closed)$/gm)].map(([, at = "", state]) => [
+      at,
+      state as "open" | "closed",
+    ]),
   );
 }

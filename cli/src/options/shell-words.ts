@@ -6,7 +6,7 @@ export function shellWords(text: string): string[] {
   let word: string | undefined;
   let quote = "";
   for (let i = 0; i < text.length; i++) {
-    const character = text[i]!;
+    const character = text.charAt(i);
     if (quote !== "" && character === quote) quote = "";
     else if (character === "\\" && quote !== "'" && i + 1 < text.length) word = (word ?? "") + text[++i];
     else if (quote === "" && (character === "'" || character === '"')) {

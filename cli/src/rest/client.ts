@@ -93,11 +93,9 @@ export class Client {
       );
       req.on("error", (error) => reject(unreachable(this.host, error)));
       req.on("response", (res) => {
-        if (res.statusCode! < 400) return resolve(res);
-        readText(res).then(
-          (answer) => reject(new DaemonError(res.statusCode!, errorMessage(answer))),
-          reject,
-        );
+        const status = res.statusCode!;
+        if (status < 400) return resolve(res);
+        readText(res).then((answer) => reject(new DaemonError(status, errorMessage(answer))), reject);
       });
       if (readable) readable.on("error", (error) => req.destroy(error)).pipe(req);
       else req.end(json);

@@ -6,7 +6,7 @@ import { configDir } from "../config/files.ts";
 import type { GlobalOptions } from "../global-options.ts";
 import { type Host, parseAddress } from "./address.ts";
 
-const DEFAULT_SOCKETS = ["/run/creel/creel.sock", "/var/run/docker.sock"];
+const DEFAULT_SOCKETS = ["/run/creel/creel.sock", "/var/run/docker.sock"] as const;
 
 /**
  * The name of the context in use: `--context`, else DOCKER_CONTEXT, else the current one. An explicit host stands for
@@ -27,7 +27,7 @@ export function defaultAddress(global: GlobalOptions, env: NodeJS.ProcessEnv = p
     global.host ||
     env.CREEL_HOST ||
     env.DOCKER_HOST ||
-    `unix://${DEFAULT_SOCKETS.find((path) => existsSync(path)) ?? DEFAULT_SOCKETS[0]!}`
+    `unix://${DEFAULT_SOCKETS.find((path) => existsSync(path)) ?? DEFAULT_SOCKETS[0]}`
   );
 }
 

@@ -30,8 +30,7 @@ export function identifyAdmins(engine: EngineBackend): Identify {
     };
   };
   return ({ socket }) => {
-    if (!callers.has(socket)) callers.set(socket, callerOn(socket));
-    return callers.get(socket)!;
+    return callers.getOrInsertComputed(socket, () => callerOn(socket));
   };
 }
 

@@ -140,7 +140,7 @@ export class Logs {
     const task = labels["com.docker.swarm.task.name"];
     if (service === undefined || !task?.startsWith(`${service}.`))
       return subjects.containerLogs(cluster, node, name);
-    return subjects.taskLogs(cluster, service, task.slice(service.length + 1).split(".")[0]!);
+    return subjects.taskLogs(cluster, service, task.slice(service.length + 1).split(".")[0]);
   }
 
   /** Queues a log's lines as they are written. Returns true at the log's end, and false if it has to be read again. */

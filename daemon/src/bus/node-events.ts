@@ -59,7 +59,7 @@ export function droppedMessage(count: number, names: ReturnType<Names>, now: num
 
 function eventMessage(event: DockerEvent, { cluster, node }: ReturnType<Names>): Message {
   // the command of an exec may contain a password
-  const action = event.action.startsWith("exec_") ? event.action.split(":")[0]! : event.action;
+  const action = event.action.startsWith("exec_") ? event.action.split(":")[0] : event.action;
   return {
     subject: subjects.events(cluster, event.type, action),
     id: `${node}-${event.timeNanos}-${event.id.slice(0, 20)}`,

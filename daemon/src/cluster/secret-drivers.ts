@@ -91,17 +91,17 @@ async function askPlugin(
   const fault = value.length === 0 ? "no value" : `more than ${MAX_BYTES} bytes`;
   throw CreelError.withText(
     "plugin_failed",
-    `plugin ${name} has returned ${fault} for the secret ${secret.spec!.name}`,
+    `plugin ${name} has returned ${fault} for the secret ${secret.spec.name}`,
   );
 }
 
 /** As dockerd sends it, with Swarm's numbers for modes and protocols. */
 function requestOf(view: StoreView, task: Task, { spec }: Secret): object {
-  const container = task.spec!.container!;
+  const container = task.spec.container;
   const endpoint = view.service(task.serviceId)?.spec?.endpoint;
   return {
-    SecretName: spec!.name,
-    SecretLabels: spec!.labels,
+    SecretName: spec.name,
+    SecretLabels: spec.labels,
     ServiceHostname: container.hostname,
     ServiceName: task.serviceName,
     ServiceID: task.serviceId,

@@ -1,4 +1,4 @@
-import type { Clock } from "@creel/shared";
+import { type Clock, dropOldest } from "@creel/shared";
 
 /** Handshakes of one address that have failed or are unfinished. A client opens some dozens at once. */
 const BURST = 100;
@@ -23,7 +23,7 @@ export class FailedHandshakes {
     if (clearAt - now > BURST * INTERVAL_MS) return false;
     this.#clearAt.delete(address);
     this.#clearAt.set(address, clearAt);
-    if (this.#clearAt.size > MAX_ADDRESSES) this.#clearAt.delete(this.#clearAt.keys().next().value!);
+    dropOldest(this.#clearAt, MAX_ADDRESSES);
     return true;
   }
 

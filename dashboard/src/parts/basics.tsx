@@ -86,7 +86,7 @@ const TONES: Record<string, string[]> = {
 const RANKS = ["bad", "warn", "busy", "good", "idle"];
 
 function toneOf(state: string): string {
-  return Object.keys(TONES).find((tone) => TONES[tone]!.includes(state)) ?? "busy";
+  return Object.entries(TONES).find(([, states]) => states.includes(state))?.[0] ?? "busy";
 }
 
 /** For sorting: the worst state has the lowest rank. */

@@ -55,10 +55,10 @@ export function Log({ kind, id, service }: { kind: "service" | "task"; id: strin
     };
   }, [kind, id, search, isLost]);
   useLayoutEffect(() => {
-    if (!held) box.current!.scrollTop = box.current!.scrollHeight;
+    if (!held && box.current) box.current.scrollTop = box.current.scrollHeight;
   }, [entries, held]);
-  const onScroll = () => {
-    const { scrollTop, scrollHeight, clientHeight } = box.current!;
+  const onScroll = ({ currentTarget }: { currentTarget: HTMLElement }) => {
+    const { scrollTop, scrollHeight, clientHeight } = currentTarget;
     if (scrollHeight - scrollTop - clientHeight > 40) setHeld(held ?? entries);
   };
   const shown = held ?? entries;

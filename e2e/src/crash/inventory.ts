@@ -75,7 +75,7 @@ export function inventory(lab: Lab, node: string): string[] {
       .map((line) => line.split(" ")[4]!)
       .filter(isOwn)
       .map((point) => `mount ${point}`),
-    ...devices.map((line) => `interface ${line.split(":")[0]!.trim()}`),
+    ...devices.map((line) => `interface ${line.split(":")[0].trim()}`),
     ...processes(pid),
   ].sort();
 }

@@ -72,8 +72,8 @@ export class LedgerClient {
       get(options, (response) => {
         response.toArray().then((chunks) => {
           const lines = Buffer.concat(chunks).toString().trim().split("\n");
-          const [, built, config] = /^(\d+) (\d+)$/.exec(lines[0]!) ?? [];
-          if (built !== config) this.#mixed.add(lines[0]!);
+          const [, built, config] = /^(\d+) (\d+)$/.exec(lines[0]) ?? [];
+          if (built !== config) this.#mixed.add(lines[0]);
           if (response.statusCode === 200) resolve(lines);
           else reject(new Error(`${host} answers ${response.statusCode}: ${lines.join(" ")}`));
         }, reject);

@@ -89,7 +89,7 @@ function obsolete(view: StoreView, now: Millis): ObjectWrite[] {
   return [
     ...silences
       .filter(({ until }) => until <= now)
-      .map(({ id, meta }) => ALERT_SILENCES.remove(id, meta!.version)),
+      .map(({ id, meta }) => ALERT_SILENCES.remove(id, meta.version)),
     ...messages.filter(({ number }) => number <= done).map(({ id }) => ALERT_MESSAGES.remove(id)),
     ...alerts.map(({ id }) => ALERTS.remove(id)),
   ];

@@ -76,7 +76,7 @@ export class Decider {
       ...forgotten.map(({ id }) => ALERTS.remove(id)),
     ];
     const told = begun.map((finding) => withConsequences(finding, findings, MAX_EXPLAINED));
-    return { begun: told, ended: ended.map(({ problem }) => problem!), writes, dueAt };
+    return { begun: told, ended: ended.map(({ problem }) => problem), writes, dueAt };
   }
 }
 

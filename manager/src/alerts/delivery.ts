@@ -76,7 +76,7 @@ export class Delivery {
       if (error !== receiver.error || delivered !== receiver.delivered) {
         const changed = { ...receiver, delivered, error, refused: refused || undefined };
         await context
-          .propose([write([ALERT_RECEIVERS.put(changed, receiver.meta!.version)])])
+          .propose([write([ALERT_RECEIVERS.put(changed, receiver.meta.version)])])
           .catch((cause) => logger.debug({ error: messageOf(cause) }, "cannot record a delivery"));
       }
       await sleep(clock, pause, signal);

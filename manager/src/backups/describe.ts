@@ -60,7 +60,7 @@ export function describeVolumes(view: StoreView): ClusterVolume[] {
         Node: holding.hostname,
         State: holding.state,
         Recorded: holding.copy !== undefined,
-        Services: holding.services.map(({ spec }) => spec!.name).sort(),
+        Services: holding.services.map(({ spec }) => spec.name).sort(),
         PerNode: isPerNodeHolding(holding),
         Size: -1,
         Included: holding.included,

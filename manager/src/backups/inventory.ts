@@ -90,9 +90,7 @@ export function companionsOf(view: StoreView, holding: Holding): Holding[] {
       [a, b].some((each) => isOnlyOne(each) && Locations.of(view).servicesOf(each.name).length > 0));
   const joins = (a: Holding, b: Holding) =>
     a.services.some(({ spec }) =>
-      joinedServices(spec!.task?.container).some((name) =>
-        b.services.some((each) => each.spec!.name === name),
-      ),
+      joinedServices(spec.task?.container).some((name) => b.services.some((each) => each.spec.name === name)),
     );
   const belongTogether = (a: Holding, b: Holding) =>
     shareTasks(a, b) || (a.nodeId === b.nodeId && (joins(a, b) || joins(b, a)));

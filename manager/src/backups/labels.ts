@@ -29,14 +29,14 @@ export function writersOf(services: Service[], name: string): Service[] {
 
 /** The label by which a service leaves what it has at this place out of the backups; empty if there is none. */
 export function exclusionOf({ spec }: Service, mount: Pick<Mount, "target"> & Partial<Mount>): string {
-  const labels = labelsOf(spec!);
+  const labels = labelsOf(spec);
   if ([labels[LABEL], mount.volumeLabels?.[LABEL]].includes("false")) return `${LABEL}=false`;
   return excludedPaths(labels).includes(posix.resolve("/", mount.target)) ? EXCLUDE : "";
 }
 
 /** Whether a label asks for backups of what would otherwise have none. */
 export function isAskedFor({ spec }: Service, { volumeLabels }: Mount): boolean {
-  return [labelsOf(spec!)[LABEL], volumeLabels[LABEL]].includes("true");
+  return [labelsOf(spec)[LABEL], volumeLabels[LABEL]].includes("true");
 }
 
 /**
@@ -60,22 +60,22 @@ export function ownScheduleOf(services: Service[], name: string): string | undef
     ...services
       .flatMap((service) => mountsOf(service, name))
       .map(({ volumeLabels }) => volumeLabels[SCHEDULE]),
-    ...(writers.length > 0 ? writers : services).map(({ spec }) => labelsOf(spec!)[SCHEDULE]),
+    ...(writers.length > 0 ? writers : services).map(({ spec }) => labelsOf(spec)[SCHEDULE]),
   ].find((pattern) => pattern !== undefined && scheduleProblem(pattern) === undefined);
 }
 
 /** Whether a verification may start the service on a copy of its data. */
 export function mayBeTried({ spec }: Service): boolean {
-  return labelsOf(spec!)[VERIFY] !== "files";
+  return labelsOf(spec)[VERIFY] !== "files";
 }
 
 /** The commands with which one of these services dumps and restores the volume. */
 export function dumpOf(services: Service[], name: string): Dump | undefined {
   for (const service of services) {
-    const { [DUMP]: dumpCommand, [RESTORE]: restoreCommand } = labelsOf(service.spec!);
-    const mount = dumpedMount(service.spec!);
+    const { [DUMP]: dumpCommand, [RESTORE]: restoreCommand } = labelsOf(service.spec);
+    const mount = dumpedMount(service.spec);
     if (!dumpCommand || !restoreCommand || !mount || !mountsOf(service, name).includes(mount)) continue;
-    const container = service.spec!.task!.container;
+    const container = service.spec.task.container;
     return { serviceId: service.id, dumpCommand, restoreCommand, container, target: mount.target };
   }
   return undefined;

@@ -41,7 +41,7 @@ export function requireConfig(view: StoreView): BackupConfig {
 
 /** The config with a user's changes; throws if one is wrong. */
 export function withSettings(config: BackupConfig, change: SettingsChange, now: Millis): BackupConfig {
-  const keep = config.keep!;
+  const keep = config.keep;
   const next = {
     ...config,
     schedule: change.Schedule ?? config.schedule,
@@ -85,7 +85,7 @@ export function settingsOf({
     Schedule: schedule,
     VerifySchedule: verifySchedule,
     TimeZone: timeZone,
-    Keep: { Last: keep!.last, Daily: keep!.daily, Weekly: keep!.weekly, Monthly: keep!.monthly },
+    Keep: { Last: keep.last, Daily: keep.daily, Weekly: keep.weekly, Monthly: keep.monthly },
     KeepAll: keepAll,
     MaxPauseMs: maxPause,
   };

@@ -69,17 +69,15 @@ function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): s
     !services.has(other) &&
     !view.recordsOfService(other.id).some((task) => isLive(task) && task.nodeId === node.id);
   for (const { id, spec, ports } of services) {
-    const joined = joinedServices(spec!.task?.container).find((other) =>
-      staysAway(view.serviceByName(other)),
-    );
+    const joined = joinedServices(spec.task?.container).find((other) => staysAway(view.serviceByName(other)));
     // of a node that is gone, the other service moves by itself
     if (joined && isReady(view.node(volumes[0]!.nodeId)))
-      return `service ${spec!.name} has to run beside ${joined}, which is not on ${name}`;
+      return `service ${spec.name} has to run beside ${joined}, which is not on ${name}`;
     if (!acceptsTasks(node))
-      return `${name} is drained or paused, so service ${spec!.name} could not run there`;
-    const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec!.task, ports };
+      return `${name} is drained or paused, so service ${spec.name} could not run there`;
+    const task = { ...Task.fromPartial({ serviceId: id, nodeId: node.id }), spec: spec.task, ports };
     const [refused] = explainTask(view, task, now).refused;
-    if (refused) return `service ${spec!.name} could not run on ${name}: ${refused.text}`;
+    if (refused) return `service ${spec.name} could not run on ${name}: ${refused.text}`;
   }
   return undefined;
 }

@@ -10,7 +10,7 @@ const NAMES_SHOWN = 3;
 export function unplacedText(view: StoreView, task: TaskRecord, now: number): string {
   const explanation = explainTask(view, task.toTask(), now);
   const { fitting, nodes, refused } = explanation;
-  if (fitting.length > 0) return `${fitting[0]!.hostname} can run it now`;
+  if (fitting[0]) return `${fitting[0].hostname} can run it now`;
   if (nodes === 0) return "the cluster has no nodes";
   return refused.map((each) => refusalText(view, explanation, each)).join("; ");
 }

@@ -47,8 +47,13 @@ export function presentCauses(
   if (task.state <= TaskState.TASK_STATE_PENDING) {
     if (task.state === TaskState.TASK_STATE_PENDING && task.err !== "") {
       const key = `${task.specVersion} ${task.nodeId} ${task.err}`;
-      if (!cache.unplaced.has(key)) cache.unplaced.set(key, unplacedText(view, task, now));
-      return [newCause("no-place", at, cache.unplaced.get(key)!)];
+      return [
+        newCause(
+          "no-place",
+          at,
+          cache.unplaced.getOrInsertComputed(key, () => unplacedText(view, task, now)),
+        ),
+      ];
     }
     return task.err === "" ? [] : [newCause("no-address", at, task.err)];
   }

@@ -17,7 +17,7 @@ export async function updateCluster(request: UpdateCluster, context: RequestCont
   const existing = context.view.cluster();
   if (!existing.rootCa) throw new CreelError("no_leader");
   if (request.version !== existing.meta?.version) throw new CreelError("out_of_sequence");
-  const spec = request.spec ?? existing.spec!;
+  const spec = request.spec ?? existing.spec;
   checkClusterSpec(spec);
   const rootCa = await updatedRoot(request, existing, existing.rootCa, spec, context);
   // Whoever knows the root's key has read the managers' state, and knows the network key too.

@@ -48,7 +48,7 @@ function checkSubnet(text: string, view: StoreView): string {
     const other = parseRange(spec?.subnet6 ?? "");
     if (other && first < other.first + other.count && other.first < first + count)
       throw new CreelError("conflict", {
-        message: `Pool overlaps with other one on this address space: ${text} and network ${spec!.name} (${spec!.subnet6})`,
+        message: `Pool overlaps with other one on this address space: ${text} and network ${spec.name} (${spec.subnet6})`,
       });
   }
   return `${formatAddress(first, 16)}/${prefix}`;

@@ -71,7 +71,7 @@ function checkIngress(spec: NetworkSpec, view: StoreView): void {
   const existing = view.ingressNetwork();
   if (existing) {
     throw new CreelError("name_in_use", {
-      message: `ingress network (${existing.spec!.name}) is already present`,
+      message: `ingress network (${existing.spec.name}) is already present`,
     });
   }
   if (spec.attachable) throw invalid("ingress network cannot be attachable");
@@ -109,7 +109,7 @@ function checkAddresses(spec: NetworkSpec, view: StoreView): void {
     const taken = parseCidr(other.subnet || (other.spec?.subnet ?? ""));
     if (taken && overlaps(range, taken)) {
       throw new CreelError("conflict", {
-        message: `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec!.name} (${other.subnet || other.spec!.subnet})`,
+        message: `Pool overlaps with other one on this address space: ${subnet} and network ${other.spec.name} (${other.subnet || other.spec.subnet})`,
       });
     }
   }
@@ -119,7 +119,7 @@ function parseSubnet(what: string, text: string): Cidr {
   const range = parseCidr(text);
   if (!range) throw invalid(`invalid ${what} ${text}: use an IPv4 range such as 10.0.9.0/24`);
   const exact = formatCidr(range);
-  if (parseIp(text.split("/")[0]!) !== range.base)
+  if (parseIp(text.split("/")[0]) !== range.base)
     throw invalid(`invalid ${what} ${text}: it should be ${exact}`);
   return range;
 }

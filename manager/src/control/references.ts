@@ -24,7 +24,7 @@ const MAX_BYTES = 32 << 20;
  * current one.
  */
 export function pinReferences(task: TaskSpec, view: StoreView): TaskSpec {
-  const container = task.container!;
+  const container = task.container;
   const secrets = container.secrets.map((ref) => pin(SECRETS, ref, view));
   const configs = container.configs.map((ref) => pin(CONFIGS, ref, view));
   const bytes = sizeOf(SECRETS, secrets, view) + sizeOf(CONFIGS, configs, view);

@@ -60,9 +60,9 @@ export function updateSecretOrConfig(
 ): Proposal {
   const existing = findSecretOrConfig(kind, id, context.view);
   if (version !== existing.meta?.version) throw new CreelError("out_of_sequence");
-  const { name, templating, labels } = existing.spec!;
+  const { name, templating, labels } = existing.spec;
   const driver = spec.templating?.name ?? "";
-  const isOtherDriver = spec.driver !== undefined && spec.driver.name !== existing.spec!.driver?.name;
+  const isOtherDriver = spec.driver !== undefined && spec.driver.name !== existing.spec.driver?.name;
   if (spec.name !== name || isOtherDriver || (driver !== "" && driver !== templating?.name)) {
     throw invalid(
       `only the labels and the value of a ${kind.name} can be changed: for another name or driver, create another ${kind.name}`,
@@ -76,7 +76,7 @@ export function updateSecretOrConfig(
     const { add, rotation } = nextRevision(kind, existing, data, context);
     const staged: Secret = {
       ...existing,
-      spec: { ...existing.spec!, labels: spec.labels },
+      spec: { ...existing.spec, labels: spec.labels },
       revisions: [...existing.revisions, add],
       revision: add.number,
       rotation: { ...rotation, state: "staged" },
@@ -85,7 +85,7 @@ export function updateSecretOrConfig(
   }
   const rotation = isSameValue ? [] : rotateSecretOrConfig(kind, { id, data }, context).actions;
   if (isDeepStrictEqual(labels, spec.labels)) return { actions: rotation, id, warnings: [] };
-  const labelled = kind.put({ ...existing, spec: { ...existing.spec!, labels: spec.labels } }, version);
+  const labelled = kind.put({ ...existing, spec: { ...existing.spec, labels: spec.labels } }, version);
   return { actions: [labelled, ...rotation.map(withoutVersion)], id, warnings: [] };
 }
 
@@ -137,10 +137,10 @@ export function nextRevision(
   data: Buffer,
   { view, clock, checks }: RequestContext,
 ): { add: Revision; rotation: Rotation } {
-  checkValue(kind, existing.spec!, data);
+  checkValue(kind, existing.spec, data);
   for (const each of checks) each.checkSecretValue?.(existing.id, data, view);
   if (existing.rotation?.state === "rotating" || existing.rotation?.state === "staged") {
-    throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec!.name });
+    throw new CreelError("rotation_under_way", { kind: kind.name, name: existing.spec.name });
   }
   // Revision numbers are never reused, as nodes identify values by them.
   const number =

@@ -110,9 +110,9 @@ export function removeService(id: string, { view }: RequestContext): Proposal {
 function resolveSpec(spec: ServiceSpec, view: StoreView): ServiceSpec {
   checkStackReferences(spec, view);
   checkInterfaces(spec);
-  const networks = spec.task!.networks.map((network) => ({ ...network, target: networkId(network, view) }));
+  const networks = spec.task.networks.map((network) => ({ ...network, target: networkId(network, view) }));
   const endpoint = spec.endpoint && { ...spec.endpoint, ports: spec.endpoint.ports.map(withDefaults) };
-  return { ...spec, task: pinReferences({ ...spec.task!, networks }, view), endpoint };
+  return { ...spec, task: pinReferences({ ...spec.task, networks }, view), endpoint };
 }
 
 function networkId({ target }: NetworkAttachmentConfig, view: StoreView): string {

@@ -172,7 +172,7 @@ function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord, vie
   const known = specs.lastIndexOf(task.spec);
   specOf.push(known === -1 ? specs.push(task.spec) - 1 : known);
   const sent = task.toTask();
-  sent.spec = undefined;
+  (sent as { spec?: unknown }).spec = undefined;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
   if (limits) sent.limits = { volumes: limits.volumes };
   // What the node has reported may be a few seconds old, so it checks the volumes again.

@@ -63,7 +63,7 @@ function allocatedAddress(network: Network, requested: string): string {
   if (!requested.includes(":")) return requested;
   const address = ipv4Of(network, requested);
   if (address !== "") return address;
-  const { name, ipv6, subnet6 } = network.spec!;
+  const { name, ipv6, subnet6 } = network.spec;
   throw invalid(
     ipv6
       ? `${requested} is not available on the network ${name}: use one of the first ${parseRange(network.subnet)?.count} addresses of ${subnet6}`

@@ -272,7 +272,7 @@ function balancerOf(service: Service, networkId: string, serving: TaskRecord[], 
     id: service.id,
     networkId,
     vip: service.virtualIps.find((vip) => vip.networkId === networkId)?.address ?? "",
-    names: ingress ? [] : [service.spec!.name, ...aliases, ...inStack],
+    names: ingress ? [] : [service.spec.name, ...aliases, ...inStack],
     backends,
     ports: ingress ? publishedPorts(service) : [],
   };

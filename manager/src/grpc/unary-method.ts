@@ -5,7 +5,7 @@ import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 /** The gRPC status for `error`; for `not_leader`, it carries the leader's address. */
 export function errorStatus(error: unknown, leaderAddr: string) {
   const status = toGrpc(error);
-  if (isCreelError(error, "not_leader")) status.metadata!.set(LEADER_KEY, leaderAddr);
+  if (isCreelError(error, "not_leader")) status.metadata.set(LEADER_KEY, leaderAddr);
   return status;
 }
 

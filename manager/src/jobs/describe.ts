@@ -28,7 +28,7 @@ export function describeJob(view: StoreView, job: Service, now: Millis): Job {
       : [currentRun(view, job, now)];
   return {
     ID: job.id,
-    Name: job.spec!.name,
+    Name: job.spec.name,
     Stack: stackOf(job) ?? "",
     Schedule: schedule?.pattern ?? "",
     TimeZone: schedule?.timeZone ?? "",

@@ -9,7 +9,7 @@ import { withSchedule } from "./schedules.ts";
 export function runJob(id: string, { view, clock }: RequestContext): Proposal {
   const job = view.service(id);
   if (!job) throw new CreelError("no_such_service", { id });
-  const { name } = job.spec!;
+  const { name } = job.spec;
   if (!job.jobStatus) throw invalid(`service ${name} is not a job`);
   const now = clock.now();
   const schedule = validScheduleOf(job);

@@ -55,7 +55,7 @@ export function resultOfTasks(
   const at = end.tasks.reduce((time, task) => Math.max(time, task.statusAt), job.jobStatus!.lastExecution);
   if (end.failed) return { result: "failed", message: failureOf(view, end.failed), at };
   if (end.tasks.length > 0) return { result: "succeeded", message: "", at };
-  return job.spec!.mode!.$case === "globalJob"
+  return job.spec.mode?.$case === "globalJob"
     ? { result: "failed", message: "no node suits it", at }
     : { result: "skipped", message: "it is scaled to 0", at };
 }

@@ -86,10 +86,11 @@ function advance(view: StoreView, job: Service, schedule: Schedule, now: Millis)
 
 /** Handles the times that have come. Several of them lead to one run. */
 function handleTimes(before: JobStatus, schedule: Schedule, now: Millis): JobStatus {
-  const { handledUntil } = before.schedule!;
+  const record = before.schedule!;
+  const { handledUntil } = record;
   const first = nextTime(schedule, handledUntil);
   if (first === undefined || first > now) return before;
-  let status: JobStatus = { ...before, schedule: { ...before.schedule!, handledUntil: now } };
+  let status: JobStatus = { ...before, schedule: { ...record, handledUntil: now } };
   const scheduledAt = nextTime(schedule, Math.max(handledUntil, now - schedule.deadlineMs));
   if (scheduledAt !== first) {
     const message = "the cluster had no leader until its deadline";

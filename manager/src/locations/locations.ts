@@ -36,8 +36,7 @@ export class Locations {
   readonly #copies = new Map<string, VolumeCopy[]>();
 
   static of(view: StoreView): Locations {
-    if (!known.has(view)) known.set(view, new Locations(view));
-    return known.get(view)!;
+    return known.getOrInsertComputed(view, () => new Locations(view));
   }
 
   private constructor(view: StoreView) {
@@ -69,8 +68,7 @@ export class Locations {
   }
 
   copiesOf(name: string): VolumeCopy[] {
-    if (!this.#copies.has(name)) this.#copies.set(name, this.#derive(name));
-    return this.#copies.get(name)!;
+    return this.#copies.getOrInsertComputed(name, () => this.#derive(name));
   }
 
   #derive(name: string): VolumeCopy[] {

@@ -40,8 +40,7 @@ export function dataVolumes(view: StoreView, task: TaskRecord): string[] {
   const bySlot = expanded.get(task.group) ?? new Map<number | string, string[]>();
   expanded.set(task.group, bySlot);
   const slot = task.slot || task.nodeId;
-  if (!bySlot.has(slot)) bySlot.set(slot, expand(names, task));
-  return bySlot.get(slot)!;
+  return bySlot.getOrInsertComputed(slot, () => expand(names, task));
 }
 
 function expand(names: string[], record: TaskRecord): string[] {
@@ -59,7 +58,7 @@ function expand(names: string[], record: TaskRecord): string[] {
  * It stays the same when the service is removed and created again.
  */
 export function userName(service: Service, { slot }: TaskRecord): string {
-  const { name } = service.spec!;
+  const { name } = service.spec;
   if (isPerNode(service)) return `${name}.*`;
   return isJob(service) ? name : `${name}.${slot}`;
 }

@@ -35,7 +35,7 @@ export function setDesiredState(taskIds: string[], state: TaskState, cause?: Cau
 
 /** Restores the service's previous spec. */
 export function rollBack(service: Service, updateStatus: UpdateStatus): Action {
-  const restored = { ...service, spec: restoredSpec(service), previousSpec: undefined };
+  const restored = { ...service, spec: restoredSpec(service)!, previousSpec: undefined };
   return {
     kind: {
       $case: "putService",

@@ -19,7 +19,7 @@ function serviceIds(
   if (changed.full) return new Set(view.services().map((s) => s.id));
   const ids = new Set(changed.services.keys());
   for (const change of changed.tasks.values()) {
-    if (matters(change)) ids.add((change.after ?? change.before)!.serviceId);
+    if (matters(change)) ids.add((change.after ?? change.before).serviceId);
   }
   return ids;
 }

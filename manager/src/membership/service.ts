@@ -69,7 +69,7 @@ export class Membership {
     }
     await this.#update(node.id, (current) => ({
       ...current,
-      spec: { ...current.spec!, role },
+      spec: { ...current.spec, role },
       manager: undefined,
     }));
   }

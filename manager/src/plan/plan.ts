@@ -89,10 +89,11 @@ export class ChangePlan {
 function missingTasksText(view: StoreView, id: string): string | undefined {
   const service = view.service(id);
   const mode = service?.spec?.mode;
-  if (mode?.$case !== "replicated" || mode.value.replicas <= maxWaitingTasks(service!)) return undefined;
+  if (!service || mode?.$case !== "replicated" || mode.value.replicas <= maxWaitingTasks(service))
+    return undefined;
   const count = view.recordsOfService(id).filter(isWanted).length;
   if (count >= mode.value.replicas) return undefined;
-  return `service ${service!.spec!.name} has ${mode.value.replicas} replicas: the plan shows only the first ${count}`;
+  return `service ${service.spec.name} has ${mode.value.replicas} replicas: the plan shows only the first ${count}`;
 }
 
 function namesOf(view: StoreView): Record<string, string> {

@@ -17,7 +17,7 @@ export function simulatedReports(view: StoreView, changed: ChangeSet, now: Milli
   for (const task of changedTasks(view, changed)) {
     const state = nextState(view, task);
     if (state === undefined) continue;
-    const status = { ...task.toTask().status!, state, timestamp: now, message: "", err: "" };
+    const status = { ...task.toTask().status, state, timestamp: now, message: "", err: "" };
     const updates = byNode.get(task.nodeId);
     if (updates) updates.push({ taskId: task.id, status });
     else byNode.set(task.nodeId, [{ taskId: task.id, status }]);

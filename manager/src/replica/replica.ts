@@ -1,4 +1,12 @@
-import { type Clock, CreelError, type Logger, type Millis, messageOf, Semaphore } from "@creel/shared";
+import {
+  type Clock,
+  CreelError,
+  dropOldest,
+  type Logger,
+  type Millis,
+  messageOf,
+  Semaphore,
+} from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Committed, LogIndex, RaftServer, RaftStatus } from "node-raft-server";
@@ -223,7 +231,7 @@ export class Replica {
 
   #keepRefusals(index: LogIndex, refusals: readonly Refusal[]): void {
     this.#refusals.set(index, refusals);
-    if (this.#refusals.size > MAX_KEPT_REFUSALS) this.#refusals.delete(this.#refusals.keys().next().value!);
+    dropOldest(this.#refusals, MAX_KEPT_REFUSALS);
   }
 
   #resolveWaiters(): void {

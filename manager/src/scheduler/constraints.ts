@@ -18,7 +18,7 @@ export interface ConstraintError {
 }
 
 const KEYS = ["node.id", "node.hostname", "node.ip", "node.role", "node.platform.os", "node.platform.arch"];
-const PREFIXES = ["node.labels.", "engine.labels."];
+const PREFIXES = ["node.labels.", "engine.labels."] as const;
 const KEY = /^[a-z_][a-z0-9\-_.]+$/i;
 const VALUE = /^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i;
 
@@ -72,8 +72,8 @@ export function meets(node: Node, { key, equal, value }: Constraint): boolean {
 /** The value of a label such as `node.labels.zone` on the node; undefined if the node does not have it. */
 export function labelOf(node: Node, descriptor: string): string | undefined {
   for (const [prefix, labels] of [
-    [PREFIXES[0]!, node.spec?.labels],
-    [PREFIXES[1]!, node.description?.engineLabels],
+    [PREFIXES[0], node.spec?.labels],
+    [PREFIXES[1], node.description?.engineLabels],
   ] as const) {
     if (descriptor.toLowerCase().startsWith(prefix)) return labels?.[descriptor.slice(prefix.length)];
   }

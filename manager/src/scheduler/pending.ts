@@ -74,6 +74,7 @@ function isPending(task: TaskRecord): boolean {
   return task.state === TaskState.TASK_STATE_PENDING && isWanted(task);
 }
 
-function oldest(tasks: PendingTasks): TaskRecord {
+/** The task of a group that has waited longest. */
+export function oldest(tasks: PendingTasks): TaskRecord {
   return tasks.values().next().value!;
 }

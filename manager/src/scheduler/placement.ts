@@ -47,7 +47,7 @@ export function explainTask(view: StoreView, task: Task, now: Millis): Explanati
   usage.rebuild(view);
   const assigned = task.nodeId === "" ? undefined : usage.node(task.nodeId);
   const infos = task.nodeId === "" ? usage.nodes() : assigned ? [assigned] : [];
-  const requirements = requirementsOf(view, { ...task, spec: task.spec! });
+  const requirements = requirementsOf(view, { ...task, spec: task.spec });
   const record = view.record(task.id);
   return explain({ ...requirements, data: record && new VolumePlacement(view).nodesFor(record) }, infos, now);
 }

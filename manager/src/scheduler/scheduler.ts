@@ -1,4 +1,4 @@
-import type { Millis } from "@creel/shared";
+import { isNonEmpty, type Millis } from "@creel/shared";
 import type { Action, TaskAssignment } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -19,7 +19,7 @@ import {
 import { noSuitableNode } from "./explanation.ts";
 import { findRejectingFilter } from "./filters.ts";
 import { besideNeighbours } from "./neighbours.ts";
-import { Pending, type PendingTasks } from "./pending.ts";
+import { oldest, Pending, type PendingTasks } from "./pending.ts";
 import { placeTasks } from "./placement.ts";
 import { type Requirements, requirementsOf } from "./requirements.ts";
 import { Usage } from "./usage.ts";
@@ -52,7 +52,7 @@ export function scheduler(): Scheduler {
     const round = { view, usage, volumes: new VolumePlacement(view), now };
     const assignments: TaskAssignment[] = [];
     for (const [group, tasks] of pending.take()) {
-      const until = round.volumes.waitsUntil(tasks.values().next().value!);
+      const until = round.volumes.waitsUntil(oldest(tasks));
       if (until > now) {
         deferredUntil = Math.min(deferredUntil, until);
         continue;
@@ -104,8 +104,8 @@ interface Round {
 function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: number): AssignmentBatch {
   const requirements = requirementsOf(round.view, group);
   // Either all tasks of a group have a preset node (global services), or none has. The same holds for volumes.
-  const [first] = tasks.values();
-  if (first!.nodeId !== "")
+  const first = oldest(tasks);
+  if (first.nodeId !== "")
     return assignEach(tasks, limit, (task) =>
       assignToPresetNode(
         round.usage,
@@ -113,9 +113,9 @@ function assign(round: Round, group: TaskGroup, tasks: PendingTasks, limit: numb
         task,
       ),
     );
-  return dataVolumes(round.view, first!).length > 0 ||
-    round.volumes.isJoined(first!) ||
-    round.volumes.hasNodePaths(first!)
+  return dataVolumes(round.view, first).length > 0 ||
+    round.volumes.isJoined(first) ||
+    round.volumes.hasNodePaths(first)
     ? assignToVolumes(round, requirements, tasks, limit)
     : assignToBestNodes(round, requirements, tasks, limit);
 }
@@ -217,9 +217,9 @@ function assignToPresetNode(
  */
 function excludeReplacedTasks(view: StoreView, usage: Usage, tasks: TaskRecord[]): () => void {
   const replacements = tasks.filter((t) => t.madeBy?.kind !== CauseKind.CAUSE_MODE);
-  if (replacements.length === 0) return () => {};
+  if (!isNonEmpty(replacements)) return () => {};
   const slots = new Set(replacements.map((t) => t.slot));
-  const serviceId = replacements[0]!.serviceId;
+  const serviceId = replacements[0].serviceId;
   const excluded = view
     .recordsOfService(serviceId)
     .filter((t) => slots.has(t.slot) && isWanted(t) && occupiesNode(t))

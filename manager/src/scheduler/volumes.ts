@@ -99,7 +99,7 @@ export class VolumePlacement {
     this.#joining ??= this.#view.services().filter((each) => joins(each).length > 0);
     const joining = [...this.#joining, ...comingServices(this.#view, service)];
     return [
-      ...joining.filter((other) => joins(other).includes(service.spec!.name)),
+      ...joining.filter((other) => joins(other).includes(service.spec.name)),
       ...joins(service).flatMap((name) => this.#view.serviceByName(name) ?? []),
     ];
   }
@@ -169,9 +169,7 @@ export class VolumePlacement {
     if (companions.length < 2) return undefined;
     const narrow = (nodes: Node[], test: (node: Node) => boolean) =>
       nodes.some(test) ? nodes.filter(test) : nodes;
-    let nodes = this.#view
-      .nodes()
-      .filter((node) => acceptsTasks(node) && fitsSpec(service.spec!.task!, node));
+    let nodes = this.#view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
     for (const { source } of companions.flatMap(({ spec }) => dataMounts(spec))) {
       const copies = this.#copiesOf(source);
       nodes = narrow(nodes, (node) =>
@@ -190,9 +188,9 @@ export class VolumePlacement {
     }
     for (const tied of companions.flatMap((each) => this.#paths.nodesFor(each) ?? []))
       nodes = narrow(nodes, ({ id }) => tied.ids.has(id));
-    for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec!.task!, node));
+    for (const { spec } of companions) nodes = narrow(nodes, (node) => fitsSpec(spec.task, node));
     if (nodes.length === 0) return undefined;
-    const others = companions.filter((each) => each !== service).map(({ spec }) => spec!.name);
+    const others = companions.filter((each) => each !== service).map(({ spec }) => spec.name);
     return {
       ids: new Set(nodes.map(({ id }) => id)),
       text: `it has to run with ${others.join(", ")} to share volumes`,
@@ -204,7 +202,7 @@ export class VolumePlacement {
     const known = this.#companions.get(service.id);
     if (known) return known;
     // by name, since a service may be there both as it is and as it will be
-    const byName = new Map([[service.spec!.name, service]]);
+    const byName = new Map([[service.spec.name, service]]);
     const coming = comingServices(this.#view, service);
     const sharing = ({ source }: { source: string }) => [
       ...coming.filter(({ spec }) => dataMounts(spec).some((mount) => mount.source === source)),
@@ -212,7 +210,7 @@ export class VolumePlacement {
     ];
     for (const each of byName.values())
       for (const other of [...dataMounts(each.spec).flatMap(sharing), ...this.#neighboursOf(each)])
-        if (!isPerNode(other) && !byName.has(other.spec!.name)) byName.set(other.spec!.name, other);
+        if (!isPerNode(other) && !byName.has(other.spec.name)) byName.set(other.spec.name, other);
     const found = [...byName.values()];
     this.#companions.set(service.id, found);
     return found;
@@ -235,9 +233,9 @@ function comingServices(view: StoreView, service: Service): Service[] {
   const steps = deployment?.steps.filter(({ changes, attempts }) => changes && attempts === 0) ?? [];
   return contentOf(view, deployment?.content ?? "")
     .services.filter(
-      ({ spec }) => spec!.name !== service.spec!.name && steps.some((step) => step.service === spec!.name),
+      ({ spec }) => spec.name !== service.spec.name && steps.some((step) => step.service === spec.name),
     )
-    .map(({ spec }) => Service.fromPartial({ id: spec!.name, spec }));
+    .map(({ spec }) => Service.fromPartial({ id: spec.name, spec }));
 }
 
 function isOnlyOfGlobals({ users }: VolumeCopy): boolean {

@@ -39,7 +39,7 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   const routes = isUnchanged ? validRoutesOf(spec) : routesOf(spec);
   if (routes.length === 0) return [];
   const obstacle = obstacleOf(spec, routes, view);
-  if (obstacle && !(isUnchanged && obstacleOf(existing!.spec!, routes, view))) throw invalid(obstacle);
+  if (obstacle && !(isUnchanged && obstacleOf(existing!.spec, routes, view))) throw invalid(obstacle);
   if (isUnchanged) return [];
   const { served } = claimsOf(view);
   if (served.size - routesOfService(existing).length + routes.length > MAX_ROUTES)
@@ -47,7 +47,7 @@ export function checkRoutes(id: string, spec: ServiceSpec, view: StoreView): str
   for (const route of routes) {
     const owner = served.get(route.id)?.service;
     if (owner && owner.id !== id)
-      throw new CreelError("route_taken", { route: route.id, service: owner.spec!.name });
+      throw new CreelError("route_taken", { route: route.id, service: owner.spec.name });
     const { error } = readSecrets(view, spec, route, currentValue);
     if (error !== "") throw invalid(error);
   }
@@ -159,8 +159,8 @@ function readersOf(secretId: string, view: StoreView): Claim[] {
 export function checkSecretRemoval(secretId: string, view: StoreView): void {
   const [reader] = readersOf(secretId, view);
   if (!reader) return;
-  const services = `service: ${reader.service.spec!.name} (route ${reader.route.id})`;
-  throw new CreelError("secret_in_use", { name: view.secret(secretId)!.spec!.name, services });
+  const services = `service: ${reader.service.spec.name} (route ${reader.route.id})`;
+  throw new CreelError("secret_in_use", { name: view.secret(secretId)!.spec.name, services });
 }
 
 /** Refuses a value that a route could not read. */

@@ -32,13 +32,11 @@ const claimsByView = new WeakMap<StoreView, Claims>();
 /** The routes of a stored service; the same objects as long as its spec is the same. */
 export function routesOfService(service: Service | undefined): LabelledRoute[] {
   if (!service?.spec || isJob(service)) return [];
-  if (!routesBySpec.has(service.spec)) routesBySpec.set(service.spec, validRoutesOf(service.spec));
-  return routesBySpec.get(service.spec)!;
+  return routesBySpec.getOrInsertComputed(service.spec, () => validRoutesOf(service.spec));
 }
 
 export function claimsOf(view: StoreView): Claims {
-  if (!claimsByView.has(view)) claimsByView.set(view, collect(view));
-  return claimsByView.get(view)!;
+  return claimsByView.getOrInsertComputed(view, () => collect(view));
 }
 
 function collect(view: StoreView): Claims {
@@ -87,7 +85,7 @@ export function routeChanges(before: StoreView, after: StoreView): Plan["routes"
     const [was, is] = [old.get(id), now.get(id)];
     if (was?.service.id === is?.service.id && isDeepStrictEqual(was?.route, is?.route)) return [];
     const change = !was ? "create" : is ? "update" : "remove";
-    return [{ id, change, serviceName: (is ?? was)!.service.spec!.name }];
+    return [{ id, change, serviceName: (is ?? was)!.service.spec.name }];
   });
 }
 

@@ -29,7 +29,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
   if (served.size === 0) return [];
   const [http, https] = [HTTP_PORT, HTTPS_PORT].map((port) => {
     const publisher = publisherOf(view, port);
-    return publisher ? publishedText(port, publisher.spec!.name) : "";
+    return publisher ? publishedText(port, publisher.spec.name) : "";
   });
   const errorOf = ({ route, service }: Claim) =>
     secretsOf(view, service.spec, route).error ||
@@ -37,7 +37,7 @@ export function listRoutes(view: StoreView): HttpRoute[] {
     (route.https !== "off" && https) ||
     http!;
   const ownerText = ({ route }: Claim) =>
-    `service ${served.get(route.id)!.service.spec!.name} has this host and path too, and gets the requests`;
+    `service ${served.get(route.id)!.service.spec.name} has this host and path too, and gets the requests`;
   return [
     ...[...served.values()].map((claim) => toRoute(view, claim, errorOf(claim))),
     ...shadowed.map((claim) => toRoute(view, claim, ownerText(claim))),
@@ -56,7 +56,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     Host: route.host,
     Path: route.path,
     ServiceID: service.id,
-    ServiceName: service.spec!.name,
+    ServiceName: service.spec.name,
     Stack: stackOf(service),
     Redirect: route.redirect || undefined,
     Maintenance: maintenance && { Since: time(maintenance.meta?.createdAt ?? 0), Allow: maintenance.allow },

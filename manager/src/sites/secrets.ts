@@ -107,7 +107,7 @@ export function parseCertificate(text: string, host: string): SignedCertificate 
   const pems = blocks.filter(([, kind]) => kind === "CERTIFICATE").map(([pem]) => pem);
   if (pems.length === 0 || pems.length > MAX_CHAIN)
     throw invalid(`it needs 1 to ${MAX_CHAIN} certificates in PEM`);
-  const key = parseKey(blocks.find(([, kind]) => kind!.endsWith("PRIVATE KEY"))?.[0]);
+  const key = parseKey(blocks.find(([, kind = ""]) => kind.endsWith("PRIVATE KEY"))?.[0]);
   const chain = pems.map((pem) => new X509Certificate(pem));
   const leaf = chain.find((certificate) => certificate.checkPrivateKey(key));
   if (!leaf) throw invalid("its key is not that of its certificate");

@@ -53,7 +53,7 @@ export class RoutingTable {
       this.#rebuild(view);
     if (this.entries.size === 0) return this.version !== before;
     const services = new Set<string>();
-    for (const { before, after } of changes.tasks.values()) services.add((after ?? before)!.serviceId);
+    for (const { before, after } of changes.tasks.values()) services.add((after ?? before).serviceId);
     for (const { before, after } of changesOf(PROBATIONS, changes)) services.add((after ?? before)?.id ?? "");
     for (const id of services) {
       const service = this.entries.has(`backends/${id}`) ? view.service(id) : undefined;
@@ -124,7 +124,7 @@ export class RoutingTable {
 
 function concernsRoutes({ services, secrets, nodes, objects }: ChangeSet): boolean {
   if (services.size + secrets.size + nodes.size > 0) return true;
-  return objects.values().some(({ before, after }) => KINDS.includes((after ?? before)!.kind));
+  return objects.values().some(({ before, after }) => KINDS.includes((after ?? before).kind));
 }
 
 function backendsOf(service: Service, view: StoreView): ProxyBackends {

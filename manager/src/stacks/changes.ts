@@ -32,7 +32,7 @@ export interface Work {
 export function filesOf(
   content: StackContent,
 ): { kind: SecretOrConfigKind; file: StackFile; name: string }[] {
-  const of = (kind: SecretOrConfigKind) => (file: StackFile) => ({ kind, file, name: file.spec!.name });
+  const of = (kind: SecretOrConfigKind) => (file: StackFile) => ({ kind, file, name: file.spec.name });
   return [...content.secrets.map(of(SECRETS)), ...content.configs.map(of(CONFIGS))];
 }
 
@@ -68,18 +68,18 @@ export function workOf(
     if (isNew) values.set(`${kind.name} ${name}`, data);
     const details = [
       ...(isNew ? [NEW_VALUE] : []),
-      ...(isDeepStrictEqual({ ...existing.spec!.labels }, { ...file.spec!.labels }) ? [] : ["labels"]),
+      ...(isDeepStrictEqual({ ...existing.spec.labels }, { ...file.spec.labels }) ? [] : ["labels"]),
     ];
     if (details.length > 0)
       add({ kind: kind.name, name, action: "update", details, fromRevision: isNew ? existing.revision : 0 });
   }
 
   const newValues: NewValues = (kind, name) => values.get(`${kind.name} ${name}`);
-  const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec!.name));
+  const services = content.services.filter(({ spec }) => !deployment.untouched.includes(spec.name));
   const isRecreated = (spec: ServiceSpec) => deployment.recreate.includes(spec.name);
   const reruns = rerunsOf(view, services, (spec) => isRecreated(spec) || getsNewTasks(view, spec, newValues));
   for (const service of services) {
-    const reason = isRecreated(service.spec!) ? "is recreated" : reruns.get(service.spec!.name);
+    const reason = isRecreated(service.spec) ? "is recreated" : reruns.get(service.spec.name);
     const { step, change } = stepOf(view, service, newValues, work.steps, reason);
     work.steps.push(step);
     if (change) add({ kind: "service", name: step.service, ...change });
@@ -106,7 +106,7 @@ function originOf(
   const deployed = deploymentsOf(view, stack)
     .filter((each) => each.id !== id && each.startedAt > 0 && !each.undone && !each.refused)
     .flatMap((each) => contentOf(view, each.content).secrets)
-    .filter(({ spec }) => spec!.name === file.spec!.name)
+    .filter(({ spec }) => spec.name === file.spec.name)
     .map(({ value }) => value);
   if (!secret.rotation || deployed.includes(stackValue(stack, dataOf(secret)!).id)) return "deployed";
   return deployed.includes(file.value) ? "rotated" : "unknown";
@@ -114,7 +114,7 @@ function originOf(
 
 /** The spec with this count of forced updates. */
 export function withForceUpdate(spec: ServiceSpec, forceUpdate: number): ServiceSpec {
-  return { ...spec, task: { ...spec.task!, forceUpdate } };
+  return { ...spec, task: { ...spec.task, forceUpdate } };
 }
 
 const replacesTasks = (differences: string[]): boolean =>
@@ -127,7 +127,7 @@ function getsNewTasks(view: StoreView, spec: ServiceSpec, newValues: NewValues):
   const current = view.serviceByName(spec.name);
   if (!current) return true;
   return replacesTasks(
-    targetOf(view, withForceUpdate(spec, current.spec!.task!.forceUpdate), current, newValues).differences,
+    targetOf(view, withForceUpdate(spec, current.spec.task.forceUpdate), current, newValues).differences,
   );
 }
 
@@ -139,18 +139,18 @@ function stepOf(
   earlier: DeploymentStep[],
   reason: string | undefined,
 ): { step: DeploymentStep; change?: Partial<StackChange> } {
-  const current = view.serviceByName(spec!.name);
-  const step = DeploymentStep.fromPartial({ service: spec!.name, state: "waiting", changes: true });
+  const current = view.serviceByName(spec.name);
+  const step = DeploymentStep.fromPartial({ service: spec.name, state: "waiting", changes: true });
   if (!current) return { step, change: { action: "create" } };
-  step.forceUpdate = current.spec!.task!.forceUpdate;
+  step.forceUpdate = current.spec.task.forceUpdate;
   const { spec: target, differences } = targetOf(
     view,
-    withForceUpdate(spec!, step.forceUpdate),
+    withForceUpdate(spec, step.forceUpdate),
     current,
     newValues,
   );
   const [wantsJob, scheduled] = [isJob({ spec }), hasSchedule(spec)];
-  const runsOnce = wantsJob || spec!.task!.restart?.condition === "none";
+  const runsOnce = wantsJob || spec.task.restart?.condition === "none";
   const restarted = dependsOn.filter(
     ({ service, restart }) => restart && earlier.some((each) => each.service === service && each.changes),
   );
@@ -168,8 +168,8 @@ function stepOf(
       !scheduled &&
       again.length === 0 &&
       differences.every((field) => /^(Mode|UpdateConfig|RollbackConfig)\b|\.Healthcheck$/.test(field)) &&
-      current.spec!.task!.restart?.condition !== "any" &&
-      current.spec!.task!.restart !== undefined;
+      current.spec.task.restart?.condition !== "any" &&
+      current.spec.task.restart !== undefined;
     if (isDone) return { step: { ...step, changes: false } };
     const details = [wantsJob ? "becomes a job" : "is no longer a job"];
     return { step: { ...step, becomesJob: true }, change: { action: "replace", details } };
@@ -178,5 +178,5 @@ function stepOf(
   const isReplaced = replacesTasks(differences);
   if (!isReplaced && again.length > 0) step.forceUpdate++;
   const details = isReplaced ? differences : [...differences, ...again];
-  return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec!) } };
+  return { step, change: { action: "update", details, keys: composeKeys(details, target, current.spec) } };
 }

@@ -43,7 +43,7 @@ export function specDifferences(a: ServiceSpec, b: ServiceSpec): string[] {
 /** The spec without what only says how a client has written it. */
 function meaningOf(given: ServiceSpec): Plain {
   const { name, labels, task, mode, update, rollback, endpoint, ...rest } = withRequestedPorts(given);
-  const { container, restart, placement } = task!;
+  const { container, restart, placement } = task;
   const byName = (refs: { name: string; file: unknown }[]) => refs.map(({ name, file }) => ({ name, file }));
   const hasDelay = restart !== undefined && (restart.delaySet || restart.delay > 0);
   return {
@@ -79,16 +79,16 @@ function meaningOf(given: ServiceSpec): Plain {
       },
       container: {
         ...container,
-        labels: entriesOf(container!.labels),
+        labels: entriesOf(container.labels),
         registryAuth: undefined,
-        init: container!.init?.toString(),
-        stopGracePeriod: container!.stopGracePeriod || (container!.stopGracePeriodNanos === 0 && "0"),
-        runOptions: container!.runOptions && {
-          ...container!.runOptions,
-          memorySwappiness: container!.runOptions.memorySwappiness?.toString(),
+        init: container.init?.toString(),
+        stopGracePeriod: container.stopGracePeriod || (container.stopGracePeriodNanos === 0 && "0"),
+        runOptions: container.runOptions && {
+          ...container.runOptions,
+          memorySwappiness: container.runOptions.memorySwappiness?.toString(),
         },
-        secrets: byName(container!.secrets),
-        configs: byName(container!.configs),
+        secrets: byName(container.secrets),
+        configs: byName(container.configs),
       },
     },
   };
@@ -134,7 +134,7 @@ function compare(a: unknown, b: unknown, path: string[]): string[] {
   const isOtherMode =
     path.length === 1 && path[0] === "mode" && `${Object.keys(left)}` !== `${Object.keys(right)}`;
   if (!isPlain(left) || !isPlain(right) || path.length === 3 || isOtherMode)
-    return [path.map((key) => API_NAMES[key] ?? key[0]!.toUpperCase() + key.slice(1)).join(".")];
+    return [path.map((key) => API_NAMES[key] ?? key.charAt(0).toUpperCase() + key.slice(1)).join(".")];
   const keys = new Set([...Object.keys(left), ...Object.keys(right)]);
   return [...keys].flatMap((key) => compare(left[key], right[key], [...path, key]));
 }

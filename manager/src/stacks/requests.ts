@@ -143,7 +143,7 @@ function haveSameMeaning(a: StackContent, b: StackContent): boolean {
 function checked(value: StackValue): StackValue {
   if (value.data.length > MAX_VALUE_BYTES)
     throw invalid(`a part of the stack has ${value.data.length} bytes, but the limit is ${MAX_VALUE_BYTES}`);
-  if (value.id !== stackValue(value.id.split("/")[0]!, value.data).id)
+  if (value.id !== stackValue(value.id.split("/")[0], value.data).id)
     throw invalid(`the value ${value.id} has another digest`);
   return value;
 }
@@ -178,7 +178,7 @@ function scopeOfFiles(
   const last = partial ? history.findLast(({ state }) => state !== "failed") : undefined;
   const before = contentOf(view, last?.content ?? "");
   const isHookOfGiven = ({ spec }: Service | StackService) =>
-    names.includes(factsIn(spec!.labels).preStartOf ?? "");
+    names.includes(factsIn(spec.labels).preStartOf ?? "");
   const others = before.services.filter(
     (each) =>
       !names.includes(nameOf(each)) &&
@@ -189,7 +189,7 @@ function scopeOfFiles(
   const isObsolete = (service: Service) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
-    factsIn(service.spec!.labels).runOf === undefined &&
+    factsIn(service.spec.labels).runOf === undefined &&
     ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>
@@ -246,11 +246,11 @@ function scopeOfRollback(
 /** Those of an earlier deployment may have expired. */
 function withCurrentCredentials(service: StackService, view: StoreView): StackService {
   const { spec } = service;
-  const registryAuth = credentialsFor(spec!.task!.container!.image, view.serviceByName(spec!.name)?.spec);
+  const registryAuth = credentialsFor(spec.task.container.image, view.serviceByName(spec.name)?.spec);
   if (!registryAuth) return service;
   return {
     ...service,
-    spec: { ...spec!, task: { ...spec!.task!, container: { ...spec!.task!.container!, registryAuth } } },
+    spec: { ...spec, task: { ...spec.task, container: { ...spec.task.container, registryAuth } } },
   };
 }
 
@@ -284,13 +284,13 @@ function checkPorts(
   const replaced = new Set([...deployed.map(nameOf), ...remove]);
   const after = view.services().filter((service) => !replaced.has(nameOf(service)));
   for (const { spec, origin } of deployed) {
-    const clash = findPortClash(after, "", spec!, { ingressOnly: false });
+    const clash = findPortClash(after, "", spec, { ingressOnly: false });
     const text = clash && messageOf(new CreelError("published_port_taken", clash));
     if (text)
       throw CreelError.withText(
         "published_port_taken",
-        `${origin && `${origin}: `}service ${spec!.name}: ${text}`,
+        `${origin && `${origin}: `}service ${spec.name}: ${text}`,
       );
-    after.push(Service.fromPartial({ id: spec!.name, spec }));
+    after.push(Service.fromPartial({ id: spec.name, spec }));
   }
 }

@@ -51,7 +51,7 @@ export function targetOf(
   return {
     // as it is written now, so that no task is replaced for another notation
     spec: isSameTask ? { ...spec, task: current.spec.task } : spec,
-    differences: [...fields.flatMap((field) => describe(field, spec, current.spec!)), ...values],
+    differences: [...fields.flatMap((field) => describe(field, spec, current.spec)), ...values],
   };
 }
 
@@ -64,7 +64,7 @@ function endsOtherwise(view: StoreView, { mayEnd = false }: ServiceSpec, current
 }
 
 function withIds(view: StoreView, spec: ServiceSpec): ServiceSpec {
-  const task = spec.task!;
+  const task = spec.task;
   const linked = (kind: SecretOrConfigKind) =>
     kind.refs(task).map((ref): SecretReference => {
       const object = kind.byName(view, ref.name);
@@ -74,18 +74,18 @@ function withIds(view: StoreView, spec: ServiceSpec): ServiceSpec {
     ...use,
     target: view.networkByName(use.target)?.id ?? use.target,
   }));
-  const container = { ...task.container!, secrets: linked(SECRETS), configs: linked(CONFIGS) };
+  const container = { ...task.container, secrets: linked(SECRETS), configs: linked(CONFIGS) };
   return { ...spec, task: { ...task, networks, container } };
 }
 
 /** A tag that was not resolved keeps its digest, an image the platforms that Docker's client has added, a service its credentials. */
 function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
-  const [task, now] = [spec.task!, current.task!];
-  const { image, registryAuth } = task.container!;
+  const [task, now] = [spec.task, current.task];
+  const { image, registryAuth } = task.container;
   const isSameImage =
-    now.container!.image === image ||
+    now.container.image === image ||
     (!digestOf(image) &&
-      withDefaultTag(withoutDigest(now.container!.image)) === image &&
+      withDefaultTag(withoutDigest(now.container.image)) === image &&
       current.labels[STACK_IMAGE] === spec.labels[STACK_IMAGE]);
   const keepsPlatforms = isSameImage && now.placement && !task.placement?.platforms.length;
   const { platforms, imagePlatforms } = now.placement ?? {};
@@ -97,8 +97,8 @@ function withKeptParts(spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
         ? Placement.fromPartial({ ...task.placement, platforms, imagePlatforms })
         : task.placement,
       container: {
-        ...task.container!,
-        image: isSameImage ? now.container!.image : image,
+        ...task.container,
+        image: isSameImage ? now.container.image : image,
         registryAuth: registryAuth ?? credentialsFor(image, current),
       },
     },
@@ -123,7 +123,7 @@ export function outdatedValues(
 
 /** Says which image, and which files. */
 function describe(field: string, spec: ServiceSpec, current: ServiceSpec): string[] {
-  const [after, before] = [spec.task!.container!, current.task!.container!];
+  const [after, before] = [spec.task.container, current.task.container];
   if (field === IMAGE_FIELD) return [`image ${after.image.replace(/(@sha256:\w{12})\w+$/, "$1")}`];
   if (field !== SENT_FIELD) return [field];
   const [is = [], was = []] = [after.sent?.files, before.sent?.files];

@@ -6,14 +6,14 @@ import { type StoreView, stackOf } from "../store/mod.ts";
 
 /** Why a service does not have the spec of its stack's last deployment. */
 export function deploymentCauses(view: StoreView, service: Service): WhyCause[] {
-  const [stack, name] = [stackOf(service), service.spec!.name];
+  const [stack, name] = [stackOf(service), service.spec.name];
   const deployment = currentDeployment(view, stack) ?? deploymentsOf(view, stack).at(-1);
   const step = deployment?.steps.find((each) => each.service === name);
   if (!deployment || !step) return [];
   const { number, steps, error, startedAt, endedAt } = deployment;
   if (step.state === "waiting" && step.changes) {
     const { dependsOn } = contentOf(view, deployment.content).services.find(
-      ({ spec }) => spec!.name === name,
+      ({ spec }) => spec.name === name,
     )!;
     const others = dependsOn.map((each) => each.service).join(", ");
     return [newCause("deployment", startedAt, `deployment ${number} updates it after ${others}`)];

@@ -24,7 +24,7 @@ export interface RestoredCluster {
 export function checkState(state: Uint8Array): void {
   const store = new Store();
   store.restore(state);
-  signerOf(store.view().cluster().rootCa!);
+  signerOf(store.view().cluster().rootCa);
 }
 
 /**
@@ -46,7 +46,7 @@ export async function restoreCluster(
   const nodeId = sameAddress?.id ?? replaced.nodeId;
   const before = store.view().of(RECOVERIES).get(BACKUP_CONFIG_ID);
   const role = NodeRole.NODE_ROLE_MANAGER;
-  const { root, intermediate } = signerOf(cluster.rootCa!);
+  const { root, intermediate } = signerOf(cluster.rootCa);
   const { key, csr } = await newCertificateRequest();
   const subject = { nodeId, role, clusterId: cluster.id };
   const lifetime = cluster.spec?.nodeCertExpiry || DEFAULT_CERT_LIFE_MS;
@@ -56,7 +56,7 @@ export async function restoreCluster(
       ...subject,
       certificate: certificate + intermediate,
       key,
-      root: trustedRoots(cluster.rootCa!).toString(),
+      root: trustedRoots(cluster.rootCa).toString(),
     },
     cluster,
     state,
@@ -80,7 +80,7 @@ export function stateOfOnlyManager(
   const nodes = snapshot.nodes.map((node): Node => {
     const isManager = node.id === identity.nodeId;
     const role = isManager ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER;
-    const restored = { ...node, spec: { ...node.spec!, role }, manager: isManager ? manager : undefined };
+    const restored = { ...node, spec: { ...node.spec, role }, manager: isManager ? manager : undefined };
     return recovery.rehearsal && !isManager ? outOfReach(restored, now) : restored;
   });
   const meta = { version: snapshot.index, createdAt: now, updatedAt: now };
@@ -89,7 +89,7 @@ export function stateOfOnlyManager(
       .filter(({ kind }) => kind !== RECOVERIES.name)
       .map(withoutOperation)
       .flatMap((object) => (recovery.rehearsal ? forRehearsal(object) : object)),
-    { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value! },
+    { kind: RECOVERIES.name, id: recovery.id, meta, value: RECOVERIES.put(recovery).value },
   ];
   return { index: snapshot.index, data: Snapshot.encode({ ...snapshot, nodes, objects }).finish() };
 }
@@ -105,7 +105,7 @@ function forRehearsal(object: StoredObject): StoredObject[] {
   if (object.kind === ALERT_RECEIVERS.name) return [];
   if (object.kind !== HTTP_SETTINGS.name) return [object];
   return [
-    { ...object, value: HTTP_SETTINGS.put({ ...HTTP_SETTINGS.decode(object.value), acmeEmail: "" }).value! },
+    { ...object, value: HTTP_SETTINGS.put({ ...HTTP_SETTINGS.decode(object.value), acmeEmail: "" }).value },
   ];
 }
 
@@ -119,5 +119,5 @@ function withoutOperation(object: StoredObject): StoredObject {
     "the cluster was restored from a backup of that time",
     operation.phaseSince,
   );
-  return { ...object, value: OPERATIONS.put(over).value! };
+  return { ...object, value: OPERATIONS.put(over).value };
 }

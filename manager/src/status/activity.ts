@@ -1,3 +1,4 @@
+import type { NonEmpty } from "@creel/shared";
 import { plural } from "@creel/shared/amounts";
 import type { Activity } from "@creel/shared/api/overview";
 import type { Subject } from "@creel/shared/api/status";
@@ -49,7 +50,7 @@ export class ActivityLog {
     };
     for (const change of nodes.values()) {
       const { before, after } = change;
-      add(nodeSubject((after ?? before)!), nodeText(change), !!after && isDown(after) && !isDown(before));
+      add(nodeSubject(after ?? before), nodeText(change), !!after && isDown(after) && !isDown(before));
     }
     for (const [id, change] of services) {
       const { before, after } = change;
@@ -57,10 +58,10 @@ export class ActivityLog {
       const status = after?.updateStatus;
       const failed =
         status?.state.endsWith("paused") || (status?.state === "rollback_started" && status.failure);
-      add(serviceSubject((after ?? before)!), serviceText(change), Boolean(failed));
+      add(serviceSubject(after ?? before), serviceText(change), Boolean(failed));
     }
     for (const group of this.#notableTasks(tasks.values())) {
-      const task = group[0]!;
+      const task = group[0];
       const more = group.length > 1 ? ` (and ${plural(group.length - 1, "more task")})` : "";
       const isRunning = task.state === TaskState.TASK_STATE_RUNNING;
       const what = isRunning ? `runs on ${nodeName(view, task.nodeId)}` : endText(view, task);
@@ -75,8 +76,8 @@ export class ActivityLog {
   }
 
   /** The tasks that have started, completed or failed, grouped by service and state. Counts restarts on the way. */
-  #notableTasks(changes: Iterable<Change<TaskRecord>>): TaskRecord[][] {
-    const groups = new Map<string, TaskRecord[]>();
+  #notableTasks(changes: Iterable<Change<TaskRecord>>): NonEmpty<TaskRecord>[] {
+    const notable: TaskRecord[] = [];
     for (const { before, after } of changes) {
       if (!after || after.state === before?.state) continue;
       const { serviceId, state, madeBy } = after;
@@ -87,14 +88,14 @@ export class ActivityLog {
         state === TaskState.TASK_STATE_COMPLETE ||
         hasFailed(after)
       )
-        groups.getOrInsert(`${serviceId} ${state}`, []).push(after);
+        notable.push(after);
     }
-    return [...groups.values()];
+    return [...Map.groupBy(notable, ({ serviceId, state }) => `${serviceId} ${state}`).values()];
   }
 }
 
 function nodeText({ before, after }: Change<Node>): string | undefined {
-  if (!after) return `${hostnameOf(before!)} was removed`;
+  if (!after) return `${hostnameOf(before)} was removed`;
   if (!before) return undefined;
   const name = hostnameOf(after);
   if (isDown(after) && !isDown(before)) return `${name} is down: ${after.status?.message}`;
@@ -107,7 +108,7 @@ function nodeText({ before, after }: Change<Node>): string | undefined {
 }
 
 function serviceText({ before, after }: Change<Service>): string | undefined {
-  const name = (after ?? before)!.spec?.name;
+  const name = (after ?? before).spec?.name;
   if (!before || !after) return `${name} was ${after ? "created" : "removed"}`;
   const status = after.updateStatus;
   if (status?.state && status.state !== before.updateStatus?.state) return `${name}: ${status.message}`;

@@ -134,7 +134,7 @@ export function putService(tx: Transaction, { service, ifVersion, updateStatus }
     freeze({
       ...existing,
       meta,
-      spec: sameTask ? { ...spec, task: existing.spec!.task } : spec,
+      spec: sameTask ? { ...spec, task: existing.spec.task } : spec,
       specVersion: sameVersion ? existing.specVersion : tx.index,
       previousSpec: service.previousSpec,
       updateStatus,

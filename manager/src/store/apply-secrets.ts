@@ -19,7 +19,7 @@ export function putSecret(tx: Transaction, { secret, ifVersion }: PutSecret): Ou
   const existing = secret && tx.tables.secrets.get(secret.id);
   const refused = checkSecretOrConfig("secret", tx.tables.secrets, secret, ifVersion);
   if (refused) return refused;
-  tx.putSecret(freeze({ ...secret!, meta: metaOf(tx, existing) }));
+  tx.putSecret(freeze({ ...secret, meta: metaOf(tx, existing) }));
 }
 
 export function removeSecret(tx: Transaction, id: string): Outcome {
@@ -34,7 +34,7 @@ export function putConfig(tx: Transaction, { config, ifVersion }: PutConfig): Ou
   const existing = config && tx.tables.configs.get(config.id);
   const refused = checkSecretOrConfig("config", tx.tables.configs, config, ifVersion);
   if (refused) return refused;
-  tx.putConfig(freeze({ ...config!, meta: metaOf(tx, existing) }));
+  tx.putConfig(freeze({ ...config, meta: metaOf(tx, existing) }));
 }
 
 export function removeConfig(tx: Transaction, id: string): Outcome {
@@ -76,13 +76,13 @@ function repin(
   const list = kind === "secret" ? "secrets" : "configs";
   if (!container[list].some((ref) => ref.id === id && ref.revision !== revision)) return;
   const refs = container[list].map((ref) => (ref.id === id ? { ...ref, revision } : ref));
-  const task = { ...service.spec!.task!, container: { ...container, [list]: refs } };
+  const task = { ...service.spec.task, container: { ...container, [list]: refs } };
   const undone = rotation?.state === "undone";
   tx.putService(
     freeze({
       ...service,
       meta: metaOf(tx, service),
-      spec: { ...service.spec!, task },
+      spec: { ...service.spec, task },
       specVersion: tx.index,
       previousSpec: undone ? undefined : service.spec,
       updateStatus: undone ? rollbackStatus(tx, `${kind} ${spec?.name}`, rotation) : undefined,
@@ -133,7 +133,7 @@ function formatUsers(kind: Kind, tables: Tables, id: string): string {
       service.spec,
       service.updateStatus?.state === "updating" ? service.previousSpec : undefined,
     ];
-    if (specs.some((spec) => references(kind, spec, id))) names.push(service.spec!.name);
+    if (specs.some((spec) => references(kind, spec, id))) names.push(service.spec.name);
   }
   return names.length === 0 ? "" : `service${names.length > 1 ? "s" : ""}: ${names.join(", ")}`;
 }

@@ -11,10 +11,9 @@ import type {
 import type { TaskRecord } from "./task-row.ts";
 
 /** The change of one object: `before` is missing if it was created, `after` if it was removed. */
-export interface Change<T> {
-  readonly before: T | undefined;
-  readonly after: T | undefined;
-}
+export type Change<T> =
+  | { readonly before: T | undefined; readonly after: T }
+  | { readonly before: T; readonly after: undefined };
 
 /** An action, or one item of its list, that was refused. */
 export interface Refusal {
@@ -136,5 +135,5 @@ export function noteChange<T>(
   const known = map.get(id);
   const first = known ? known.before : before;
   if (first === undefined && after === undefined) map.delete(id);
-  else map.set(id, { before: first, after });
+  else map.set(id, { before: first, after } as Change<T>);
 }

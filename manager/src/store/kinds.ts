@@ -1,16 +1,16 @@
 // Objects of the kinds that `defineKind` makes: stored as bytes, decoded when they are first read.
 import type { StoredObject } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { ABSENT, type Kind, type Objects, type Stored } from "@creel/shared/kind";
+import { ABSENT, type Kind, type Objects, type Stored, type WithMeta } from "@creel/shared/kind";
 import type { Change, ChangeSet } from "./changes.ts";
 import type { CowTableView } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 
 const decoded = new WeakMap<StoredObject, Stored>();
 
-function decode<T extends Stored>(kind: Kind<T>, row: StoredObject | undefined): T | undefined {
+function decode<T extends Stored>(kind: Kind<T>, row: StoredObject | undefined): WithMeta<T> | undefined {
   if (!row) return undefined;
   if (!decoded.has(row)) decoded.set(row, freeze({ ...kind.decode(row.value), id: row.id, meta: row.meta }));
-  return decoded.get(row) as T;
+  return decoded.get(row) as WithMeta<T>;
 }
 
 /** The objects in a kind's table, which is missing until the first one is stored. */
@@ -29,7 +29,7 @@ export function objectsIn<T extends Stored>(
 export function changesOf<T extends Stored>(kind: Kind<T>, changes: ChangeSet): Change<T>[] {
   return [...changes.objects.values()]
     .filter(({ before, after }) => (before ?? after)?.kind === kind.name)
-    .map(({ before, after }) => ({ before: decode(kind, before), after: decode(kind, after) }));
+    .map(({ before, after }) => ({ before: decode(kind, before), after: decode(kind, after) }) as Change<T>);
 }
 
 /** Whether the object is in the state that a write is based on. */

@@ -55,8 +55,7 @@ export class Tables {
   }
 
   tableOf(kind: string): CowTable<StoredObject> {
-    if (!this.kinds.has(kind)) this.kinds.set(kind, new CowTable());
-    return this.kinds.get(kind)!;
+    return this.kinds.getOrInsertComputed(kind, () => new CowTable());
   }
 
   /** The group of tasks created from the current service: the same object until the service changes. */

@@ -147,7 +147,7 @@ export function groupOf(service: Service): TaskGroup {
     serviceId: service.id,
     serviceName: service.spec?.name ?? "",
     serviceLabels: service.spec?.labels ?? {},
-    spec: service.spec!.task!,
+    spec: service.spec.task,
     specVersion: service.specVersion,
     ports: service.ports,
     jobIteration: service.jobStatus?.iteration ?? 0,

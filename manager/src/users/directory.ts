@@ -40,7 +40,7 @@ export async function withUser(
     throw new CreelError("user_name_taken", { name });
   if (others.length >= MAX_USERS) throw invalid(`a cluster can have ${MAX_USERS} users: remove one first`);
   const now = clock.now();
-  const rootDigest = createHash("sha256").update(cluster.rootCa!.certificate).digest("hex");
+  const rootDigest = createHash("sha256").update(cluster.rootCa.certificate).digest("hex");
   let directory = existing;
   if (!directory || (directory.users.length === 0 && directory.rootDigest !== rootDigest)) {
     const { certificate: caCertificate, key: caKey } = await newRoot(cluster.id, now, random);

@@ -28,6 +28,6 @@ function changedVolumes(view: StoreView, changed: ChangeSet): Set<string> {
   if (changed.full || changed.nodes.size > 0 || ofServices) return Locations.of(view).names();
   const names = new Set(changed.volumes.keys());
   for (const { before, after } of changed.tasks.values())
-    for (const name of dataVolumes(view, (after ?? before)!)) names.add(name);
+    for (const name of dataVolumes(view, after ?? before)) names.add(name);
   return names;
 }

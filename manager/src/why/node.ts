@@ -78,17 +78,17 @@ function fateOf(view: StoreView, slots: SlotFinder, task: TaskRecord): string {
 
 /** Tasks that were given up on the node, grouped by cause, time and what has become of them. */
 function movedTasks(view: StoreView, node: Node): WhyCause[] {
-  const left = new Map<string, TaskRecord[]>();
   const slots = new SlotFinder(view);
-  for (const task of view.records()) {
-    const cause = task.stoppedBy;
-    if (!cause || task.nodeId !== node.id || cause.subject !== node.id) continue;
-    const key = `${cause.at} ${cause.kind} ${fateOf(view, slots, task)}`;
-    left.set(key, [...(left.get(key) ?? []), task]);
-  }
+  const stopped = Iterator.from(view.records()).filter(
+    (task) => task.nodeId === node.id && task.stoppedBy?.subject === node.id,
+  );
+  const left = Map.groupBy(
+    stopped,
+    (task) => `${task.stoppedBy?.at} ${task.stoppedBy?.kind} ${fateOf(view, slots, task)}`,
+  );
   return [...left.values()].map((tasks) => {
-    const cause = tasks[0]!.stoppedBy!;
-    const text = `${plural(tasks.length, "task")} ${fateOf(view, slots, tasks[0]!)}: ${stopText(view, cause)}`;
+    const cause = tasks[0].stoppedBy!;
+    const text = `${plural(tasks.length, "task")} ${fateOf(view, slots, tasks[0])}: ${stopText(view, cause)}`;
     return newCause("moved", cause.at, text, exampleTasks(view, tasks));
   });
 }

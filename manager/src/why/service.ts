@@ -129,7 +129,7 @@ function networksInClear(view: StoreView, { spec }: Service): WhyCause[] {
   const obstacle = encryptionObstacle(view.nodes());
   return networks.flatMap((network) =>
     obstacle && isEncryptionRequested(network) && !network.encrypted
-      ? newCause("not-encrypted", 0, `network ${network.spec!.name} is not encrypted yet: ${obstacle}`)
+      ? newCause("not-encrypted", 0, `network ${network.spec.name} is not encrypted yet: ${obstacle}`)
       : [],
   );
 }

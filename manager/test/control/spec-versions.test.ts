@@ -12,7 +12,7 @@ describe("versions of specs", () => {
     });
     let service: Service | undefined;
     const change = (version: number, of = service?.spec) => {
-      const after = { ...Service.fromPartial({ id: "s", meta: { version } }), spec: of };
+      const after = { ...Service.fromPartial({ id: "s", meta: { version } }), spec: of! };
       versions.changed(false, new Map([["s", { before: service, after }]]));
       service = after;
     };

@@ -108,7 +108,7 @@ const fold = (name: string) => name.replaceAll("\u017f", "s").toLowerCase();
  */
 function object<F extends Fields>(fields: F): ObjectSchema<F> {
   const names = new Map(Object.keys(fields).map((name) => [fold(name), name]));
-  const required = Object.keys(fields).filter((name) => !fields[name]!.optional);
+  const required = Object.entries(fields).flatMap(([name, { optional }]) => (optional ? [] : name));
   return {
     fields,
     read(value) {

@@ -7,7 +7,10 @@ const PARAM = "creel-param-";
 const MAX_TEXT = 2_500;
 
 /** Converts an error for gRPC. Its metadata carry the code, from which {@link fromGrpc} restores the error. */
-export function toGrpc(error: unknown, params: Record<string, string> = {}): Partial<ServiceError> {
+export function toGrpc(
+  error: unknown,
+  params: Record<string, string> = {},
+): Pick<ServiceError, "code" | "details" | "message" | "metadata"> {
   const { code, grpc, message } =
     error instanceof CreelError ? error : new CreelError("internal", { message: messageOf(error) });
   const metadata = new Metadata();

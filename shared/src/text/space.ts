@@ -16,6 +16,6 @@ export function trimStart(text: string): string {
 /** `text` without whitespace at both ends. */
 export function trim(text: string): string {
   let end = text.length;
-  while (end > 0 && isSpace(text[end - 1]!)) end--;
+  while (end > 0 && isSpace(text.charAt(end - 1))) end--;
   return trimStart(text.slice(0, end));
 }

@@ -25,10 +25,10 @@ export class Guests {
     };
     socket.once("close", release);
     this.#open.set(key, { socket, release });
-    if (this.#open.size <= this.#max) return;
     const [oldest] = this.#open.values();
-    oldest!.release();
-    oldest!.socket.destroy();
+    if (!oldest || this.#open.size <= this.#max) return;
+    oldest.release();
+    oldest.socket.destroy();
   }
 
   /** Ends the limits of a connection; `socket` may be the TLS socket on top of the one that was added. */

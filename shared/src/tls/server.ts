@@ -204,7 +204,7 @@ export class ClusterServer {
       if (error === undefined) return new ServerInterceptingCall(call);
       const { code, details, metadata } = toGrpc(error);
       return new ServerInterceptingCall(call, {
-        start: () => call.sendStatus({ code: code!, details: details!, metadata: metadata! }),
+        start: () => call.sendStatus({ code: code, details: details, metadata: metadata }),
       });
     };
   }

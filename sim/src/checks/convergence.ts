@@ -75,8 +75,8 @@ function describeTasks(view: StoreView, service: Service): string {
   const lines = view.tasksOfService(service.id).map((task) => {
     const { id, slot, nodeId, specVersion, desiredState, status } = task;
     const location = `slot ${slot} on ${nodeId.slice(0, 6) || "no node"}`;
-    const states = `${name(status!.state)}, desired ${name(desiredState)}`;
-    return `\n    ${id.slice(0, 6)} of spec ${specVersion} in ${location}: ${states} ${status!.err}`;
+    const states = `${name(status.state)}, desired ${name(desiredState)}`;
+    return `\n    ${id.slice(0, 6)} of spec ${specVersion} in ${location}: ${states} ${status.err}`;
   });
   const status = service.updateStatus
     ? `, ${service.updateStatus.state}: ${service.updateStatus.message}`

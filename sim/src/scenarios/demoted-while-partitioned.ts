@@ -26,7 +26,7 @@ export const demotedWhilePartitioned: Scenario = {
     const value = {
       id: node.id,
       version: node.meta!.version,
-      spec: { ...node.spec!, role: NodeRole.NODE_ROLE_WORKER },
+      spec: { ...node.spec, role: NodeRole.NODE_ROLE_WORKER },
     };
     await world.waitFor(world.leader()!.control({ kind: { $case: "updateNode", value } }), 10_000);
     await world.advance(30_000, () => world.view()?.node(demoted.id)?.manager === undefined);

@@ -13,7 +13,7 @@ export const firstManagerReturns: Scenario = {
     await world.setUp();
     const [first, second] = world.machines;
     const node = world.view()!.node(second!.id)!;
-    const spec = { ...node.spec!, role: NodeRole.NODE_ROLE_MANAGER };
+    const spec = { ...node.spec, role: NodeRole.NODE_ROLE_MANAGER };
     const value = { id: node.id, version: node.meta!.version, spec };
     void first!.manager!.control({ kind: { $case: "updateNode", value } });
     const voters = () => first!.manager!.metrics().raft.voters.length;

@@ -14,7 +14,7 @@ export const followsLabels: Scenario = {
     await world.setUp();
     const label = async (machine: Machine, labels: Record<string, string>) => {
       const node = world.view()!.node(machine.id)!;
-      const value = { id: node.id, version: node.meta!.version, spec: { ...node.spec!, labels } };
+      const value = { id: node.id, version: node.meta!.version, spec: { ...node.spec, labels } };
       await world.waitFor(world.leader()!.control({ kind: { $case: "updateNode", value } }), 10_000);
     };
     const [, first, second] = world.machines;

@@ -19,7 +19,7 @@ export const messagesOutOfOrder: Scenario = {
       const nodes = leader?.view().nodes() ?? [];
       const node = nodes[i % nodes.length];
       if (leader && node) {
-        const spec = { ...node.spec!, labels: { change: String(i) } };
+        const spec = { ...node.spec, labels: { change: String(i) } };
         const value = { id: node.id, version: node.meta!.version, spec };
         leader.control({ kind: { $case: "updateNode", value } }).catch(() => {});
       }

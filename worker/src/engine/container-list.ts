@@ -28,7 +28,7 @@ export class ContainerListDecoder {
         continue;
       }
       const encoded = reader.bytes() as Buffer;
-      const id = encoded.toString("latin1", ID_START, ID_START + encoded[1]!);
+      const id = encoded.toString("latin1", ID_START, ID_START + encoded.readUInt8(1));
       const known = this.#last.get(id);
       const container = known?.encoded.equals(encoded) ? known.container : Container.decode(encoded);
       // also for a known one: the memory of the list before is freed

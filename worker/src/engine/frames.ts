@@ -8,7 +8,8 @@ export async function* framesOf(path: string, signal: AbortSignal): AsyncGenerat
     for await (const chunk of addAbortSignal(signal, connect(path))) {
       pending = pending.length > 0 ? Buffer.concat([pending, chunk]) : chunk;
       while (pending.length >= (left > 0 ? 1 : 8)) {
-        if (left === 0) [stream, left, pending] = [pending[0]!, pending.readUInt32BE(4), pending.subarray(8)];
+        if (left === 0)
+          [stream, left, pending] = [pending.readUInt8(0), pending.readUInt32BE(4), pending.subarray(8)];
         const data = pending.subarray(0, left);
         [left, pending] = [left - data.length, pending.subarray(data.length)];
         if (data.length > 0) yield [stream, data];

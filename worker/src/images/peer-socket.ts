@@ -64,7 +64,7 @@ async function handle(
   const { method, url = "" } = request;
   if (method !== "GET" && method !== "HEAD")
     return sendError(response, 405, "UNSUPPORTED", "only GET and HEAD are supported");
-  const path = url.split("?")[0]!;
+  const path = url.split("?")[0];
   if (path === "/v2/" || path === "/v2") return void response.writeHead(200).end();
   const [, name, kind, digest] = PATH.exec(path) ?? [];
   if (name === undefined || digest === undefined)

@@ -1,5 +1,5 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
-import { type Clock, type Logger, messageOf } from "@creel/shared";
+import { type Clock, dropOldest, type Logger, messageOf } from "@creel/shared";
 import { digestOf, fullName, withoutDigest } from "@creel/shared/image-reference";
 
 const MAX_TAGS = 1_000;
@@ -38,7 +38,7 @@ export class UsedTags {
     if (digest === undefined || this.#tags.get(tag)?.digest === digest) return;
     this.#tags.delete(tag);
     this.#tags.set(tag, { digest, since: Math.floor(this.#clock.now() / 1000) });
-    if (this.#tags.size > MAX_TAGS) this.#tags.delete(this.#tags.keys().next().value!);
+    dropOldest(this.#tags, MAX_TAGS);
     try {
       writeFileSync(`${this.#path}.tmp`, JSON.stringify([...this.#tags]));
       renameSync(`${this.#path}.tmp`, this.#path);

@@ -32,9 +32,9 @@ export class Folder {
   async at<T>(path: string, work: (parent: Folder, name: string) => Promise<T>): Promise<T | undefined> {
     const [first, ...rest] = path.split("/");
     if (first === "..") return undefined;
-    if (rest.length === 0) return await work(this, first!);
+    if (rest.length === 0) return await work(this, first);
     const handle = await fs
-      .open(this.#path(first!), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
+      .open(this.#path(first), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
       .catch(unless("ENOENT", "ENOTDIR", "ELOOP"));
     try {
       return handle && (await new Folder(handle).at(rest.join("/"), work));

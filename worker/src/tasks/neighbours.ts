@@ -15,7 +15,7 @@ export function neighboursOf(
   const running = containers
     .filter((each) => each.state?.status === "running" && intentOf(each) === "wanted")
     .sort((a, b) => Number(BigInt(a.createdNanos) - BigInt(b.createdNanos)));
-  const newest = new Map(running.map(({ id, spec }) => [spec!.labels[SERVICE_LABEL]!, id]));
+  const newest = new Map(running.map(({ id, spec }) => [spec.labels[SERVICE_LABEL]!, id]));
   return new Map([...newest].filter(([service]) => joinedServices(task).includes(service)));
 }
 
@@ -44,6 +44,6 @@ export function withNeighbours(
 
 /** The ids of the containers whose namespaces this one is in. */
 export function joinedContainers({ spec }: Container): string[] {
-  const modes = [spec!.networkMode, spec!.pidMode, spec!.ipcMode].filter((mode) => mode.startsWith(JOINED));
+  const modes = [spec.networkMode, spec.pidMode, spec.ipcMode].filter((mode) => mode.startsWith(JOINED));
   return [...new Set(modes)].map((mode) => mode.slice(JOINED.length));
 }

@@ -59,7 +59,7 @@ export class Preparation {
     const { engine, calls, networks, secretsAndConfigs, files } = this.#env;
     const context = this.#env.context(this.#run.task());
     const values = await withDriverSecrets(this.#run.task(), secretsAndConfigs, this.#env.driverSecret);
-    const container = this.#run.task().spec!.container!;
+    const container = this.#run.task().spec.container;
     const convert = () => containerSpec(context, networks, secretAndConfigFiles(context, values));
     const own = hasTemplates(container, values)
       ? await inOneSlice("a template of the task", convert)
@@ -91,9 +91,9 @@ export class Preparation {
   /** Updates the sent files in the task's volumes. */
   async fillVolumes(containerId: string, options: { dryRun: boolean }): Promise<void> {
     const { engine, calls, secretsAndConfigs, files } = this.#env;
-    if (!(await this.#waitForSecrets(this.#run.task().spec!.container!))) return;
+    if (!(await this.#waitForSecrets(this.#run.task().spec.container))) return;
     const { spec } = await calls.retry(() => engine.inspectContainer(containerId));
-    const sent = withSentFiles(this.#run.task(), spec!, secretsAndConfigs);
+    const sent = withSentFiles(this.#run.task(), spec, secretsAndConfigs);
     if (sent) await calls.retry(() => files!.fillVolumes(sent, options));
   }
 

@@ -50,7 +50,7 @@ export async function withDriverSecrets(
   fetch: ((request: DriverSecretRequest) => Promise<Buffer>) | undefined,
 ): Promise<Values> {
   const fetched = new Map<string, Buffer>();
-  for (const { id, name, fromDriver } of task.spec!.container!.secrets) {
+  for (const { id, name, fromDriver } of task.spec.container.secrets) {
     if (!fromDriver || fetched.has(id)) continue;
     if (!fetch) throw new CreelError("no_such_secret", { id: name });
     const value = await fetch({ taskId: task.id, secretId: id }).catch((error: unknown) => {
@@ -81,7 +81,7 @@ export function hasTemplates({ env, mounts, secrets, configs }: ContainerSpec, v
 
 /** A task's secrets and configs as files of its container, with expanded templates. The node must have all values. */
 export function secretAndConfigFiles(context: TemplateContext, values: Values): File[] {
-  const { secrets, configs } = context.task.spec!.container!;
+  const { secrets, configs } = context.task.spec.container;
   const functions = templateFunctions(context, values);
   const file = (type: "secret" | "config", ref: SecretReference, target: FileTarget, base: string): File => {
     const value = values.get(ref);
@@ -110,7 +110,7 @@ export function secretAndConfigFiles(context: TemplateContext, values: Values): 
 
 /** Functions for templates of secrets and configs, as in Docker: the task's environment, secrets and configs. */
 function templateFunctions(context: TemplateContext, values: Values) {
-  const { env, secrets, configs } = context.task.spec!.container!;
+  const { env, secrets, configs } = context.task.spec.container;
   const valueFrom = (type: string, refs: (SecretReference | ConfigReference)[]) => (target: unknown) => {
     const ref = refs.find(({ file }) => file?.name === target) ?? refs.find(({ name }) => name === target);
     const value = ref && values.get(ref);

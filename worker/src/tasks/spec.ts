@@ -35,7 +35,7 @@ function cdiDevices({ task, node }: TemplateContext): string[] {
   const reserved = task.genericResources.filter(({ kind }) => isDeviceKind(kind) && !isConfigured(kind));
   return [
     ...reserved.flatMap(({ kind, names }) => names.map((name) => `${kind}=${name}`)),
-    ...task.spec!.container!.devices.map(({ hostPath }) => hostPath).filter(isDeviceName),
+    ...task.spec.container.devices.map(({ hostPath }) => hostPath).filter(isDeviceName),
   ];
 }
 
@@ -57,7 +57,7 @@ export function containerSpec(
   files: File[] = [],
 ): ContainerSpec {
   const { task } = context;
-  const container = task.spec!.container!;
+  const container = task.spec.container;
   const expand = (field: string) => (value: string) => expandTemplate(value, context, field);
   const limits = task.spec?.limits;
   const options = container.runOptions;

@@ -178,7 +178,7 @@ export class TaskRunner {
       this.#containerId = (await this.#preparation.container()) ?? "";
       if (this.#containerId === "") return shutdownBefore("prepared");
       // so that a conflict shows while the previous task still runs
-      if (this.#task.spec!.container!.sent)
+      if (this.#task.spec.container.sent)
         await this.#preparation.fillVolumes(this.#containerId, { dryRun: true });
     } catch (error) {
       const trouble = { code: TaskError.TASK_ERROR_REJECTED, text: messageOf(error) };

@@ -100,7 +100,7 @@ export class Tasks {
     await calls.insist("stop", id, () => this.#engine.stopContainer(id, grace));
     await calls.insist("remove", id, () => this.#engine.removeContainer(id));
     // what is left is removed at the next start
-    await this.#env.files?.remove(spec!.labels[TASK_LABEL]!).catch(() => {});
+    await this.#env.files?.remove(spec.labels[TASK_LABEL]!).catch(() => {});
   }
 
   /**

@@ -103,7 +103,7 @@ export async function readDump(
 ): Promise<void> {
   const { engine, signal } = context;
   const timeoutMs = trial ? Math.round(TRIAL.ms + statSync(path).size / TRIAL.bytesPerMs) : MAX_RESTORE_MS;
-  const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container!;
+  const { image, registryAuth, env, user, groups, dir, mounts, shmSize } = dump.container;
   const mount = mounts.find(({ target }) => target === dump.target)!;
   await context.ensureImage(image, registryAuth, signal);
   if (mount.subpath !== "") mkdirSync(join(volume.mountpoint, mount.subpath), { recursive: true });

@@ -105,10 +105,10 @@ export class Offers {
     ]);
     offer.expiry.cancel();
     child.on("error", () => socket.destroy());
-    child.stdin!.on("error", () => {});
-    child.stderr!.resume();
-    socket.pipe(child.stdin!);
-    child.stdout!.pipe(socket);
+    child.stdin.on("error", () => {});
+    child.stderr.resume();
+    socket.pipe(child.stdin);
+    child.stdout.pipe(socket);
     socket.once("close", () => {
       child.kill("SIGKILL");
       for (const pipe of child.stdio) pipe?.destroy();

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { hostname } from "node:os";
 import { delimiter, join } from "node:path";
@@ -21,7 +21,7 @@ export interface ProgramOptions {
   onOutput?(text: string): void;
   onErrors?(text: string): void;
   /** Called at the start. The program has a socket as its descriptor 3. */
-  onStart?(child: ChildProcess): void;
+  onStart?(child: ChildProcessWithoutNullStreams): void;
 }
 
 /** How a program has ended. */
@@ -45,7 +45,10 @@ export function requireProgram(program: string, itsPackage = program): void {
 }
 
 /** Starts a program that ends with creeld, so that it cannot go on writing while the next creeld does. */
-export function startProgram(command: string[], options: ProgramOptions = {}): ChildProcess {
+export function startProgram(
+  command: string[],
+  options: ProgramOptions = {},
+): ChildProcessWithoutNullStreams {
   requireProgram("setpriv", "util-linux");
   requireProgram(command[0]!);
   return spawn("setpriv", ["--pdeathsig", "KILL", ...(options.lowPriority ? LOW_PRIORITY : []), ...command], {
@@ -68,13 +71,13 @@ export async function runProgram(
   const chunks: Buffer[] = [];
   let size = 0;
   let errors = "";
-  child.stdin!.on("error", () => {}).end();
-  child.stdout!.on("data", (chunk: Buffer) => {
+  child.stdin.on("error", () => {}).end();
+  child.stdout.on("data", (chunk: Buffer) => {
     if (options.onOutput) return options.onOutput(chunk.toString());
     size += chunk.length;
     if (size <= MAX_OUTPUT) chunks.push(chunk);
   });
-  child.stderr!.on("data", (chunk: Buffer) => {
+  child.stderr.on("data", (chunk: Buffer) => {
     errors = (errors + chunk).slice(-MAX_ERRORS);
     options.onErrors?.(chunk.toString());
   });

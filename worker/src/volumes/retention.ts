@@ -93,7 +93,7 @@ export async function repair(context: StepContext, repository: Repository): Prom
     lowPriority: true,
   });
   const lines = `${output}\n${errors}`.matchAll(/\b(?:want|pack) ([\da-f]{8,64})\b(?!.*not referenced)/gi);
-  const named = [...new Set([...lines].map(([, id]) => id!))];
+  const named = [...new Set([...lines].map(([, id = ""]) => id))];
   const all = (await restic(context, repository, ["list", "packs", "--no-lock"])).split("\n");
   const packs = all.filter((pack) => named.some((id) => pack.startsWith(id)));
   const folder = /^(?:local:)?(\/.*)/.exec(repository.location)?.[1];

@@ -7,9 +7,9 @@ const MAX = 2 ** 63;
 
 /** Reads a duration like `1m30s`. Returns nanoseconds. */
 export function parseDuration(text: string): number {
-  const [, sign, amount] = /^([-+]?)(.*)$/s.exec(text)!;
+  const [, sign, amount = ""] = /^([-+]?)(.*)$/s.exec(text)!;
   if (amount === "0") return 0;
-  const parts = durationParts(amount!);
+  const parts = durationParts(amount);
   if (!parts) throw syntaxError(`invalid duration ${quote(text)}: write it like 30s or 1m30s`);
   let total = 0;
   for (const { unit, nanos } of parts) {

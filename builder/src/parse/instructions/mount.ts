@@ -97,7 +97,7 @@ export function parseMount(text: string): RunMount {
       if (value === undefined && !flag)
         throw syntaxError(`invalid field '${field}' must be a key=value pair`);
       mount.options[option] = value ?? "true";
-    } else if (key === "type") mount.type = VARIABLE.test(value ?? "") ? value! : parseType(value ?? "");
+    } else if (key === "type") mount.type = value && VARIABLE.test(value) ? value : parseType(value ?? "");
     else mount.options.readonly = String(!parseFlag(key, value ?? "true"));
   }
   const { from } = mount.options;

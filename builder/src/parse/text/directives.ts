@@ -23,6 +23,6 @@ export function readDirectives(lines: Lines): Directives {
       throw syntaxError(`invalid escape token '${value}' does not match \` or \\`);
     }
     // what follows is a comment
-    directives[name] = { value: value.split(" ", 1)[0]!, line: lines.number };
+    directives[name] = { value: value.split(" ", 1)[0], line: lines.number };
   }
 }

@@ -25,12 +25,12 @@ export function splitInstruction(line: string, escapeToken: string): Instruction
 function splitFlags(text: string, escapeToken: string): { flags: string[]; rest: string } {
   const flags: string[] = [];
   for (let at = 0; ; ) {
-    while (at < text.length && isSpace(text[at]!)) at++;
+    while (at < text.length && isSpace(text.charAt(at))) at++;
     if (!text.startsWith("--", at)) return { flags, rest: trim(text.slice(at)) };
     let flag = "";
     let quote = "";
     for (; at < text.length; at++) {
-      const char = text[at]!;
+      const char = text.charAt(at);
       if (quote === "" && isSpace(char)) break;
       if (quote === "" ? char === "'" || char === '"' : char === quote) quote = quote === "" ? char : "";
       else if (char !== escapeToken) flag += char;
@@ -52,14 +52,14 @@ export function splitWords(text: string, escapeToken: string): string[] {
   let word = "";
   let quote = "";
   for (let at = 0; at < text.length; at++) {
-    const char = text[at]!;
+    const char = text.charAt(at);
     if (quote === "" && isSpace(char)) {
       if (word !== "") words.push(word);
       word = "";
     } else if (char === escapeToken && quote !== "'") {
       at++;
       // at the end of the line it escapes nothing
-      if (at < text.length) word += char + text[at]!;
+      if (at < text.length) word += char + text.charAt(at);
     } else {
       if (quote === "" && (char === "'" || char === '"')) quote = char;
       else if (char === quote) quote = "";

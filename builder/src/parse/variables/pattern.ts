@@ -8,7 +8,7 @@ const ANY = Symbol("any character");
 type Token = string | typeof ANY;
 
 /** A shell pattern: the parts between its `*`. */
-type Pattern = Token[][];
+type Pattern = [Token[], ...Token[][]];
 
 /** Reads a pattern with `*`, `?` and `\`; there are no sets in brackets. `value` is what it will be matched with. */
 function parsePattern(text: string, value: string[]): Pattern {
@@ -16,11 +16,14 @@ function parsePattern(text: string, value: string[]): Pattern {
   if (chars.length * value.length > MAX_COMPARISONS) {
     throw syntaxError("a pattern and the value that it is matched with are too long");
   }
-  const parts: Pattern = [[]];
+  let part: Token[] = [];
+  const parts: Pattern = [part];
   for (let i = 0; i < chars.length; i++) {
     let char = chars[i]!;
-    if (char === "*") parts.push([]);
-    else if (char === "?") parts.at(-1)!.push(ANY);
+    if (char === "*") {
+      part = [];
+      parts.push(part);
+    } else if (char === "?") part.push(ANY);
     else {
       if (char === "\\") {
         char = chars[++i] ?? "";
@@ -29,7 +32,7 @@ function parsePattern(text: string, value: string[]): Pattern {
           throw syntaxError(`invalid pattern (${text}) in substitution: invalid escape '\\${char}'`);
         }
       }
-      parts.at(-1)!.push(char);
+      part.push(char);
     }
   }
   return parts;
@@ -51,8 +54,8 @@ function matchFrom(
   longest: boolean,
 ): number | "no" | "never" {
   const [first, ...rest] = pattern;
-  if (!matchesAt(value, start, first!)) return "no";
-  let end = start + first!.length;
+  if (!matchesAt(value, start, first)) return "no";
+  let end = start + first.length;
   for (const [i, part] of rest.entries()) {
     let at = end;
     if (longest && i === rest.length - 1) {
@@ -78,9 +81,8 @@ export function removePrefix(value: string, pattern: string, longest: boolean): 
 /** `${value%pattern}`, and with `longest` `${value%%pattern}`. */
 export function removeSuffix(value: string, pattern: string, longest: boolean): string {
   const chars = Array.from(value).reverse();
-  const reversed = parsePattern(pattern, chars)
-    .reverse()
-    .map((part) => part.reverse());
+  const reversed = parsePattern(pattern, chars);
+  for (const part of reversed.reverse()) part.reverse();
   const end = matchFrom(chars, 0, reversed, longest);
   return typeof end === "number" ? chars.slice(end).reverse().join("") : value;
 }

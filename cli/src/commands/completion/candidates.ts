@@ -80,7 +80,7 @@ function findChild(command: Command, word: string): Command | undefined {
 }
 
 function findOption(command: Command, word: string): Option | undefined {
-  const flag = word.split("=")[0]!;
+  const flag = word.split("=")[0];
   return command.options.find(
     (option) =>
       option.long === flag ||

@@ -228,7 +228,7 @@ function deviceLimit<Field extends "Weight" | "Rate">(
 /** Makes a relative source absolute. */
 function bindMount(text: string): string {
   const [source, ...rest] = text.split(":");
-  return [/^\.\.?(\/|$)/.test(source!) ? resolve(source!) : source, ...rest].join(":");
+  return [/^\.\.?(\/|$)/.test(source) ? resolve(source) : source, ...rest].join(":");
 }
 
 /** Replaces the path of a seccomp profile by its content. */
@@ -254,5 +254,5 @@ export function restartPolicy(text: string | undefined): { Name: string; Maximum
   const [name, count] = (text ?? "no").split(":");
   if (count !== undefined && !/^\d+$/.test(count))
     throw invalid("invalid restart policy format: maximum retry count must be an integer");
-  return { Name: name!, MaximumRetryCount: Number(count ?? 0) };
+  return { Name: name, MaximumRetryCount: Number(count ?? 0) };
 }

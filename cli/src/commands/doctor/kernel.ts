@@ -110,7 +110,7 @@ const FEATURES: Feature[] = [
   },
 ];
 /** The first version with mount_setattr, the newest system call that the engine needs. */
-const OLDEST = [5, 12];
+const OLDEST = [5, 12] as const;
 const NAMESPACES = ["mnt", "pid", "net", "uts", "ipc", "cgroup"];
 
 /** The version, configuration and modules of the running kernel. */
@@ -125,7 +125,7 @@ export interface Kernel {
 /** Checks the kernel by its configuration, loaded modules and files in /proc. */
 export function checkKernel(kernel: Kernel = readKernel(), exists = existsSync): Finding[] {
   const [major = 0, minor = 0] = kernel.version.split(/[.-]/).map(Number);
-  const isNew = major > OLDEST[0]! || (major === OLDEST[0]! && minor >= OLDEST[1]!);
+  const isNew = major > OLDEST[0] || (major === OLDEST[0] && minor >= OLDEST[1]);
   const missing = NAMESPACES.filter((name) => !exists(`/proc/self/ns/${name}`));
   return [
     finding(
@@ -207,5 +207,7 @@ function readOptions(version: string): Map<string, string> | undefined {
   if (text === undefined && path !== undefined) text = readFileSync(path, "utf8");
   return text === undefined
     ? undefined
-    : new Map([...text.matchAll(/^CONFIG_(\w+)=([ym])$/gm)].map(([, name, value]) => [name!, value!]));
+    : new Map(
+        [...text.matchAll(/^CONFIG_(\w+)=([ym])$/gm)].map(([, name = "", value = ""]) => [name, value]),
+      );
 }

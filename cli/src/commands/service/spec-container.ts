@@ -85,8 +85,8 @@ function hostLine(text: string): string {
 
 function changedEnv(before: string[] | undefined, added: string[], removed: string[] | undefined) {
   if (added.length === 0 && removed === undefined) return undefined;
-  const values = new Map((before ?? []).map((word) => [word.split("=")[0]!, word]));
-  for (const word of environment(added) ?? []) values.set(word.split("=")[0]!, word);
+  const values = new Map((before ?? []).map((word) => [word.split("=")[0], word]));
+  for (const word of environment(added) ?? []) values.set(word.split("=")[0], word);
   for (const name of removed ?? []) values.delete(name);
   return [...values.values()];
 }

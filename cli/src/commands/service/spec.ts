@@ -133,14 +133,14 @@ function genericOf(resources: TaskSpec["Resources"], o: SpecOptions): GenericRes
     if (Kind === undefined) throw invalid(`invalid generic resource "${text}": use KIND=NUMBER`);
     return { DiscreteResourceSpec: { Kind, Value: Number(n) } };
   });
-  const removed = o.genericResourceRm?.map((text) => text.split("=")[0]!);
+  const removed = o.genericResourceRm?.map((text) => text.split("=")[0]);
   return changedByKey<GenericResource>(
     before?.GenericResources,
     added,
     removed,
     ({ DiscreteResourceSpec: any, NamedResourceSpec: one }) =>
       any?.Kind ??
-      (isDeviceKind(one!.Kind) && one!.Value === ALL_DEVICES ? one!.Kind : `${one?.Kind}=${one?.Value}`),
+      (one && isDeviceKind(one.Kind) && one.Value === ALL_DEVICES ? one.Kind : `${one?.Kind}=${one?.Value}`),
   );
 }
 

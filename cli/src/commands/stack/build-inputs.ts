@@ -18,7 +18,7 @@ export class BuildInputs {
   constructor(source: BuildContext) {
     this.#source = source;
     this.#stages = [...(source.source?.text ?? "").matchAll(/^[ \t]*FROM[ \t].*[ \t]AS[ \t]+(\S+)/gim)].map(
-      ([, name]) => name!.toLowerCase(),
+      ([, name = ""]) => name.toLowerCase(),
     );
   }
 
@@ -47,7 +47,7 @@ export class BuildInputs {
       /^[ \t]*ADD\b/im.test(source.text)
     )
       return undefined;
-    const others = [...source.text.matchAll(/from=([^\s,]+)/gi)].map(([, name]) => name!.toLowerCase());
+    const others = [...source.text.matchAll(/from=([^\s,]+)/gi)].map(([, name = ""]) => name.toLowerCase());
     if (others.some((name) => !this.#stages.includes(name) && !/^\d+$/.test(name))) return undefined;
     const all = [digest(), this.#source.dockerfile, [...this.#bases, ...this.#contexts].sort(), options];
     return createHash("sha256").update(JSON.stringify(all)).digest("hex");

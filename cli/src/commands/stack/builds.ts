@@ -50,16 +50,16 @@ export async function buildImages(
     keys.map((key) => needsBuild(clusterName(name, key), services[key]!, lookups, o)),
   );
   /** Services with the same build share it. */
-  const groups = new Map<string, string[]>();
-  for (const key of keys.filter((_, i) => needed[i])) {
-    const same = JSON.stringify([services[key]!.build, services[key]!.platform]);
-    groups.set(same, [...(groups.get(same) ?? []), key]);
-  }
+  const groups = Map.groupBy(
+    keys.filter((_, i) => needed[i]),
+    (key) => JSON.stringify([services[key]?.build, services[key]?.platform]),
+  );
   const ids = new Map<string, Built>();
   const pending = new Set<string>();
   /** Builds the service with those of its group, after the services that it has as contexts. */
   const buildService = async (key: string): Promise<Built> => {
-    if (ids.has(key)) return ids.get(key)!;
+    const known = ids.get(key);
+    if (known) return known;
     const { build, platform } = services[key] ?? {};
     if (!build) throw invalid(`service:${key} is no active service with a build`);
     if (pending.has(key)) throw invalid(`service:${key} needs this build in turn`);
@@ -102,7 +102,7 @@ export async function buildImages(
       throw invalid(`${originOf(path, stack.positions)}: ${path}: ${(error as Error).message}`);
     }
   };
-  for (const [key] of groups.values()) await buildService(key!);
+  for (const [key] of groups.values()) await buildService(key);
   for (const key of keys) {
     const { image } = services[key]!;
     const built = image && builtAs(image, ids, name, stack.model);

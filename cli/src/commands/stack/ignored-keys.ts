@@ -33,11 +33,12 @@ export async function checkIgnoredKeys(
     const options = services.find(({ Spec }) => Spec.Name === name)?.Spec.TaskTemplate.ContainerSpec
       .RunOptions;
     const awaited = steps.find(({ Service }) => Service === name)?.DependsOn ?? [];
-    const { depends_on = {}, pre_start } = model.services[key]!;
+    const service = model.services[key]!;
+    const { depends_on = {}, pre_start } = service;
     const hooks = services
       .filter(({ Spec }) => factsIn(Spec.Labels).preStartOf === name)
       .map(({ Spec }) => Spec.Name);
-    const kept = [...dependenciesOf(model.services[key]!, model.services).keys()].map((other) =>
+    const kept = [...dependenciesOf(service, model.services).keys()].map((other) =>
       clusterName(stack, other),
     );
     // stack files for Swarm have cycles, but no conditions

@@ -64,7 +64,7 @@ export function applyComposeOnlyKeys(
 
   const { container_name: name } = service;
   if (name) spec.Labels[CONTAINER_NAME_LABEL] = name;
-  for (const { Aliases } of task.Networks) if (name && !Aliases!.includes(name)) Aliases!.push(name);
+  for (const { Aliases } of task.Networks) if (name && Aliases && !Aliases.includes(name)) Aliases.push(name);
   if (service.network_mode === "host" || options.NoNetwork || options.NetworkOf) {
     // as with docker compose, ports are not published
     task.Networks = service.network_mode === "host" ? [{ Target: "host" }] : [];

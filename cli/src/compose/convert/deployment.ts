@@ -70,7 +70,8 @@ function mayOverlap(
   key: string,
   model: Model,
 ): boolean {
-  const { image, ports = [], expose = [], network_mode, labels, deploy } = model.services[key]!;
+  const service = model.services[key]!;
+  const { image, ports = [], expose = [], network_mode, labels, deploy } = service;
   const hasRoute = Object.keys({ ...labels, ...deploy?.labels }).some((label) =>
     label.startsWith("creel.http."),
   );
@@ -79,7 +80,7 @@ function mayOverlap(
     ContainerSpec.Mounts?.some(({ Source, ReadOnly }) => Source && !ReadOnly) || ContainerSpec.Devices;
   const isExclusive =
     writes ||
-    reservedDevices(model.services[key]!).length > 0 ||
+    reservedDevices(service).length > 0 ||
     network_mode ||
     Networks.some(({ DriverOpts }) => DriverOpts?.[MAC_ADDRESS]) ||
     deploy?.placement?.max_replicas_per_node ||

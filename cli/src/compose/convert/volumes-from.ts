@@ -31,9 +31,10 @@ export function shareVolumes(
     }
   };
   const named = (key: string): Mount[] => {
-    const own = services[key]!.volumes ?? [];
+    const service = services[key]!;
+    const own = service.volumes ?? [];
     const ofImage = imageVolumes(key).filter((path) => !own.some(({ target }) => target === path));
-    services[key]!.volumes = [...own, ...ofImage.map((target): Mount => ({ type: "volume", target }))].map(
+    service.volumes = [...own, ...ofImage.map((target): Mount => ({ type: "volume", target }))].map(
       (mount) => {
         if (mount.type !== "volume" || mount.source !== undefined) return mount;
         const source = sharedVolumeKey(key, mount.target);
@@ -42,7 +43,7 @@ export function shareVolumes(
         return { ...mount, source };
       },
     );
-    return services[key]!.volumes!.filter(({ type }) => type !== "tmpfs");
+    return service.volumes.filter(({ type }) => type !== "tmpfs");
   };
   for (const key of Object.keys(services)) take(key);
   for (const [key, service] of Object.entries(services))

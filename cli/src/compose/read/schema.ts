@@ -216,7 +216,10 @@ export function object<T extends object>(keys: Keys, o: ObjectOptions = {}): Rea
   };
 }
 
-const isGiven = (node: Dict, key: string) => node.entries.has(key) && !isNull(node.entries.get(key)!.node);
+const isGiven = (node: Dict, key: string) => {
+  const entry = node.entries.get(key);
+  return entry !== undefined && !isNull(entry.node);
+};
 
 function reportUnknownKey(
   key: string,

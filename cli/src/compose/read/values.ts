@@ -76,7 +76,8 @@ export const extraHosts: Reader<string[]> = (node, scope) => {
   return list((line: Node, inner: Scope) => {
     const value = text(line, inner);
     const [, name, address] = /^([^=:]+)[=:](.+)$/.exec(value ?? "") ?? [];
-    if (value === undefined || (name && address)) return value && host(name!, address!);
+    if (value === undefined) return undefined;
+    if (name && address) return host(name, address);
     return inner.fail(line, `"${value}" is not NAME:ADDRESS`);
   })(node, scope);
 };

@@ -60,7 +60,7 @@ export function parseYaml(file: string, text: string, problems: Problems): Node 
   const blank = document.errors.length > 0 ? WRONG_BLANK.exec(text) : null;
   if (blank !== null) {
     const at = blank.index + blank[0].length - 1;
-    const message = text[at] === "\t" ? "tab in the indentation: use spaces" : lookalike(text[at]!);
+    const message = text[at] === "\t" ? "tab in the indentation: use spaces" : lookalike(text.charAt(at));
     problems.add(positionAt(at), "", message);
   }
   for (const { pos, message } of document.errors)

@@ -1,5 +1,5 @@
 // The operations that change no volume: backup, verify, prune.
-import { CreelError, isCreelError, messageOf } from "@creel/shared";
+import { CreelError, isCreelError, isNonEmpty, messageOf, type NonEmpty } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { BackupRecord, type Failure, RepositorySnapshot } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { BACKUP_RECORDS } from "@creel/shared/kinds/backups";
@@ -34,7 +34,7 @@ export async function runAndRecord(work: Work): Promise<void> {
   const ids = volumes.map(({ name }, i) => holdings[i]?.series ?? name);
   if (ids.length === 0) ids.push(kind === "prune" ? PRUNE_RECORD : STATE_SERIES);
   const found = holdings.filter((holding) => holding !== undefined);
-  if (accept && found.length > 0 && found.every(({ name, state }) => isFolder(name) && state !== "present"))
+  if (accept && isNonEmpty(found) && found.every(({ name, state }) => isFolder(name) && state !== "present"))
     return await giveUp(work, found);
   const attempt = async (): Promise<Outcome> => {
     const gone = volumes.find((_, i) => !holdings[i]);
@@ -42,7 +42,7 @@ export async function runAndRecord(work: Work): Promise<void> {
     if (kind === "verify") return await verify(work, found);
     requireWriting(work.view);
     if (kind === "prune") return await prune(work);
-    return await (found.length > 0 ? backUp(work, found) : backUpState(work));
+    return await (isNonEmpty(found) ? backUp(work, found) : backUpState(work));
   };
   const field = kind === "verify" ? "verifyFailure" : "failure";
   const outcome = await work.persist(attempt).catch((error: unknown): Outcome => ({ error, message: "" }));
@@ -74,16 +74,16 @@ function holdingsOf({ operation, view }: Work): (Holding | undefined)[] {
 }
 
 /** Forgets that lost folders have had data. Their backups stay in the repository. */
-async function giveUp(work: Work, holdings: Holding[]): Promise<void> {
-  const message = `the data that it had on ${holdings[0]!.hostname} is given up`;
+async function giveUp(work: Work, holdings: NonEmpty<Holding>): Promise<void> {
+  const message = `the data that it had on ${holdings[0].hostname} is given up`;
   await work.update(
     (operation) => ended(operation, true, message, work.context.clock.now()),
     () => holdings.map(({ series }) => BACKUP_RECORDS.remove(series)),
   );
 }
 
-async function backUp(work: Work, holdings: Holding[]): Promise<Outcome> {
-  const { nodeId } = holdings[0]!;
+async function backUp(work: Work, holdings: NonEmpty<Holding>): Promise<Outcome> {
+  const { nodeId } = holdings[0];
   const recordOf = ({ series }: Holding) => work.view.of(BACKUP_RECORDS).get(series);
   for (const { name, state, hostname, nodeId: other } of holdings) {
     if (other !== nodeId) throw failure(`${holdingText(name)} has moved meanwhile`);
@@ -124,7 +124,7 @@ async function backUp(work: Work, holdings: Holding[]): Promise<Outcome> {
 /** Has the node back the holdings up; the snapshots are in their order. */
 async function store(
   work: Work,
-  holdings: Holding[],
+  holdings: NonEmpty<Holding>,
 ): Promise<{ snapshots: RepositorySnapshot[]; message: string }> {
   const { view } = work;
   const { maxPause, keepAll } = requireConfig(view);
@@ -137,7 +137,7 @@ async function store(
     if (dump && !isWhole) notes.push(`a dump would have only one service's part of ${name}`);
     return { as, createdAt, maxPause, dump: isWhole ? dump : undefined };
   });
-  const { nodeId } = holdings[0]!;
+  const { nodeId } = holdings[0];
   if (volumes.length > 1) requireMoments(view, nodeId);
   const result = await work.step(
     nodeId,

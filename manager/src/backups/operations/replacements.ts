@@ -76,7 +76,7 @@ async function pass(work: Work, last: boolean): Promise<void> {
   for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
     const copiedAt = await work.persist(async () => {
       const offer = { volume, createdAt, toNodeId, changedSince, last };
-      const { offered } = await work.step(fromNodeId, { $case: "offer", value: offer });
+      const offered = (await work.step(fromNodeId, { $case: "offer", value: offer })).offered!;
       const fromAddr = nodeAddress(work.view.node(fromNodeId)!);
       const first = changedSince === 0;
       const value = {
@@ -89,7 +89,7 @@ async function pass(work: Work, last: boolean): Promise<void> {
         prefetch: first ? containersOf(work) : [],
       };
       await work.step(toNodeId, { $case: "copy", value });
-      return offered!.at;
+      return offered.at;
     });
     await work.update((operation) => ({
       ...operation,

@@ -58,7 +58,7 @@ export async function checkPassword(work: Work): Promise<void> {
   const { repository, password } = requireConfig(work.view);
   const kind = { $case: "openRepository", value: { userPassword: "", formerPassword: "" } } as const;
   await work
-    .step(aManager(work.view).id, kind, { ...repository!, password, keyId: "" })
+    .step(aManager(work.view).id, kind, { ...repository, password, keyId: "" })
     .catch((error: unknown) => {
       if (!isCreelError(error, "repository_password_wrong")) throw error;
       throw failure(

@@ -78,10 +78,10 @@ async function tryService(
   const [service, other] = new Set(holdings.flatMap(({ name, services }) => writersOf(services, name)));
   if (!service) return onlyFiles("no service writes to it");
   if (other) return onlyFiles("several services write to it");
-  const name = service.spec!.name;
+  const name = service.spec.name;
   const obstacle = doesMoments(view, nodeId) ? obstacleOf(service) : "has a node with an older release";
   if (obstacle) return onlyFiles(`${name} ${obstacle}`);
-  const container = service.spec!.task!.container!;
+  const container = service.spec.task.container;
   const keys = [
     ...container.secrets,
     ...container.configs,
@@ -112,8 +112,8 @@ function lastVerified(view: StoreView, [first]: Holding[]): number {
 
 /** Why a second container of the service cannot run beside the real one without a risk; empty if it can. */
 function obstacleOf(service: Service): string {
-  const { container, reservations } = service.spec!.task!;
-  const { privileged, devices, pidMode, ipcMode, mounts, secrets } = container!;
+  const { container, reservations } = service.spec.task;
+  const { privileged, devices, pidMode, ipcMode, mounts, secrets } = container;
   if (!mayBeTried(service)) return "has the label creel.backup.verify=files";
   if (isJob(service)) return "is a job";
   const hasInterface = mounts
@@ -130,16 +130,16 @@ function obstacleOf(service: Service): string {
 function taskOf(view: StoreView, { id, spec }: Service, holdings: Holding[], nodeId: string): Task {
   const users = holdings.flatMap(({ copy }) => Object.keys(copy?.users ?? {}));
   const slots = users.flatMap(
-    (user) => (user.startsWith(`${spec!.name}.`) && Number(user.split(".").at(-1))) || [],
+    (user) => (user.startsWith(`${spec.name}.`) && Number(user.split(".").at(-1))) || [],
   );
   const slot = slots[0] ?? view.recordsOfService(id)[0]?.slot ?? 1;
   const about = {
     id: "trial",
     serviceId: id,
-    serviceName: spec!.name,
-    serviceLabels: spec!.labels,
+    serviceName: spec.name,
+    serviceLabels: spec.labels,
     slot,
     nodeId,
   };
-  return { ...Task.fromPartial(about), spec: spec!.task };
+  return { ...Task.fromPartial(about), spec: spec.task };
 }

@@ -163,13 +163,13 @@ class Round {
   /** The address that the service asks for on the network, if that is free, or is kept for it as an auxiliary one. */
   private requested({ spec }: Service, networkId: string): string | undefined {
     const network = this.view.network(networkId);
-    const kept = network?.spec?.auxAddresses[spec!.name];
+    const kept = network?.spec?.auxAddresses[spec.name];
     const subnet = this.subnets.get(networkId) ?? "";
-    const addresses = factsIn(spec!.labels).addresses.map((address) =>
+    const addresses = factsIn(spec.labels).addresses.map((address) =>
       toAllocate({ subnet, spec: network?.spec }, address),
     );
     const isUnused = (address: string) =>
-      addressOwner(this.view, networkId, address, spec!.name) === undefined;
+      addressOwner(this.view, networkId, address, spec.name) === undefined;
     return addresses.find((address) =>
       address === kept ? isUnused(address) : this.pool.claim(networkId, subnet, address),
     );

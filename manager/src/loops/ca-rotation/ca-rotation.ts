@@ -10,7 +10,7 @@ export const caRotation: Loop = (view, changed) => {
   const rotation = cluster.rootCa?.rotation;
   if (!rotation || !view.nodes().every((node) => hasNewCertificate(node, rotation))) return { actions: [] };
   const value = {
-    cluster: { ...cluster, rootCa: newRoot(cluster.rootCa!, rotation) },
+    cluster: { ...cluster, rootCa: newRoot(cluster.rootCa, rotation) },
     ifVersion: cluster.meta?.version ?? 0,
   };
   return { actions: [{ kind: { $case: "putCluster", value } }] };

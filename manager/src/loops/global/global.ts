@@ -29,7 +29,7 @@ function reconcile(view: StoreView, service: Service, { now, newId }: LoopContex
   for (const node of view.nodes()) {
     const tasks = slots.get(node.id) ?? [];
     const wanted = tasks.filter(isWanted);
-    const fits = fitsSpec(service.spec!.task!, node);
+    const fits = fitsSpec(service.spec.task, node);
     if (!fits) {
       for (const task of wanted) stop.push(task.id);
       continue;

@@ -50,8 +50,8 @@ function fill(view: StoreView, job: Service, context: LoopContext): Action[] {
     const tasks = empty.map((key) => ({ id: context.newId(), slot: 0, nodeId: String(key), desiredState }));
     return createTasks(job.id, tasks, newCause(CauseKind.CAUSE_MODE));
   }
-  const mode = job.spec!.mode!;
-  const total = mode.$case === "replicatedJob" ? mode.value.totalCompletions : 0;
+  const { mode } = job.spec;
+  const total = mode?.$case === "replicatedJob" ? mode.value.totalCompletions : 0;
   const surplus = [...slots.values()].flat().filter((task) => task.slot >= total && isActive(task));
   return [
     ...stop(surplus, CauseKind.CAUSE_MODE),

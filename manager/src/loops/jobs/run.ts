@@ -44,9 +44,9 @@ export function emptySlots(
   now: Millis,
 ): SlotKey[] {
   const isEmpty = (key: SlotKey) => !isBusyOrDone(job, slots.get(key) ?? [], now);
-  const mode = job.spec!.mode!;
-  if (mode.$case !== "replicatedJob") {
-    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(job.spec!.task!, node));
+  const { mode } = job.spec;
+  if (mode?.$case !== "replicatedJob") {
+    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(job.spec.task, node));
     return suitable.map(({ id }) => id).filter(isEmpty);
   }
   const { totalCompletions, maxConcurrent } = mode.value;

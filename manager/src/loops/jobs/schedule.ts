@@ -5,7 +5,7 @@ import { type Schedule, scheduleOf } from "@creel/shared/schedule";
 /** The job's schedule; undefined also for wrong labels, which an earlier release has stored without a check. */
 export function validScheduleOf(job: Service): Schedule | undefined {
   try {
-    const schedule = scheduleOf(job.spec!);
+    const schedule = scheduleOf(job.spec);
     if (schedule) nextTime(schedule, job.meta?.updatedAt ?? 0);
     return schedule;
   } catch {

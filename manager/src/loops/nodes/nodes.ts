@@ -109,7 +109,7 @@ function orphan(view: StoreView, node: Node, now: Millis): Action[] {
         updates: batch.map((t) => ({
           taskId: t.id,
           status: {
-            ...t.toTask().status!,
+            ...t.toTask().status,
             state: TaskState.TASK_STATE_ORPHANED,
             timestamp: now,
             message: "node has been down for 24 hours",

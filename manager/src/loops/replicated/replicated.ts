@@ -32,7 +32,7 @@ export function replicated(): Loop {
 }
 
 function reconcile(view: StoreView, service: Service, context: LoopContext, heldBack: Set<string>): Action[] {
-  const mode = service.spec!.mode!;
+  const mode = service.spec.mode!;
   const replicas = mode.$case === "replicated" ? mode.value.replicas : 0;
   const filled = new Map<number, TaskRecord[]>();
   const empty = new Map<number, TaskRecord[]>();

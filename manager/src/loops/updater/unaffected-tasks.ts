@@ -13,7 +13,7 @@ import { isLive, type StoreView, type TaskGroup, type TaskRecord, taskPorts } fr
  * replaced.
  */
 export function findUnaffectedTasks(view: StoreView, service: Service): string[] {
-  const requested = service.spec!;
+  const requested = service.spec;
   // Registry credentials are only needed to pull the image: changed ones do not affect tasks that have it.
   const pulled = new Map<TaskGroup, boolean>();
   const notPulled = new Map<TaskGroup, boolean>();
@@ -36,18 +36,18 @@ export function findUnaffectedTasks(view: StoreView, service: Service): string[]
 function canKeepNode(view: StoreView, service: Service, task: TaskRecord): boolean {
   if (task.nodeId === "") return true;
   const node = view.node(task.nodeId);
-  return node !== undefined && fitsSpec(service.spec!.task!, node);
+  return node !== undefined && fitsSpec(service.spec.task, node);
 }
 
 function isSame({ spec, ports }: TaskGroup, requested: ServiceSpec): boolean {
   return (
-    isDeepStrictEqual(whatRuns(spec), whatRuns(requested.task!)) &&
+    isDeepStrictEqual(whatRuns(spec), whatRuns(requested.task)) &&
     isDeepStrictEqual(taskPorts(ports), taskPorts(requested.endpoint?.ports ?? []))
   );
 }
 
 function withCredentialsOf(requested: ServiceSpec, { container }: TaskSpec): ServiceSpec {
-  const task = requested.task!;
+  const task = requested.task;
   if (!task.container) return requested;
   const registryAuth = container?.registryAuth;
   return { ...requested, task: { ...task, container: { ...task.container, registryAuth } } };

@@ -181,8 +181,8 @@ export class AcmeController implements Controller {
     const { clock, random } = attempt.context;
     const { signed, window: known } = storedOf(attempt);
     this.#windowCheckAt.set(attempt.host, clock.now() + WINDOW_CHECK_MS);
-    const suggested = await attempt.client.renewalWindow(signed!.chain);
-    if (!suggested) return;
+    const suggested = signed && (await attempt.client.renewalWindow(signed.chain));
+    if (!signed || !suggested) return;
     const { start, end, retryAt } = suggested;
     if (retryAt > 0 && this.#windowCheckAt.has(attempt.host))
       this.#windowCheckAt.set(
@@ -190,11 +190,11 @@ export class AcmeController implements Controller {
         Math.min(Math.max(retryAt, clock.now() + MINUTE_MS), clock.now() + DAY_MS),
       );
     const window = `${start}-${end}`;
-    const latest = signed!.notAfter - (signed!.notAfter - signed!.notBefore) / 10;
+    const latest = signed.notAfter - (signed.notAfter - signed.notBefore) / 10;
     const renewAt = Math.round(Math.min(start + random.next() * (end - start), latest));
     // a renewal that has failed is not put off
     if (window !== known && !storedOf(attempt).failure)
-      await store(attempt, { window, signed: { ...signed!, renewAt } });
+      await store(attempt, { window, signed: { ...signed, renewAt } });
   }
 }
 

@@ -31,7 +31,7 @@ export function cleanup(): Loop {
       };
       const writes = [
         ...oldDeployments(view, isDue).map(({ id }) => DEPLOYMENTS.remove(id)),
-        ...unusedValues(view, isDue).map(({ id, meta }) => STACK_VALUES.remove(id, meta!.version)),
+        ...unusedValues(view, isDue).map(({ id, meta }) => STACK_VALUES.remove(id, meta.version)),
       ];
       if (writes.length > 0) actions.push(write(writes));
       for (const id of abandonedRuns(view, isDue))
@@ -45,7 +45,7 @@ function concerns(changed: ChangeSet): boolean {
   if (changed.full || changesOf(STACK_VALUES, changed).length > 0) return true;
   if (changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after))) return true;
   for (const { after } of changed.services.values())
-    if (!after || factsIn(after.spec!.labels).runOf !== undefined) return true;
+    if (!after || factsIn(after.spec.labels).runOf !== undefined) return true;
   for (const { after } of changed.tasks.values())
     if (after && factsIn(after.group.serviceLabels).runOf !== undefined) return true;
   return false;
@@ -90,13 +90,13 @@ function unusedValues(view: StoreView, isDue: IsDue) {
     ...contents.flatMap((id) => [id, ...valuesOf(contentOf(view, id))]),
     ...specs.flatMap((spec) => sentParts(spec?.container)),
   ]);
-  return values.filter(({ id, meta }) => !used.has(id) && isDue(meta!.updatedAt + UNUSED_VALUE_MS));
+  return values.filter(({ id, meta }) => !used.has(id) && isDue(meta.updatedAt + UNUSED_VALUE_MS));
 }
 
 /** One-off tasks that have ended, or have found no node. */
 function abandonedRuns(view: StoreView, isDue: IsDue): string[] {
   return view.services().flatMap(({ id, spec, meta }) => {
-    if (factsIn(spec!.labels).runOf === undefined) return [];
+    if (factsIn(spec.labels).runOf === undefined) return [];
     const tasks = view.recordsOfService(id);
     if (tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_ASSIGNED)) return [];
     return isDue(

@@ -34,8 +34,8 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
       const round: Round = {
         view,
         now: context.now,
-        deployment: structuredClone(stored!),
-        content: contentOf(view, stored!.content),
+        deployment: structuredClone(stored),
+        content: contentOf(view, stored.content),
         requests,
         planning,
         isAwaited: next !== undefined,
@@ -48,7 +48,7 @@ export function deployments({ planning, checks }: LoopOptions): Loop {
       deployment.warnings = [...new Set([...deployment.warnings, ...round.warnings])].slice(0, MAX_WARNINGS);
       append(actions, round.actions);
       if (!isDeepStrictEqual(deployment, stored))
-        actions.push(write([DEPLOYMENTS.put(deployment, stored!.meta!.version)]));
+        actions.push(write([DEPLOYMENTS.put(deployment, stored.meta.version)]));
       wakeAt = round.wakeAt;
     }
     return Number.isFinite(wakeAt) ? { actions, wakeAt } : { actions };

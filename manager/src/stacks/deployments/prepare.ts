@@ -69,14 +69,14 @@ function make(round: Round, { kind, name, details }: StackChange): void {
     });
     return;
   }
-  const { labels } = file.spec!;
-  let next: Secret = { ...existing, spec: { ...existing.spec!, labels } };
+  const { labels } = file.spec;
+  let next: Secret = { ...existing, spec: { ...existing.spec, labels } };
   if (details.includes(NEW_VALUE) && !dataOf(existing)?.equals(data)) {
     // No service takes the value yet: each does with its own update, in its turn.
     const { add, rotation } = nextRevision(of, existing, data, round.requests);
     const completed = { ...rotation, state: "completed", completedAt: round.now } as const;
     next = { ...next, revisions: [...existing.revisions, add], revision: add.number, rotation: completed };
-  } else if (isDeepStrictEqual({ ...labels }, { ...existing.spec!.labels })) return;
+  } else if (isDeepStrictEqual({ ...labels }, { ...existing.spec.labels })) return;
   round.actions.push(of.put(next, existing.meta!.version));
 }
 
@@ -107,8 +107,8 @@ export function usesNewValue(round: Round, serviceId: string): boolean {
 export function spreadValues(round: Round): void {
   const { view } = round;
   for (const { kind, object } of renewed(round)) {
-    const name = `${kind.name} ${object.spec!.name}`;
-    if (!servicesUsing(view, kind, object.id).some(({ spec }) => outdatedValues(view, spec!).includes(name)))
+    const name = `${kind.name} ${object.spec.name}`;
+    if (!servicesUsing(view, kind, object.id).some(({ spec }) => outdatedValues(view, spec).includes(name)))
       continue;
     const rotation = { ...object.rotation!, state: "rotating", completedAt: 0 } as const;
     const value = {

@@ -50,7 +50,6 @@ const byName = new WeakMap<StackContent, Map<string, StackService>>();
 
 /** The service of this name among the deployment's objects. */
 export function serviceIn({ content }: Round, name: string): StackService {
-  if (!byName.has(content))
-    byName.set(content, new Map(content.services.map((each) => [each.spec!.name, each])));
-  return byName.get(content)!.get(name)!;
+  const index = () => new Map(content.services.map((each) => [each.spec.name, each]));
+  return byName.getOrInsertComputed(content, index).get(name)!;
 }

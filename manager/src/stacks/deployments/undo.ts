@@ -43,20 +43,17 @@ function reasonToStay(
   service: Service,
   before: ServiceSpec,
 ): string | undefined {
-  const { update, task } = service.spec!;
+  const { update, task } = service.spec;
   const action = update?.failureAction ?? "";
   if (action === "continue" || (action === "pause" && !usesNewValue(round, service.id)))
     return `it keeps the new spec, as its failure_action is ${action}`;
   const runs = currentTasks(round.view, service).some(
     (each) => isLive(each) && each.state === TaskState.TASK_STATE_RUNNING,
   );
-  const hasData = writtenVolumes(task!.container!.mounts).some(
+  const hasData = writtenVolumes(task.container.mounts).some(
     (volume) => !isServedFrom(round, step, before, volume),
   );
-  return step.state !== "failed" &&
-    runs &&
-    hasData &&
-    task!.container!.image !== before.task!.container!.image
+  return step.state !== "failed" && runs && hasData && task.container.image !== before.task.container.image
     ? "it keeps the new spec, as its new image may have converted the data in its volumes"
     : undefined;
 }
@@ -91,7 +88,7 @@ function goBack(round: Round, { id, meta }: Service, spec: ServiceSpec): string 
       .actions) {
       if (action.kind?.$case !== "putService") round.actions.push(action);
       else {
-        const service = { ...action.kind.value.service!, previousSpec: undefined };
+        const service = { ...action.kind.value.service, previousSpec: undefined };
         round.actions.push({ kind: { $case: "putService", value: { service, ifVersion: 0, updateStatus } } });
       }
     }

@@ -46,9 +46,9 @@ async function copy(context: Context, source: string, target: string, o: CpOptio
   const [from, to] = [parseCopyPath(source), parseCopyPath(target)];
   if (from.container !== undefined && to.container !== undefined)
     throw invalid("copying between containers is not supported");
-  if (from.container === undefined && to.container === undefined)
-    throw invalid("must specify at least one container source");
-  const { client, container } = await locateContainer(context, (from.container ?? to.container)!);
+  const name = from.container ?? to.container;
+  if (name === undefined) throw invalid("must specify at least one container source");
+  const { client, container } = await locateContainer(context, name);
   for (const path of [from, to]) if (path.container !== undefined) path.container = container;
   const on = { client, warn: context.warn };
   const copied =

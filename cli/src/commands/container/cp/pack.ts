@@ -137,7 +137,8 @@ export class ArchiveWriter {
     // a file that grows in the meantime is cut at its initial size
     const content = createReadStream(path, { end: stat.size - 1 });
     this.#o.hash?.update(JSON.stringify([header.name, header.mode, stat.size]));
-    if (this.#o.hash) content.pause().on("data", (chunk) => this.#o.hash!.update(chunk));
+    const { hash } = this.#o;
+    if (hash) content.pause().on("data", (chunk) => hash.update(chunk));
     await pipeline(content, this.#archive.entry({ ...header, type: "file", size: stat.size }));
     this.bytes += stat.size;
   }

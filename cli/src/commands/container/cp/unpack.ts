@@ -93,12 +93,12 @@ class Unpacker {
 
   #makeLink(path: string, header: Header): void {
     if (header.type === "symlink") {
-      symlinkSync(header.linkname!, path);
-      if (this.#o.owners) lchownSync(path, header.uid!, header.gid!);
+      symlinkSync(header.linkname, path);
+      if (this.#o.owners) lchownSync(path, header.uid, header.gid);
       if (header.mtime) lutimesSync(path, header.mtime, header.mtime);
       return;
     }
-    const target = join(this.#root, this.#relativePath(header.linkname!));
+    const target = join(this.#root, this.#relativePath(header.linkname));
     if (!this.#files.has(target))
       throw invalid(
         `the archive is damaged: ${header.name} links to a file that the archive does not contain`,
@@ -132,7 +132,7 @@ class Unpacker {
   }
 
   #setAttributes(path: string, header: Header): void {
-    if (this.#o.owners) chownSync(path, header.uid!, header.gid!);
+    if (this.#o.owners) chownSync(path, header.uid, header.gid);
     chmodSync(path, header.mode ?? 0o644);
     if (header.mtime) utimesSync(path, header.mtime, header.mtime);
   }

@@ -50,9 +50,7 @@ export interface AlertRecord {
     | Meta
     | undefined;
   /** as it was then */
-  problem:
-    | AlertProblem
-    | undefined;
+  problem: AlertProblem;
   /** 0: it lasts. An ended one is kept for a while, to notice that it comes back */
   endedAt: number;
   /** how often it has come back so */

@@ -573,13 +573,9 @@ export interface Cluster {
     | Meta
     | undefined;
   /** the user */
-  spec:
-    | ClusterSpec
-    | undefined;
+  spec: ClusterSpec;
   /** manager/ca */
-  rootCa:
-    | RootCa
-    | undefined;
+  rootCa: RootCa;
   /** CIDRs; set at init */
   defaultAddrPool: string[];
   subnetSize: number;
@@ -716,9 +712,7 @@ export interface Node {
     | Meta
     | undefined;
   /** the user */
-  spec:
-    | NodeSpec
-    | undefined;
+  spec: NodeSpec;
   /** the agent, at the start of a session */
   description:
     | NodeDescription
@@ -957,9 +951,7 @@ export interface Service {
     | Meta
     | undefined;
   /** the user */
-  spec:
-    | ServiceSpec
-    | undefined;
+  spec: ServiceSpec;
   /** store: version at which `spec.task` last changed */
   specVersion: number;
   /** control */
@@ -981,7 +973,7 @@ export interface Service {
 export interface ServiceSpec {
   name: string;
   labels: { [key: string]: string };
-  task: TaskSpec | undefined;
+  task: TaskSpec;
   mode:
     | { $case: "replicated"; value: ReplicatedMode }
     | { $case: "global"; value: GlobalMode }
@@ -1141,7 +1133,7 @@ export interface VirtualIp {
 }
 
 export interface TaskSpec {
-  container: ContainerSpec | undefined;
+  container: ContainerSpec;
   limits: Resources | undefined;
   reservations: Reservations | undefined;
   restart: RestartPolicy | undefined;
@@ -1306,16 +1298,14 @@ export interface Task {
   /** scheduler (global: the loop) */
   nodeId: string;
   /** a copy of the service's at creation; shared in the store by spec_version */
-  spec: TaskSpec | undefined;
+  spec: TaskSpec;
   specVersion: number;
   serviceName: string;
   serviceLabels: { [key: string]: string };
   /** loops */
   desiredState: TaskState;
   /** until ASSIGNED the managers, from then on the agent */
-  status:
-    | TaskStatus
-    | undefined;
+  status: TaskStatus;
   /** loops/allocator */
   attachments: TaskAttachment[];
   /** the service's ports when the task was created */
@@ -1401,9 +1391,7 @@ export interface Network {
     | Meta
     | undefined;
   /** the user (control creates `ingress` at init) */
-  spec:
-    | NetworkSpec
-    | undefined;
+  spec: NetworkSpec;
   /** loops/allocator */
   vni: number;
   /** loops/allocator: CIDR */
@@ -1495,9 +1483,7 @@ export interface Secret {
     | Meta
     | undefined;
   /** the user */
-  spec:
-    | SecretSpec
-    | undefined;
+  spec: SecretSpec;
   /** oldest first; added by control, unused ones are deleted by loops/secret-rotation */
   revisions: Revision[];
   /** the current revision: control; reset by loops/secret-rotation when a rotation is undone */
@@ -1526,7 +1512,7 @@ export interface SecretSpec_LabelsEntry {
 export interface Config {
   id: string;
   meta: Meta | undefined;
-  spec: ConfigSpec | undefined;
+  spec: ConfigSpec;
   revisions: Revision[];
   revision: number;
   rotation: Rotation | undefined;

@@ -37,15 +37,13 @@ export interface StackContent {
 }
 
 export interface StackFile {
-  spec:
-    | SecretSpec
-    | undefined;
+  spec: SecretSpec;
   /** id of a StackValue */
   value: string;
 }
 
 export interface StackService {
-  spec: ServiceSpec | undefined;
+  spec: ServiceSpec;
   dependsOn: Dependency[];
   /** file and line */
   origin: string;

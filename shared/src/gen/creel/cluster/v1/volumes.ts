@@ -191,16 +191,12 @@ export interface OperationVolume {
 export interface BackupConfig {
   id: string;
   meta: Meta | undefined;
-  repository:
-    | Repository
-    | undefined;
+  repository: Repository;
   /** as in a crontab, or "off" */
   schedule: string;
   verifySchedule: string;
   timeZone: string;
-  keep:
-    | Retention
-    | undefined;
+  keep: Retention;
   /** ms */
   maxPause: number;
   /** the times of `schedule` up to this one are handled */
@@ -431,9 +427,7 @@ export interface ListSnapshots {
 
 export interface BackUpVolume {
   /** without id, time and method */
-  as:
-    | RepositorySnapshot
-    | undefined;
+  as: RepositorySnapshot;
   /** the volume must be this one; 0: any */
   createdAt: number;
   maxPause: number;
@@ -457,9 +451,7 @@ export interface RemoveKeys {
 
 /** Starts a task's container without network on the operation's scratch volumes, and waits until it is ready. */
 export interface TryService {
-  task:
-    | Task
-    | undefined;
+  task: Task;
   /** those that have scratch volumes */
   volumes: string[];
   /** with empty volumes instead */
@@ -474,17 +466,13 @@ export interface Dump {
   /** Unpack: both may be empty, as a dump has its restore command with it */
   dumpCommand: string;
   restoreCommand: string;
-  container:
-    | ContainerSpec
-    | undefined;
+  container: ContainerSpec;
   /** where the volume is mounted */
   target: string;
 }
 
 export interface BackUpState {
-  as:
-    | RepositorySnapshot
-    | undefined;
+  as: RepositorySnapshot;
   /** of the services */
   images: string[];
 }
@@ -503,7 +491,7 @@ export interface Prune {
 
 /** Fills the operation's scratch volume from a snapshot, and compares the result with it. */
 export interface Unpack {
-  snapshot: RepositorySnapshot | undefined;
+  snapshot: RepositorySnapshot;
   volume: string;
   dump:
     | Dump
@@ -547,7 +535,7 @@ export interface Copy {
   volume: string;
   fromNodeId: string;
   fromAddr: string;
-  offered: Offered | undefined;
+  offered: Offered;
   first: boolean;
   /** nothing may change meanwhile */
   last: boolean;
