@@ -10,7 +10,7 @@ import { STACK_LABEL } from "@creel/shared/stack";
 import { isNamedVolume } from "@creel/shared/volume-mounts";
 import type { PlannedCluster } from "../backend.ts";
 import type { Scope } from "./scope.ts";
-import { stackOfSource } from "./volumes.ts";
+import { ownsVolume, stackOfSource } from "./volumes.ts";
 
 /** Of the records that the leader has yet to write, those that go with one claim. */
 const MAX_PENDING = 500;
@@ -21,6 +21,15 @@ function claim({ view }: Scope, kind: OwnedKind, key: string, stack: string): Ob
   const record = view.of(OWNERSHIPS).get(id);
   if (record?.stack === stack && !record.presumed) return [];
   return [OWNERSHIPS.put({ id, meta: undefined, stack, presumed: false }, record?.meta?.version ?? ABSENT)];
+}
+
+/** The volumes of the task that the user may read and not write to. */
+function onlyReadIn(scope: Scope, task: TaskSpec | undefined): string[] {
+  const { granted } = scope;
+  return (task?.container?.mounts ?? [])
+    .filter(isNamedVolume)
+    .map(({ source }) => source)
+    .filter((name) => granted.volume(name, true) && !granted.volume(name, false) && !ownsVolume(scope, name));
 }
 
 /** The writes for the services that a deployer is about to create or change: their volumes, and what nodes check for their tasks. */
@@ -43,9 +52,13 @@ export function serviceClaims(scope: Scope, specs: ServiceSpec[]): ObjectWrite[]
       return typeof stack === "string" ? [[source, stack] as const] : [];
     });
     const volumes = Object.fromEntries([...kept, ...own]);
-    const isRecorded = service && record && isDeepStrictEqual({ ...record.volumes }, volumes);
+    const onlyRead = [
+      ...new Set([task, service?.spec?.task].flatMap((each) => onlyReadIn(scope, each))),
+    ].sort();
+    const isRecorded =
+      service && record && isDeepStrictEqual([{ ...record.volumes }, record.onlyRead], [volumes, onlyRead]);
     return [
-      ...(isRecorded ? [] : [SERVICE_LIMITS.put({ id: name, meta: undefined, volumes })]),
+      ...(isRecorded ? [] : [SERVICE_LIMITS.put({ id: name, meta: undefined, volumes, onlyRead })]),
       ...own.flatMap(([source, stack]) =>
         source.includes("{{") ? [] : claim(scope, "volume", source, stack),
       ),

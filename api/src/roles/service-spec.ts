@@ -258,9 +258,11 @@ function inMount(scope: Scope, container: ContainerSpec, mount: Mount): string[]
   });
   if (!isElsewhere) return found;
   // A driver's options can name any folder of a node, so only those pass that an admin has chosen. Templates would let the user choose.
+  const options = Object.values(mount.volumeOptions);
   const isChosen =
-    scope.owners.isDeclared(mount) &&
-    !Object.values(mount.volumeOptions).some((value) => value.includes("{{"));
+    options.length === 0
+      ? scope.owners.hasDriver(mount.source)
+      : scope.owners.isDeclared(mount) && !options.some((value) => value.includes("{{"));
   if (isChosen) return isGranted ? found : [...found, `the volume ${mount.source}${hint}`];
   const what = hasDriver(mount.volumeDriver, {})
     ? `the volume driver ${mount.volumeDriver}`

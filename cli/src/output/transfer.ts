@@ -3,6 +3,7 @@ import type { WriteStream } from "node:tty";
 import type { ProgressLine } from "@creel/shared/api/images";
 import { DaemonError } from "../error.ts";
 import { jsonLines } from "../rest/client.ts";
+import { terminalText } from "../terminal-text.ts";
 import { truncate } from "./text-width.ts";
 
 type Output = Pick<WriteStream, "write"> & Partial<Pick<WriteStream, "isTTY" | "columns" | "rows">>;
@@ -20,7 +21,9 @@ export async function showTransfer(stream: Readable, output: Output): Promise<vo
   const layers = output.isTTY && process.env.TERM !== "dumb" ? new LayerLines(output) : undefined;
   try {
     for await (const message of jsonLines<ProgressLine>(stream)) {
-      const { id, status = "", progress = "", progressDetail, error } = message;
+      const { id, progress = "", progressDetail, error } = message;
+      // it can quote a registry
+      const status = terminalText(message.status ?? "", false);
       if (error !== undefined) throw new DaemonError(500, error);
       if (message.aux !== undefined) continue;
       if (id !== undefined && progressDetail !== undefined) {

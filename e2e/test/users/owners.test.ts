@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { root } from "../../../tools/src/root.ts";
 import { type Cli, cliWithConfig, docker } from "../../src/cli.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
 import { LegacyPlugin } from "../../src/plugins.ts";
 import { TestRegistry } from "../../src/registry.ts";
+import { Terminal } from "../../src/terminal.ts";
 import { addUser, type TestUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { dailyWork } from "./daily-work.ts";
@@ -128,7 +130,20 @@ describe("what belongs to a stack", function () {
 
     await admin.ok("user", "grant", "ci", "--volume", "shop_host");
     await ci.creel.ok(...create("shop_allowed", "--replicas=0", ...writer("shop_host")));
-    await ci.creel.ok("service", "rm", "shop_agent", "shop_early", "shop_allowed");
+
+    await admin.ok("volume", "create", "empty");
+    await admin.ok("user", "grant", "ci", "--volume", "empty:ro");
+    const files = ["granted", "own"].flatMap((dir) => [
+      { path: `${dir}/` },
+      { path: `${dir}/file`, content: Buffer.from(dir) },
+    ]);
+    await loadEverywhere(lab, [await busyboxImage("filled:latest", files)]);
+    const mounts = ["--mount", "src=empty,dst=/granted,ro", "--mount", "src=shop_empty,dst=/own,ro"];
+    const reader = ["--constraint", "node.hostname==node1", ...mounts, "filled"];
+    await ci.creel.ok(...create("shop_reader", ...reader, "sleep", "1000"));
+    await until("the reader", async () => (await sh("shop_reader", "echo runs")) === "runs", WAIT_MS);
+    assert.equal(await sh("shop_reader", "cat /granted/file /own/file"), "own");
+    await ci.creel.ok("service", "rm", "shop_agent", "shop_early", "shop_allowed", "shop_reader");
   });
 
   it("lets a deployer declare a plugin's volume as an admin has, once it is granted", async () => {
@@ -165,6 +180,9 @@ describe("what belongs to a stack", function () {
     await refused(ci.creel, ["up", ...stack("media:/m:ro", dir)], /unless an admin has made shop_media/);
     await ci.creel.ok("up", ...stack("media:/m:ro"));
     assert.equal(await ci.creel.ok("exec", "shop_web", "cat", "/m/film"), "a film");
+    const byDriver = ["--replicas=0", "--mount", "src=shop_media,dst=/m,ro,volume-driver=rclone", "base"];
+    await ci.creel.ok(...create("shop_named", ...byDriver));
+    await ci.creel.ok("service", "rm", "shop_named");
     await admin.ok("user", "grant", "ci", "--volume", "shop_media");
     assert.match(
       await ci.creel.ok("down", "-v", "--force", ...stack("media:/m")),
@@ -202,6 +220,9 @@ describe("what belongs to a stack", function () {
     const networks = { shared: { external: true } };
     const db = { ...QUICK, command: serve("blog", 80), networks: ["shared"], container_name: "the-db" };
     await admin.ok("up", ...project("blog", { services: { db }, networks }));
+    const twin = project("Blog", { services: { db: { ...IDLE, networks: ["shared"] } }, networks });
+    await refused(admin, ["up", ...twin], /the stack blog is on the network shared too/);
+    await refused(admin, ["user", "grant", "ci", "--stack", "Blog"], /differs from blog only in case/);
     const shop = (more: object) =>
       project("shop", { services: { db: { ...db, command: serve("shop", 80), ...more } }, networks });
     for (const hostname of ["db.blog.stack", "blog_db", 'db.{{"blog"}}.stack'])
@@ -335,6 +356,24 @@ describe("what belongs to a stack", function () {
     await admin.ok("user", "rm", "anna");
     await viewer.creel.fails("service", "ls");
     assert.match(await admin.ok("audit", "--user", "anna"), /connect +refused: the user anna was removed/);
+  });
+
+  it("lets no log control a terminal", async () => {
+    const command = ["sh", "-c", "busybox printf 'first\\n\\033[2J\\033[1;1Hsecond\\n'; sleep 1000"];
+    await ci.creel.ok("up", ...project("shop", { services: { web: { ...QUICK, command } } }));
+    await until(
+      "the log",
+      async () => /second/.test(await ci.creel.ok("service", "logs", "shop_web")),
+      WAIT_MS,
+    );
+    const terminal = new Terminal(200, { DOCKER_HOST: `unix://${world.lab.socket("node1")}` });
+    try {
+      for (const args of ["service logs shop_web", "stack logs -p shop"])
+        assert.match((await terminal.run(`${root}/bin/creel ${args}`)).output, /first\n.*second/, args);
+    } finally {
+      terminal.close();
+    }
+    await ci.creel.ok("down", "-p", "shop");
   });
 
   it("needs no right for a service that stays unchanged", async () => {

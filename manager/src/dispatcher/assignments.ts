@@ -174,7 +174,7 @@ function addTask({ setTasks, specs, specOf }: Assignments, task: TaskRecord, vie
   const sent = task.toTask();
   (sent as { spec?: unknown }).spec = undefined;
   const limits = view.of(SERVICE_LIMITS).get(sent.serviceName);
-  if (limits) sent.limits = { volumes: limits.volumes };
+  if (limits) sent.limits = { volumes: limits.volumes, onlyRead: limits.onlyRead };
   // What the node has reported may be a few seconds old, so it checks the volumes again.
   for (const name of isLive(task) ? dataVolumes(view, task) : []) {
     const copy = view.volume(name)?.copies.find(({ nodeId }) => nodeId === task.nodeId);

@@ -55,7 +55,7 @@ describe("the records of owners", () => {
     sim.run(1_000);
   };
   const byDeployer = (id: string) =>
-    sim.apply(write([SERVICE_LIMITS.put({ id, meta: undefined, volumes: {} })]));
+    sim.apply(write([SERVICE_LIMITS.put({ id, meta: undefined, volumes: {}, onlyRead: [] })]));
   const records = () =>
     Object.fromEntries(
       sim.view
@@ -119,7 +119,7 @@ describe("the records of owners", () => {
     mounting("shop", "shop_agent", { source: "shop_host", ...bound }, { source: "shop_logs", ...bound });
     mounting("shop", "shop_web", ...byName, { source: "shop_films", readOnly: true });
     const volumes = { shop_nfs: "shop", shop_plain: "shop", shop_host: "shop" };
-    sim.apply(write([SERVICE_LIMITS.put({ id: "shop_web", meta: undefined, volumes })]));
+    sim.apply(write([SERVICE_LIMITS.put({ id: "shop_web", meta: undefined, volumes, onlyRead: [] })]));
     const granted = () => directoryOf(sim.view)?.users[0]?.grants?.volumes;
     deployers("shop");
     assert.equal(granted(), undefined);

@@ -16,9 +16,17 @@ export async function checkLimits(
   const refuse = (what: string) => CreelError.withText("not_allowed", `permission denied: ${what}`);
   if (isInOtherDomain(spec.hostname, task.serviceLabels[STACK_LABEL]))
     throw refuse(`the host name ${spec.hostname} is in the domain of another stack`);
+  const sent = task.spec?.container?.sent?.files ?? [];
+  for (const mount of spec.mounts) {
+    if (!mount.readOnly || !task.limits.onlyRead.includes(mount.source)) continue;
+    if (sent.some(({ target }) => target === mount.target))
+      throw refuse(`files are sent to the volume ${mount.source}, which is granted only to be read`);
+    // an empty volume would get the image's files, also through a mount that is read-only
+    mount.noCopy = true;
+  }
   for (const [i, { source, volumeDriver, volumeOptions }] of (task.spec?.container?.mounts ?? []).entries()) {
     const stack = task.limits.volumes[source];
-    // only an admin can have named a driver
+    // only an admin can have chosen a driver
     if (typeof stack !== "string" || hasDriver(volumeDriver, volumeOptions)) continue;
     const mount = spec.mounts[i]!;
     const volume = await engine.findVolume(mount.source);

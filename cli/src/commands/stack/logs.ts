@@ -4,6 +4,7 @@ import { type Bind, examples } from "../../command.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import type { Context } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
+import { logOutput } from "../../output/log-output.ts";
 import { paint } from "../../output/style.ts";
 import { demultiplex, write } from "../../rest/frames.ts";
 import { lineSink } from "../service/logs.ts";
@@ -60,7 +61,7 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
   const waiting: { time: string; text: string }[] = [];
   const flush = async () => {
     const lines = waiting.splice(0).sort((a, b) => (a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
-    if (lines.length > 0) await write(process.stdout, Buffer.from(lines.map(({ text }) => text).join("")));
+    if (lines.length > 0) await write(logOutput(), Buffer.from(lines.map(({ text }) => text).join("")));
   };
   // the last flush reports an output that is closed
   const timer = o.follow ? setInterval(() => flush().catch(() => {}), MERGE_MS) : undefined;

@@ -97,6 +97,8 @@ export interface ServiceLimits {
     | undefined;
   /** as in Task.limits */
   volumes: { [key: string]: string };
+  /** likewise */
+  onlyRead: string[];
 }
 
 export interface ServiceLimits_VolumesEntry {
@@ -796,7 +798,7 @@ export const Ownership: MessageFns<Ownership> = {
 };
 
 function createBaseServiceLimits(): ServiceLimits {
-  return { id: "", meta: undefined, volumes: {} };
+  return { id: "", meta: undefined, volumes: {}, onlyRead: [] };
 }
 
 export const ServiceLimits: MessageFns<ServiceLimits> = {
@@ -810,6 +812,9 @@ export const ServiceLimits: MessageFns<ServiceLimits> = {
     globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, string]) => {
       ServiceLimits_VolumesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
     });
+    for (const v of message.onlyRead) {
+      writer.uint32(34).string(v!);
+    }
     return writer;
   },
 
@@ -853,6 +858,14 @@ export const ServiceLimits: MessageFns<ServiceLimits> = {
             }
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.onlyRead.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -883,6 +896,11 @@ export const ServiceLimits: MessageFns<ServiceLimits> = {
           {},
         )
         : {},
+      onlyRead: globalThis.Array.isArray(object?.onlyRead)
+        ? object.onlyRead.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.only_read)
+        ? object.only_read.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -903,6 +921,9 @@ export const ServiceLimits: MessageFns<ServiceLimits> = {
         });
       }
     }
+    if (message.onlyRead?.length) {
+      obj.onlyRead = message.onlyRead;
+    }
     return obj;
   },
 
@@ -922,6 +943,7 @@ export const ServiceLimits: MessageFns<ServiceLimits> = {
       },
       {},
     );
+    message.onlyRead = object.onlyRead?.map((e) => e) || [];
     return message;
   },
 };
