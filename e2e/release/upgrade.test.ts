@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { requestWhoami } from "../../tools/src/demo/requests.ts";
 import { writeTree } from "../../tools/src/package/tree.ts";
-import { root } from "../../tools/src/root.ts";
 import { creel, docker } from "../src/cli.ts";
-import { ids, nodeState, note, type Program, pidOf, runningTasks } from "../src/faults.ts";
+import { ids, note, runningTasks } from "../src/faults.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { steadyTraffic } from "../src/steady-traffic.ts";
 import { until } from "../src/wait.ts";
 import { recordWire } from "../src/wire.ts";
+import { install, useRelease } from "./releases.ts";
 
 const RELEASES = { "0.1.0": "9cc26e4", "0.2.0": "5ea4b82e" };
 /** The worker first, the leader last. */
@@ -24,37 +23,13 @@ for (const [version, commit] of Object.entries(RELEASES))
   });
 
 function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void {
-  const previous = `/var/cache/creel-test/release-${commit}`;
+  const previous = useRelease(commit);
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
-  before("builds the previous release", function () {
-    this.timeout(5_400_000);
-    mkdirSync(previous, { recursive: true });
-    execFileSync("tar", ["-xC", previous], {
-      input: execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 1 << 28 }),
-    });
-    // a short stage of the tests builds the programs without optimization, which is several times quicker
-    execFileSync("npm", ["test", "rustfmt"], { cwd: previous, stdio: "inherit" });
-    writeTree(current);
-  });
+  before("writes the package's files", () => writeTree(current));
   const fixture = useLab({ nodes: 4, managers: 3, installation: previous });
   after(() => rmSync(current, { recursive: true, force: true }));
   const run = (line: string, node = "node1") => docker(fixture.lab, node).ok(...line.split(" "));
-
-  /** Installs a version, stops these programs as systemd would, and waits until both programs are of that version. */
-  async function install(node: string, installation: string, ...programs: Program[]): Promise<void> {
-    const { lab } = fixture;
-    lab.install(node, installation);
-    const isInstalled = (program: Program) =>
-      lab.exec(node, ["cat", `/proc/${pidOf(lab, node, program)}/cmdline`]).stdout.includes(installation);
-    for (const program of ["creeld", "engine"] as const) {
-      if (programs.includes(program) && !isInstalled(program))
-        lab.exec(node, ["kill", String(pidOf(lab, node, program))]);
-      await until(`${program} of ${node}`, async () => isInstalled(program));
-      await lab.ready(node);
-    }
-    await nodeState(lab, "node1", node, "ready");
-  }
 
   /** Each node starts a task of a new service, answers for it, and reaches `web` by its name. */
   async function assertNodesInteroperate(): Promise<void> {
@@ -129,7 +104,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
           if (!encrypts) await assertEncryptionWaits();
           await assertOldLeaderIsNamed();
         }
-        await install(node, current, "creeld");
+        await install(lab, node, current, "creeld");
         await assertNodesInteroperate();
       }
       await until("the network is encrypted", async () => !(await isInClear()));
@@ -203,7 +178,7 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     await run("network rm private");
     await run("service update -q --force --update-parallelism 0 web");
     // The previous release does not replace a running engine by itself.
-    await install("node3", previous, "creeld", "engine");
+    await install(fixture.lab, "node3", previous, "creeld", "engine");
     await assertNodesInteroperate();
     assert.equal(await run("service ls --format {{.Name}}:{{.Replicas}}", "node3"), "web:4/4");
   }

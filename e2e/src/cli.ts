@@ -97,7 +97,11 @@ export function cliWith(program: "docker" | "creel", env: NodeJS.ProcessEnv): Cl
 
 /** `docker` or `creel` with a configuration folder of its own, and the context of that name if one is given. */
 export function cliWithConfig(program: "docker" | "creel", config: string, context?: string): Cli {
-  const path = program === "creel" ? join(root, "bin/creel") : program;
+  return cliAt(program === "creel" ? join(root, "bin/creel") : program, config, context);
+}
+
+/** The same for the client at this path. */
+export function cliAt(path: string, config: string, context?: string): Cli {
   return cli(path, context === undefined ? [] : ["--context", context], { DOCKER_CONFIG: config });
 }
 

@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import type { Lab } from "../../../tools/src/lab/lab.ts";
+import type { Lab, LabOptions } from "../../../tools/src/lab/lab.ts";
 import { type Cli, creel } from "../../src/cli.ts";
 import { useLab } from "../../src/fixture.ts";
 import { busyboxImage, loadEverywhere } from "../../src/images.ts";
@@ -39,8 +39,8 @@ export interface World {
 }
 
 /** A manager and a worker, with the image `base`. */
-export function useWorld(): World {
-  const fixture = useLab({ nodes: 2 });
+export function useWorld(options: Pick<LabOptions, "installation"> = {}): World {
+  const fixture = useLab({ nodes: 2, ...options });
   const dir = mkdtempSync(join(tmpdir(), "ce-owners-"));
   before(async () => {
     takeOffline(fixture.lab);

@@ -1344,6 +1344,8 @@ export interface Task_VolumesEntry {
 export interface TaskLimits {
   /** a mount's source -> its stack: the volume must be a plain local one, and not another stack's */
   volumes: { [key: string]: string };
+  /** volumes that are granted only to be read: nothing is copied into them */
+  onlyRead: string[];
 }
 
 export interface TaskLimits_VolumesEntry {
@@ -12059,7 +12061,7 @@ export const Task_VolumesEntry: MessageFns<Task_VolumesEntry> = {
 };
 
 function createBaseTaskLimits(): TaskLimits {
-  return { volumes: {} };
+  return { volumes: {}, onlyRead: [] };
 }
 
 export const TaskLimits: MessageFns<TaskLimits> = {
@@ -12067,6 +12069,9 @@ export const TaskLimits: MessageFns<TaskLimits> = {
     globalThis.Object.entries(message.volumes).forEach(([key, value]: [string, string]) => {
       TaskLimits_VolumesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
     });
+    for (const v of message.onlyRead) {
+      writer.uint32(18).string(v!);
+    }
     return writer;
   },
 
@@ -12092,6 +12097,14 @@ export const TaskLimits: MessageFns<TaskLimits> = {
             if (entry1.value !== undefined) {
               message.volumes[entry1.key] = entry1.value;
             }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.onlyRead.push(reader.string());
             continue;
           }
         }
@@ -12122,6 +12135,11 @@ export const TaskLimits: MessageFns<TaskLimits> = {
           {},
         )
         : {},
+      onlyRead: globalThis.Array.isArray(object?.onlyRead)
+        ? object.onlyRead.map((e: any) => globalThis.String(e))
+        : globalThis.Array.isArray(object?.only_read)
+        ? object.only_read.map((e: any) => globalThis.String(e))
+        : [],
     };
   },
 
@@ -12135,6 +12153,9 @@ export const TaskLimits: MessageFns<TaskLimits> = {
           obj.volumes[k] = v;
         });
       }
+    }
+    if (message.onlyRead?.length) {
+      obj.onlyRead = message.onlyRead;
     }
     return obj;
   },
@@ -12153,6 +12174,7 @@ export const TaskLimits: MessageFns<TaskLimits> = {
       },
       {},
     );
+    message.onlyRead = object.onlyRead?.map((e) => e) || [];
     return message;
   },
 };
