@@ -133,7 +133,7 @@ volumes: {data: }`,
     await stack.ok("down");
   });
 
-  it("works on single services: up, restart with dependents, logs of one task, and a changed hook", async () => {
+  it("works on single services: up, restart with dependents, logs of one task, a changed hook, down, and a detached run", async () => {
     const stack = project("single", {
       "app/compose.yaml": `services:
   db: {${IDLE}, pre_start: [{command: "echo \${HOOK:-1}"}]}
@@ -163,6 +163,15 @@ secrets: {unset: {environment: UNSET}}`,
     assert.match(JSON.parse(config.stdout).services.db.pre_start[0].command.join(" "), /HOOK:-1/);
     const alone = await stack.run(["plan", "up", "--no-deps", "beside"]);
     assert.match(alone.stderr, /beside cannot start until other is deployed/);
+
+    await stack.ok("down", "db");
+    assert.equal(await stack.ok("stack", "services", "--format", "{{.Name}}"), "single_web");
+    stack.write({ "run.env": "WHO='a $b'" });
+    assert.match(
+      await stack.ok("stack", "run", "-d", "--env-from-file", "run.env", "db"),
+      /^single_db-run-\w+$/m,
+    );
+    assert.equal(await stack.sh("db", "echo $WHO"), "a $b");
     await stack.ok("down");
   });
 

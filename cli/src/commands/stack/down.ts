@@ -17,7 +17,7 @@ import {
   validStackName,
 } from "./files.ts";
 import { findServices } from "./objects.ts";
-import { removeStack } from "./remove.ts";
+import { removeServices, removeStack } from "./remove.ts";
 import { askOnTerminal, otherProject, sourceOf } from "./summary.ts";
 
 /** How long the nodes may take to remove the containers that have a volume. */
@@ -29,22 +29,27 @@ type DownOptions = FileOptions & { detach?: boolean; volumes?: boolean; force?: 
 
 /** `creel down` */
 export function down(command: Command, bind: Bind): void {
-  projectOptions(command)
+  projectOptions(
+    command.argument("[service...]", "remove only these services, and keep the rest of the stack"),
+  )
     .option("-d, --detach", "do not wait until the tasks have ended")
     .option("-v, --volumes", "also remove the stack's volumes on all nodes, with their data")
     .option("--force", "do not ask before volumes, or another project's stack, are removed")
     .addOption(new Option("--remove-orphans").hideHelp())
     .action(bind(run));
-  examples(command, "creel down", "creel down --project shop", "creel down -v");
+  examples(command, "creel down", "creel down worker", "creel down --project shop", "creel down -v");
 }
 
-async function run(context: Context, o: DownOptions): Promise<void> {
+async function run(context: Context, services: string[], o: DownOptions): Promise<void> {
+  if (o.volumes && services.length > 0)
+    throw invalid("--volumes is for the whole stack: remove single volumes with creel volume rm");
   if (o.volumes && o.detach)
     throw invalid("--volumes has to wait until the tasks have ended: leave out --detach");
   const files =
     o.project === undefined || (o.volumes && o.file) ? loadFiles(context, o, { namesOnly: true }) : undefined;
   const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
   if (files && o.project === undefined && !o.force) await checkProject(context, name, files);
+  if (services.length > 0) return await removeServices(context, name, services, o.detach ?? false);
   const declared = Object.entries(files?.model.volumes ?? {}).flatMap(([key, each]) =>
     each.external ? [] : (each.name ?? `${name}_${key}`),
   );
@@ -75,7 +80,7 @@ async function checkProject({ client, warn }: Context, name: string, files: Load
   const difference = otherProject(name, found?.Memory?.Source, sourceOf(files));
   if (!difference) return;
   warn(`WARNING: ${difference}`);
-  await askOnTerminal(`This removes stack ${name}.`);
+  await askOnTerminal(`This removes services of stack ${name}.`);
 }
 
 /** The stack's own volumes: not external ones, and none that a service of another stack uses. */

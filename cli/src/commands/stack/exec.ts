@@ -33,7 +33,9 @@ export function exec(command: Command, bind: Bind): void {
       .argument("<command...>"),
   ).action(
     bind(async (context: Context, name: string, words: string[], o: CommandOptions) => {
-      const { client, container } = await runningTask(context.client, await projectOf(context, o), name);
+      const { client, container } = await runningTask(context.client, await projectOf(context, o), name, {
+        orOneOff: true,
+      });
       const { env, user, workdir } = o;
       await execIn(context, client, container, words, {
         env,

@@ -68,18 +68,25 @@ export function splitSlot(name: string): { key: string; slot: number | undefined
   return { key, slot: slot === undefined ? undefined : Number(slot) };
 }
 
-/** The container of a service's first running task, or of the task `web.2`, with a client for requests about it. */
+/** The container of a service's first running task, or of the task `web.2`, with a client for requests about it. `orOneOff`: also that of a one-off task, if the service is not deployed. */
 export async function runningTask(
   client: Client,
   stack: string,
   name: string,
+  { orOneOff = false } = {},
 ): Promise<{ client: Client; container: string }> {
   const { key, slot } = splitSlot(name);
-  const [service] = await findServices(client, stack, [key]);
-  const filters = JSON.stringify({ service: [service!.ID], "desired-state": ["running"] });
+  const all =
+    orOneOff && slot === undefined ? await client.call("GET /services", { query: stackFilter(stack) }) : [];
+  const isDeployed = all.some(({ Spec }) => Spec.Name === clusterName(stack, key));
+  const oneOffs = isDeployed ? [] : all.filter(({ Spec }) => factsIn(Spec.Labels).runOf === key);
+  const services = oneOffs.length > 0 ? oneOffs : await findServices(client, stack, [key]);
+  // a job's task runs in order to complete
+  const desired = oneOffs.length > 0 ? {} : { "desired-state": ["running"] };
+  const filters = JSON.stringify({ service: services.map(({ ID }) => ID), ...desired });
   const [task] = (await client.call("GET /tasks", { query: { filters } }))
     .filter(({ Status, Slot }) => Status.State === "running" && (slot === undefined || Slot === slot))
     .sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
-  if (!task) throw invalid(`${name} has no running task: see creel why service ${service!.Spec.Name}`);
+  if (!task) throw invalid(`${name} has no running task: see creel why service ${services[0]?.Spec.Name}`);
   return { client: client.ofTask(task.ID), container: task.Status.ContainerStatus!.ContainerID };
 }

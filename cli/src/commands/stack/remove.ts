@@ -1,10 +1,11 @@
+import { factsIn } from "@creel/shared/stack";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { DaemonError, Exit } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { unlessOlderDaemon, validStackName } from "./files.ts";
-import { fetchStackObjects, stackFilter } from "./objects.ts";
+import { fetchStackObjects, findServices, stackFilter } from "./objects.ts";
 
 const POLL_MS = 100;
 const GIVE_UP_MS = 120_000;
@@ -49,13 +50,39 @@ export async function removeStack(context: Context, name: string, detach: boolea
   if (!detach) await waitForTasks(context, name);
 }
 
+/** Removes these services of a stack, with the jobs of their hooks. The next deployment of them brings them back. */
+export async function removeServices(
+  context: Context,
+  stack: string,
+  keys: string[],
+  detach: boolean,
+): Promise<void> {
+  const names = (await findServices(context.client, stack, keys)).map(({ Spec }) => Spec.Name);
+  const services = (await findServices(context.client, stack, [])).filter(
+    ({ Spec }) => names.includes(Spec.Name) || names.includes(factsIn(Spec.Labels).preStartOf ?? ""),
+  );
+  for (const { ID, Spec } of services) {
+    context.print(`Removing service ${Spec.Name}`);
+    await context.client.call("DELETE /services/:id", { params: { id: ID } });
+  }
+  if (!detach)
+    await waitForTasks(
+      context,
+      stack,
+      services.map(({ ID }) => ID),
+    );
+}
+
 const order = (kind: string) => ["service", "secret", "config", "network"].indexOf(kind);
 
-async function waitForTasks(context: Context, name: string): Promise<void> {
+/** `only`: the ids of the services whose tasks count; by default all do. */
+async function waitForTasks(context: Context, name: string, only?: string[]): Promise<void> {
   const end = Date.now() + GIVE_UP_MS;
   const count = async () => {
     const tasks = await context.client.call("GET /tasks", { query: stackFilter(name) });
-    return tasks.filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
+    return tasks
+      .filter(({ ServiceID }) => only?.includes(ServiceID) ?? true)
+      .filter(({ Status }) => !TERMINAL_STATES.includes(Status.State)).length;
   };
   const left = await until(polled(count, { everyMs: POLL_MS }), (left) => left === 0 || Date.now() > end);
   if (left === 0) return;

@@ -7,11 +7,16 @@ import { FACT_LABELS } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
+import { parseEnvFile } from "../../compose/env-file.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import { Problems } from "../../compose/problems.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { polled } from "../../live/follow.ts";
 import { environment } from "../../options/key-values.ts";
 import { shellWords } from "../../options/shell-words.ts";
+import { readTextFile } from "../../options/text-files.ts";
+import { collect } from "../../options/values.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
 import { followSize, forwardInput, resize } from "../container/terminal.ts";
 import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
@@ -25,7 +30,8 @@ const END_MS = 60_000;
 const ENDED = ["complete", "failed", "rejected", "shutdown", "orphaned"];
 const MAX_NAME = 63;
 
-type RunOptions = CommandOptions & RunSpecOptions & { entrypoint?: string };
+type RunOptions = CommandOptions &
+  RunSpecOptions & { entrypoint?: string; detach?: boolean; envFromFile?: string[] };
 
 /** `creel stack run` */
 export function run(command: Command, bind: Bind): void {
@@ -35,6 +41,11 @@ export function run(command: Command, bind: Bind): void {
       .argument("[command...]", "default: that of the service"),
   )
     .option("--entrypoint <command>", "in place of the service's")
+    .option(
+      "-d, --detach",
+      "print the task's service, and leave it running; it is removed a minute after its end",
+    )
+    .option("--env-from-file <path>", "file with environment variables", collect)
     .option("--build", "run the service as the files describe it now, not as it was deployed")
     .addOption(new Option("--rm").hideHelp())
     .option("--no-deps", "do not deploy the services that it depends on, if the stack lacks them")
@@ -51,9 +62,10 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
   const { client } = context;
   const files = filesInUse(context, key, o);
   // a name alone can also have its value in .env
-  const env = o.env?.map((each) =>
-    files?.lookup(each) === undefined ? each : `${each}=${files.lookup(each)}`,
-  );
+  const env = [
+    ...(o.envFromFile ?? []).flatMap((path) => variablesIn(context, path, files)),
+    ...(o.env ?? []),
+  ].map((each) => (files?.lookup(each) === undefined ? each : `${each}=${files.lookup(each)}`));
   const spec = oneOff(await specToRun(context, key, files?.model.services[key], o), key, words, {
     ...o,
     env,
@@ -61,6 +73,7 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
   const { ID } = await client.call("POST /services/create", { query: { resolveImage: "never" }, body: spec });
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
+  let staysRunning = false;
   try {
     process.once("SIGINT", stop);
     const task = await waitForTask(context, ID, ["starting", ...ENDED], interrupt.signal).finally(() =>
@@ -68,6 +81,16 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     );
     if (task.Status.State !== "starting")
       exitForFailure(context, new Error(task.Status.Err ?? task.Status.Message));
+    if (o.detach) {
+      const params = { id: task.Status.ContainerStatus?.ContainerID ?? "" };
+      await client
+        .ofTask(task.ID)
+        .call("POST /containers/:id/start", { params })
+        .catch((error: unknown) => exitForFailure(context, error));
+      await waitForTask(context, ID, ["running", ...ENDED], AbortSignal.timeout(END_MS));
+      staysRunning = true;
+      return context.print(spec.Name);
+    }
     await attachAndStart(context, task, hasTerminal(o));
     const { Status } = await waitForTask(context, ID, ENDED, AbortSignal.timeout(END_MS));
     const status = Status.ContainerStatus?.ExitCode ?? 0;
@@ -77,8 +100,22 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     if (Status.State !== "complete") throw new Exit(status > 0 ? status : 1);
   } finally {
     // else the managers remove it, a minute after its end
-    await client.call("DELETE /services/:id", { params: { id: ID } }).catch(() => {});
+    if (!staysRunning) await client.call("DELETE /services/:id", { params: { id: ID } }).catch(() => {});
   }
+}
+
+/** The lines of a file as `env_file` reads them: `NAME=value`, or a name alone. */
+function variablesIn({ warn }: Context, path: string, files: LoadedStack | undefined): string[] {
+  const problems = new Problems();
+  const found = parseEnvFile(
+    path,
+    readTextFile(path),
+    files?.lookup ?? ((name) => process.env[name]),
+    problems,
+  );
+  problems.throwIfAny();
+  for (const warning of problems.warnings) warn(warning);
+  return [...found].map(([name, value]) => (value === null ? name : `${name}=${value}`));
 }
 
 /** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets no requests. */
@@ -117,8 +154,8 @@ function oneOff(
         Env: [...(container.Env ?? []), ...(environment(o.env) ?? []).map(keepAsText)],
         User: o.user ?? container.User,
         Dir: o.workdir ?? container.Dir,
-        TTY: hasTerminal(o),
-        OpenStdin: true,
+        TTY: !o.detach && hasTerminal(o),
+        OpenStdin: !o.detach,
         Healthcheck: { Test: ["NONE"] },
         RunOptions: {
           ...container.RunOptions,
