@@ -57,9 +57,11 @@ export function stuckCause(
     (isJob(service) ? isOfCurrentRun(service, task) : task.specVersion === service.specVersion);
   const chosen = new Set(only?.tasks);
   for (const tasks of slotsOf(view, service).values()) {
+    // a task of an earlier spec that has no place is about to be replaced
+    const isOutdated = tasks.some((task) => isWanted(task) && task.specVersion !== service.specVersion);
     const slot = judgeSlot(
       tasks.filter(only ? (task) => chosen.has(task) : counts),
-      only?.since ?? 0,
+      only?.since ?? (isOutdated ? (service.meta?.updatedAt ?? 0) : 0),
       now,
       maxRejections,
     );
