@@ -127,7 +127,10 @@ volumes: {data: }`,
     assert.equal((await running("orphans_old")).length, 1);
     await until("db is back", async () => (await stack.sh("db", "cat /data/file")) === "rows", 60_000);
 
-    await stack.write(file("store")).ok("up", "-q", "--remove-orphans");
+    assert.match(
+      await stack.write(file("store")).ok("up", "-q", "--remove-orphans"),
+      /orphans_debug is of another profile, and stays: to remove it, use creel down debug/,
+    );
     assert.equal(await services(), "orphans_debug\norphans_store");
     assert.equal(await stack.sh("store", "cat /data/file"), "rows");
     await stack.ok("down");

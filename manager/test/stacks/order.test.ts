@@ -115,7 +115,9 @@ describe("a deployment that removes services", function () {
     assert.equal(names(sim), "s_new");
   });
 
-  for (const [what, options] of Object.entries({ port, route, volume: writing("s_data") }))
+  const network = { task: { hostNetwork: true } };
+
+  for (const [what, options] of Object.entries({ port, route, volume: writing("s_data"), network }))
     it(`removes one first whose ${what} is taken over, and brings it back if it fails`, () => {
       const sim = new Cluster();
       sim.lossRate = 0.1;
@@ -127,6 +129,40 @@ describe("a deployment that removes services", function () {
       assert.deepEqual([names(sim), sim.history.flatMap(({ displaced }) => displaced)], ["s_new", []]);
     });
 
+  const reserving = (gib: number) => ({
+    task: { reservations: { memoryBytes: gib * 2 ** 30 }, placement: { constraints: ["node.id==a"] } },
+  });
+
+  it("removes one first whose reserved memory is needed, and brings it back if it fails", () => {
+    const sim = new Cluster();
+    sim.up([service("old", "old:1", reserving(6)), service("idle", "idle:1")]);
+    const after = (image: string, gib: number) =>
+      sim.up([service("new", image, reserving(gib))], { prune: true });
+    assert.match(
+      after("broken:1", 6).warnings.join(),
+      /s_old is removed first, as s_new takes over its room/,
+    );
+    assert.deepEqual([names(sim), sim.images("old")], ["s_idle s_old", "old:1"]);
+    assert.doesNotMatch(after("new:1", 9).warnings.join(), /removed first/, "it fits on no node");
+    assert.equal(after("new:1", 6).error, "");
+    assert.deepEqual([names(sim), sim.images("new")], ["s_new", "new:1"]);
+  });
+
+  for (const [what, options] of Object.entries({ port, volume: writing("s_data"), memory: reserving(6) }))
+    it(`waits for a slow task of one whose ${what} is taken over`, () => {
+      const sim = new Cluster();
+      const onA = { task: reserving(0).task, ...options };
+      sim.up([service("old", "old:1", onA)]);
+      sim.dead.add("a");
+      sim.start([service("new", "new:1", onA)], { prune: true });
+      sim.run(15_000);
+      assert.equal(sim.history.at(-1)?.state, "running");
+      assert.ok(sim.tasks("new").every(({ nodeId }) => nodeId === ""));
+      sim.dead.delete("a");
+      sim.run(60_000);
+      assert.deepEqual([sim.history.at(-1)?.state, sim.images("new")], ["completed", "new:1"]);
+    });
+
   it("does not bring a database back whose successor runs with another image", () => {
     const sim = new Cluster();
     sim.up([service("old", "db:1", writing("s_data"))]);
@@ -134,6 +170,21 @@ describe("a deployment that removes services", function () {
     const { warnings } = sim.up([service("new", "db:2", writing("s_data")), check], { prune: true });
     assert.match(warnings.join(), /s_old does not come back/);
     assert.equal(sim.images("new"), "db:2");
+  });
+});
+
+describe("a deployment after one whose tasks had no place", function () {
+  this.timeout(120_000);
+  const on = (id: string) => ({ task: { placement: { constraints: [`node.id==${id}`] } } });
+
+  it("completes if the file is corrected", () => {
+    for (const replicas of [1, 5]) {
+      const sim = new Cluster();
+      const mode = { $case: "replicated", value: { replicas } } as const;
+      assert.match(sim.up([service("web", "web:1", { mode, ...on("typo") })]).error, /no suitable node/);
+      assert.equal(sim.up([service("web", "web:1", { mode, ...on("a") })]).error, "");
+      assert.equal(sim.running("web").length, replicas);
+    }
   });
 });
 

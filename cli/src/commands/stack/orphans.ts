@@ -30,9 +30,19 @@ export function orphansOf(
 }
 
 /** The fields of a deployment that remove the orphans, and leave the services of other profiles as they are. */
-export function pruning(name: string, stack: LoadedStack, prepared: Prepared): Partial<DeployBody> {
+export function pruning(
+  { warn }: Context,
+  name: string,
+  stack: LoadedStack,
+  prepared: Prepared,
+): Partial<DeployBody> {
   const deployed = prepared.objects.services.map(({ Spec }) => Spec.Name);
-  if (!stack.inactive.some((key) => deployed.includes(clusterName(name, key)))) return { Prune: true };
+  const spared = stack.inactive.filter((key) => deployed.includes(clusterName(name, key)));
+  if (spared.length === 0) return { Prune: true };
+  for (const key of spared)
+    warn(
+      `service ${clusterName(name, key)} is of another profile, and stays: to remove it, use creel down ${key}`,
+    );
   return { Partial: true, Remove: orphansOf(name, stack, prepared).map(({ Name }) => Name) };
 }
 

@@ -34,7 +34,7 @@ export function scopeOf(
     for (const warning of localProxyWarnings(stack.model, keys)) context.warn(warning);
   const recreated = o.forceRecreate ? (named.length > 0 ? named : keys) : [];
   return {
-    ...(isPruning && pruning(name, stack, prepared)),
+    ...(isPruning && pruning(context, name, stack, prepared)),
     Recreate: recreated.map((key) => clusterName(name, key)),
     ExternalVolumes: Object.entries(stack.model.volumes).flatMap(([key, volume]) =>
       volume.external ? (volume.name ?? key) : [],

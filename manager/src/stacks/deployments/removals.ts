@@ -1,8 +1,8 @@
 // A deployment removes services last, so that its failure is no outage. One that stands in the way of a new spec goes just before that,
 // and comes back if the deployment fails.
-import { CreelError, messageOf } from "@creel/shared";
+import { CreelError, maxOf, messageOf } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type { Service, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Service, ServiceSpec, TaskSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment, DeploymentStep } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { DEPLOYMENTS, deploymentsOf, hasEnded } from "@creel/shared/kinds/deployment";
@@ -12,9 +12,12 @@ import { isTaskReady } from "../../causes/progress.ts";
 import type { RequestContext } from "../../control/proposal.ts";
 import { createService } from "../../control/services.ts";
 import { HTTP_PORT, HTTPS_PORT, publishes } from "../../sites/claims.ts";
-import { isJob, type StoreView, withRequestedPorts } from "../../store/mod.ts";
+import { isDown, isJob, occupiesNode, type StoreView, withRequestedPorts } from "../../store/mod.ts";
 import { targetOf } from "../target.ts";
 import { type Round, request, serviceIn } from "./round.ts";
+
+/** How long a removed service's task may take to end, beyond its grace period. */
+const STOPPING_MS = 30_000;
 
 /** Removes the next of the services that the deployment is to remove. Returns true if none is left. */
 export function removeObsolete(round: Round): boolean {
@@ -30,24 +33,51 @@ export function keptWarnings(round: Round): string[] {
   );
 }
 
-function obsolete({ view, deployment }: Round): Service[] {
+/** The services that the deployment has yet to remove. */
+export function obsolete({ view, deployment }: Round): Service[] {
   return deployment.remove.flatMap((name) => view.serviceByName(name) ?? []);
 }
 
 /** Removes the next service that cannot run beside the step's. Returns true if there is none. */
 export function displace(round: Round, step: DeploymentStep): boolean {
   const { spec: wanted } = serviceIn(round, step.service);
-  const { displaced } = round.deployment;
-  for (const { id, spec } of obsolete(round)) {
-    const what = spec && wanted && contested(spec, wanted, round.view.serviceByName(step.service)?.spec);
+  for (const old of obsolete(round)) {
+    const what =
+      old.spec && wanted && contested(old.spec, wanted, round.view.serviceByName(step.service)?.spec);
     if (!what) continue;
-    // noted in a round of its own, so that no new leader finds the service gone without its spec
-    if (displaced.some((each) => each.spec?.name === spec.name))
-      request(round, { $case: "removeService", value: id });
-    else displaced.push({ spec, by: step.service });
-    round.warnings.push(`service ${spec.name} is removed first, as ${step.service} takes over its ${what}`);
+    removeFirst(round, old, step.service, what);
     return false;
   }
+  // the scheduler does not keep them apart there
+  const mustWait = wanted?.task?.hostNetwork || writtenBy(wanted).length > 0;
+  return !(mustWait && isStillStopping(round, step));
+}
+
+/** Removes a service ahead of time, since the service `by` takes over `what`. Takes two rounds. */
+export function removeFirst(round: Round, { id, spec }: Service, by: string, what: string): void {
+  const { displaced } = round.deployment;
+  // noted in a round of its own, so that no new leader finds the service gone without its spec
+  if (displaced.some((each) => each.spec?.name === spec?.name))
+    request(round, { $case: "removeService", value: id });
+  else displaced.push({ spec, by });
+  round.warnings.push(`service ${spec?.name} is removed first, as ${by} takes over its ${what}`);
+}
+
+/** Whether a service that was removed for this step still has a task, which may yet end in time. */
+export function isStillStopping(round: Round, step: DeploymentStep): boolean {
+  const { view, now, deployment } = round;
+  const removed = deployment.displaced.flatMap(({ spec, by }) =>
+    by === step.service ? (spec?.task?.container ?? []) : [],
+  );
+  if (removed.length === 0) return false;
+  const end = step.appliedAt + STOPPING_MS + maxOf(removed.map((each) => each.stopGracePeriod));
+  const isStopping = view
+    .nodes()
+    .flatMap((node) => (isDown(node) ? [] : view.recordsOnNode(node.id)))
+    .filter((task) => occupiesNode(task) && !view.service(task.serviceId))
+    .some(({ spec }) => removed.some(({ image }) => image === spec.container?.image));
+  if (!isStopping || now >= end) return false;
+  round.wakeAt = Math.min(round.wakeAt, end);
   return true;
 }
 
@@ -72,6 +102,9 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
   const port = [HTTP_PORT, HTTPS_PORT].find((each) => blocks(old, wanted, each) || blocks(wanted, old, each));
   if (port) return `port ${port}`;
   if (isJob({ spec: old }) || isJob({ spec: wanted })) return undefined;
+  // it may listen on any port of the node
+  if (old.task?.hostNetwork && wanted.task?.hostNetwork && !earlier?.task?.hostNetwork)
+    return "ports in the node's network";
   const addressesOf = ({ labels }: ServiceSpec) => factsIn(labels).addresses;
   const address = addressesOf(old).find((each) => addressesOf(wanted).includes(each));
   if (address) return `address ${address}`;
@@ -79,6 +112,12 @@ function contested(old: ServiceSpec, wanted: ServiceSpec, earlier?: ServiceSpec)
     (source) => writtenBy(wanted).includes(source) && !writtenBy(earlier).includes(source),
   );
   return data && `data in ${data}`;
+}
+
+/** Whether a task takes some of its node's processors, memory or devices for itself. */
+function reserves(task: TaskSpec | undefined): boolean {
+  const { nanoCpus = 0, memoryBytes = 0, generic = {} } = task?.reservations ?? {};
+  return [nanoCpus, memoryBytes, ...Object.values(generic)].some((amount) => amount !== 0);
 }
 
 /** Brings back the services that a failed deployment has removed, one step in a round. */
@@ -107,12 +146,12 @@ function restoreNext(deployment: Deployment, requests: RequestContext): Action[]
   const isNew = deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === by && action === "create",
   );
-  if (successor?.spec && contested(spec, successor.spec)) {
+  const hasItsRoom = isNew && reserves(spec.task) && reserves(successor?.spec?.task);
+  const kept = successor?.spec && (contested(spec, successor.spec) ?? (hasItsRoom ? "room" : undefined));
+  if (successor && kept) {
     if (isNew && !mayHaveConverted(view, deployment, successor, spec))
       return [{ kind: { $case: "removeService", value: successor.id } }];
-    return finish(
-      `service ${spec.name} does not come back: ${by} keeps its ${contested(spec, successor.spec)}`,
-    );
+    return finish(`service ${spec.name} does not come back: ${by} keeps its ${kept}`);
   }
   try {
     // the next round finds the service, and finishes

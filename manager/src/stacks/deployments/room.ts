@@ -1,8 +1,9 @@
 // Both versions need room. Where there is none, old tasks give way to new ones, but the last of a service only if it must.
 import { append } from "@creel/shared";
+import { ANY_GPU } from "@creel/shared/devices";
 import { CauseKind, type Node, type Service, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { newCause, setDesiredState } from "../../loops/actions.ts";
-import { fitsSpec } from "../../scheduler/mod.ts";
+import { explainTask, fitsSpec } from "../../scheduler/mod.ts";
 import {
   acceptsTasks,
   errorCodeOf,
@@ -16,6 +17,7 @@ import {
   startsBeside,
   type TaskRecord,
 } from "../../store/mod.ts";
+import { isStillStopping, obsolete, removeFirst } from "./removals.ts";
 import type { Round } from "./round.ts";
 
 /** For the scheduler to use the room that a task has left. */
@@ -29,8 +31,71 @@ export interface Room {
   deferred: TaskRecord[];
 }
 
-/** Stops at most one old task, for a new one that has no node. */
+/** Makes room for new tasks that have no node: by old tasks, or else by the services that are to be removed anyway. */
 export function makeRoom(round: Round): Room {
+  const room = stopOldTask(round);
+  room.isComing ||= removeForRoom(round, room.deferred);
+  return room;
+}
+
+/** Removes at most one service whose reservations a new task needs. Returns whether such room is coming. */
+function removeForRoom(round: Round, deferred: TaskRecord[]): boolean {
+  const { view, now, deployment } = round;
+  if (deployment.remove.length === 0) return false;
+  for (const step of deployment.steps) {
+    const service = step.state === "running" && step.changes ? view.serviceByName(step.service) : undefined;
+    const task = view
+      .recordsOfService(service?.id ?? "")
+      .filter(({ specVersion }) => specVersion === service?.specVersion)
+      .find((each) => isLive(each) && errorCodeOf(each) === "no-place" && !deferred.includes(each));
+    const whole = task && view.task(task.id);
+    if (!whole) continue;
+    if (deployment.steps.some((each) => isStillStopping(round, each))) return true;
+    const { fitting, avoided, refused } = explainTask(view, whole, now);
+    // the scheduler has not had its turn yet
+    if (fitting.length + avoided.length > 0) return true;
+    const full = refused.flatMap(({ filter, nodes }) =>
+      ["resources", "devices"].includes(filter) ? nodes : [],
+    );
+    const holder = holderOfRoom(
+      view,
+      task,
+      full.flatMap(({ id }) => view.node(id) ?? []),
+      obsolete(round),
+    );
+    if (!holder) continue;
+    removeFirst(round, holder, step.service, "room");
+    return true;
+  }
+  return false;
+}
+
+/** One of the services without which one of these nodes could run the task. */
+function holderOfRoom(
+  view: StoreView,
+  task: TaskRecord,
+  nodes: Node[],
+  services: Service[],
+): Service | undefined {
+  const kindsOf = ({ spec }: TaskRecord) =>
+    Object.keys(spec.reservations?.generic ?? {}).map((kind) => (kind.endsWith("/gpu") ? ANY_GPU : kind));
+  for (const node of nodes) {
+    const present = view.recordsOnNode(node.id).filter(occupiesNode);
+    const going = present.filter(({ serviceId }) => services.some(({ id }) => id === serviceId));
+    const isOutdated = (other: TaskRecord) =>
+      other.serviceId === task.serviceId && other.specVersion !== task.specVersion;
+    const staying = present.filter((each) => !going.includes(each) && !isOutdated(each));
+    if (!hasResources(node, [task, ...staying])) continue;
+    const holder = hasResources(node, [task, ...present])
+      ? going.find((each) => kindsOf(each).some((kind) => kindsOf(task).includes(kind)))
+      : going.find(({ spec }) => spec.reservations?.nanoCpus || spec.reservations?.memoryBytes);
+    if (holder) return view.service(holder.serviceId);
+  }
+  return undefined;
+}
+
+/** Stops at most one old task, for a new one that has no node. */
+function stopOldTask(round: Round): Room {
   const { view, now, deployment } = round;
   const services = deployment.steps.flatMap(({ service, state }) =>
     state === "running" ? (view.serviceByName(service) ?? []) : [],
