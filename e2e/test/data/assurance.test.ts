@@ -196,18 +196,32 @@ describe("backups that succeed can be relied on", function () {
       );
       const runsOf = async () => (await spare.ok("job", "history", "tick")).match(/^\d+/gm);
       const [runs, calls] = [await runsOf(), hooks.accepted("/node1").length];
-      // to the rehearsal, node1 is down, which is an alert after ten seconds
+      // the same problem, first in the rehearsal and then in production
+      const failing = [
+        "--mode",
+        "replicated-job",
+        "--restart-condition",
+        "none",
+        "busybox",
+        "sh",
+        "-c",
+        "exit 1",
+      ];
+      await spare.ok("service", "create", "-d", "--name", "practice", ...failing);
+      const hasProblem = async () => /practice/.test(await spare.fails("status"));
+      await until("the rehearsal has a problem", hasProblem, 300_000, 1_000);
+      await ok("service", "create", "-d", "--name", "earnest", ...failing);
+      await hooks.receives("/alert", /earnest/);
       await until(
         "production has run its job four times",
         async () => hooks.accepted("/node1").length >= calls + 4,
         300_000,
         1_000,
       );
-      assert.match(await spare.fails("status"), /node1 is down/);
-      assert.deepEqual([hooks.accepted("/alert", /node1 is down/), await runsOf()], [[], runs]);
-      await spare.ok("swarm", "leave", "--force");
+      assert.deepEqual([hooks.accepted("/alert", /practice/), await runsOf()], [[], runs]);
       await ok("alert", "rm", "team");
     } finally {
+      await creel(fixture.lab, "node2").run(["swarm", "leave", "--force"]);
       hooks.stop();
     }
   });
@@ -270,12 +284,14 @@ describe("backups that succeed can be relied on", function () {
   });
 
   long("an image that no node has any more is a problem until it is back", async () => {
-    const load = async () =>
-      fixture.lab.rest("node1").call("POST", "/images/load", await busyboxImage("registry.invalid/own:1"));
+    const image = await busyboxImage("registry.invalid/own:1", [
+      { path: "own", content: Buffer.from("own") },
+    ]);
+    const load = () => fixture.lab.rest("node1").call("POST", "/images/load", image);
     await load();
     await ok("service", "create", "-d", "--name", "rare", "--replicas", "0", "registry.invalid/own:1");
     await ok("backup", "run");
-    await ok("rmi", "--force", "registry.invalid/own:1");
+    await ok("rmi", "--force", await ok("images", "-q", "registry.invalid/own:1"));
     await ok("backup", "run");
     assert.match(
       await fails("backup", "status"),
