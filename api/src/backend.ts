@@ -1,25 +1,8 @@
-import type { Duplex } from "node:stream";
-import type { NodeCheck, Plan, PromiseClient, Why } from "@creel/shared";
-import type { AlertTest } from "@creel/shared/api/alerts";
-import type {
-  BackupSnapshot,
-  BackupStatus,
-  InitBackupsRequest,
-  RestoreVolumeRequest,
-  SettingsChange,
-} from "@creel/shared/api/backups";
-import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
-import type { HttpRoute, ProxyStatus } from "@creel/shared/api/http-routes";
-import type { Job } from "@creel/shared/api/jobs";
-import type { OverviewChanges } from "@creel/shared/api/overview";
-import type { ResponseOf } from "@creel/shared/api/rest";
-import type { ClusterStatus } from "@creel/shared/api/status";
+import type { ClusterEvent, Manager, ManagerStatus, Monitor, Served } from "@creel/manager";
+import type { Plan, PromiseClient } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
-import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
-import type { ServiceVerdict } from "@creel/shared/api/verdicts";
-import type { AlertReceiver } from "@creel/shared/gen/cluster/v1/alerts.ts";
-import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
 import type {
   Cluster,
@@ -30,8 +13,7 @@ import type {
   Service,
   Task,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
-import type { AuditRequest, User } from "@creel/shared/gen/cluster/v1/users.ts";
+import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
   ContainersServer,
@@ -95,24 +77,6 @@ export interface RestoreRequest {
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
-}
-
-/** A manager's Raft status, for `node ls`. */
-export interface ManagerStatus {
-  leader: boolean;
-  reachable: boolean;
-  addr: string;
-}
-
-/** A change of a cluster object, for the event stream. */
-export interface ClusterEvent {
-  /** The same on all managers, and different for each event of a cluster. */
-  sequence: string;
-  timeNanos: number;
-  type: "node" | "service" | "network" | "secret" | "config" | "task";
-  action: "create" | "update" | "remove";
-  id: string;
-  attributes: Record<string, string>;
 }
 
 /** Distributes an image to nodes before a service needs it. */
@@ -217,110 +181,19 @@ export interface ClusterBackend {
   /** This node's manager, after waiting for one that is starting. */
   requireManager(): Promise<ManagerBackend>;
   /** One of that manager's features. */
-  feature<K extends keyof FeatureBackends>(name: K): Promise<FeatureBackends[K]>;
+  feature<K extends keyof Served>(name: K): Promise<Served[K]>;
 }
 
 /** What the API needs of a manager's core. */
-export interface ManagerBackend {
-  monitor: MonitorBackend;
+export interface ManagerBackend
+  extends Pick<Manager, "why" | "taskLogs" | "connectToTask" | "connectToVolume"> {
+  monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. */
   plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;
-  /** Explains the state of a service, task or node. */
-  why(kind: Why["kind"], id: string): Promise<Why>;
-  /** The logs of a task on any node, in Docker's stdcopy frames unless `raw`; ends when `signal` aborts. */
-  taskLogs(request: TaskLogsRequest, signal: AbortSignal): AsyncIterable<{ data: Uint8Array; raw: boolean }>;
-  /** A connection to the REST API of the node that runs the task, limited to requests about the task's container. */
-  connectToTask(taskId: string): Duplex;
-  /** The same for a node, and a container that has only this volume. */
-  connectToVolume(nodeId: string, volume: string): Duplex;
-}
-
-/** What the API needs of a manager's features. */
-export interface FeatureBackends {
-  stacks: {
-    /** Which of these paths each node that answers has, by its id. */
-    findPaths(paths: string[]): Promise<Map<string, string[]>>;
-    /** How each node's volumes of these names differ from them, by the node's id. Nodes that cannot tell are missing. */
-    compareVolumes(volumes: WantedVolume[]): Promise<Map<string, VolumeComparison[]>>;
-  };
-  jobs: { list(): Promise<Job[]> };
-  sites: RoutesBackend;
-  backups: VolumeBackend;
-  alerts: { test(receivers: AlertReceiver[]): Promise<AlertTest[]> };
-  paths: { tryPaths(): Promise<NodeCheck[]> };
-}
-
-/** How the cluster is, as this manager sees it, also without a leader. */
-export interface MonitorBackend {
-  status(): Promise<ClusterStatus>;
-  /** The state and its changes, until `signal` aborts. */
-  watch(signal: AbortSignal): AsyncIterable<OverviewChanges>;
-  /** The verdicts on some services, those of a stack, or all, whenever they may have changed. `change` is what is waited for. */
-  verdicts(
-    request: {
-      serviceIds: string[];
-      stack: string;
-      change?: { since: number; timeoutMs: number; isRollback: boolean } | undefined;
-    },
-    signal: AbortSignal,
-  ): AsyncIterable<ServiceVerdict[]>;
-  /** The containers of all nodes, or the tasks of some services. */
-  stats(serviceIds: string[]): Promise<ClusterStats>;
-  /** The sum of some series of the nodes' histories; an empty `nodeId` stands for all nodes. */
-  history(query: { series: string[]; nodeId: string; minutes: number }): Promise<UsageHistory>;
-}
-
-/** A manager's answers about the cluster's volumes and their backups. Nodes are given by their ids. */
-export interface VolumeBackend {
-  volumes(sizes: boolean): Promise<ClusterVolume[]>;
-  removeVolume(name: string, nodeId: string): Promise<void>;
-  move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted>;
-  status(survey?: boolean): Promise<BackupStatus>;
-  /** Resolves with warnings. */
-  init(request: InitBackupsRequest): Promise<string[]>;
-  changeSettings(change: SettingsChange): Promise<void>;
-  snapshots(): Promise<BackupSnapshot[]>;
-  run(kind: "backup" | "verify" | "prune", volumes: string[], accept?: boolean): Promise<OperationsStarted>;
-  changePassword(password: string): Promise<OperationsStarted>;
-  undo(volume: string): Promise<OperationsStarted>;
-  restore(request: RestoreVolumeRequest): Promise<OperationsStarted>;
-  operations(): Promise<VolumeOperation[]>;
-  operation(id: string): Promise<VolumeOperation>;
-  cancel(id: string): Promise<void>;
-}
-
-/** Answers questions about HTTP routes. */
-export interface RoutesBackend {
-  /** With `check`, the nodes' proxies are asked for their errors. */
-  list(check: boolean): Promise<HttpRoute[]>;
-  why(host: string): Promise<Omit<Why, "kind">>;
-  proxies(): Promise<ProxyStatus[]>;
-  /** `host`: empty for all. */
-  log(host: string, lines: number): Promise<ResponseOf<"GET /creel/routes/log">>;
 }
 
 /** The copy of the cluster that a plan changes. */
 export type PlannedCluster = Pick<ClusterBackend, "view" | "control">;
-
-/** A user to add. `publicKey` is PEM; `addresses` are HOST or HOST:PORT, and none stands for the managers' own. */
-export interface NewUserRequest extends Pick<User, "name" | "role" | "stacks" | "grants"> {
-  publicKey: string;
-  lifetimeMs: number;
-  addresses: string[];
-  replace: boolean;
-}
-
-/** Changes the cluster's users. */
-export interface UsersBackend {
-  /** Resolves with the user's certificate and the CA's (PEM), and the managers as `tcp://HOST:PORT`. */
-  add(request: NewUserRequest): Promise<{ user: User; certificate: string; ca: string; urls: string[] }>;
-  grant(
-    name: string,
-    add: Pick<User, "stacks" | "grants">,
-    remove: Pick<User, "stacks" | "grants">,
-  ): Promise<User>;
-  remove(name: string): Promise<void>;
-}
 
 /** Changes of the cluster, changes of a node's containers and images, and refused requests are kept apart. */
 export type AuditTopic = "cluster" | "node" | "refused";

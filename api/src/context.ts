@@ -4,7 +4,7 @@ import type { Finding } from "@creel/shared/api/doctor";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
-import type { AuditBackend, ClusterBackend, EngineBackend, MetricsBackend, UsersBackend } from "./backend.ts";
+import type { AuditBackend, ClusterBackend, EngineBackend, MetricsBackend } from "./backend.ts";
 import type { EventHub } from "./events.ts";
 
 /** What GET /info and GET /version report besides the engine's own information. */
@@ -27,7 +27,6 @@ export interface ApiContext {
   /** Whether clients may grant builds `security.insecure`. */
   allowInsecureBuilds?: boolean;
   cluster: ClusterBackend;
-  users: UsersBackend;
   audit: AuditBackend;
   events: EventHub;
   facts: NodeFacts;
@@ -40,6 +39,8 @@ export interface ApiContext {
   authorizationPlugins?(): string[];
   /** Checks the machine, as `creel doctor` does there. */
   examineMachine?(): Promise<Finding[]>;
+  /** Resolves when this manager's port for users has followed a change of them. */
+  userPortSettled?(): Promise<void>;
   /** The current host name. */
   hostname(): string;
   /** Problems of the daemon that GET /info reports with the engine's. */

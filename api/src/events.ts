@@ -1,5 +1,6 @@
+import type { ClusterEvent } from "@creel/manager";
 import { append, type Clock, type Logger, messageOf, sleep } from "@creel/shared";
-import type { ClusterBackend, ClusterEvent, EngineBackend } from "./backend.ts";
+import type { ClusterBackend, EngineBackend } from "./backend.ts";
 
 /** One event in Docker's terms. */
 export interface DockerEvent {

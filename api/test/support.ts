@@ -123,11 +123,6 @@ export async function startApi(
     engine,
     builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
     cluster,
-    users: {
-      add: noCluster.backup as never,
-      grant: noCluster.backup as never,
-      remove: noCluster.backup as never,
-    },
     audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
     events,
     facts,

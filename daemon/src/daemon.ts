@@ -42,7 +42,6 @@ import { serveMetrics } from "./metrics/server.ts";
 import { writePidfile } from "./pidfile.ts";
 import { ProxySupervisor } from "./proxy/supervisor.ts";
 import { UserPort } from "./users/port.ts";
-import { createUsers } from "./users/users.ts";
 
 /** A running daemon. */
 export interface Daemon {
@@ -151,7 +150,7 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       allowInsecureBuilds: config.allowInsecureBuilds,
       builder: createBuilder({ engine, clock, logger, registry }),
       cluster,
-      users: createUsers(cluster, { clock, random }, () => userPort.settled()),
+      userPortSettled: () => userPort.settled(),
       audit,
       guards: [
         auditGuard({ audit, cluster, clock, hostname }),

@@ -8,30 +8,21 @@ import { sites } from "./sites/feature.ts";
 import { stacks } from "./stacks/feature.ts";
 import type { ManagerDependencies } from "./startup/dependencies.ts";
 import { users } from "./users/feature.ts";
-import { USER_WRITES } from "./users/writes.ts";
 import { volumes } from "./volumes/feature.ts";
 
 export { RoutingTable } from "./sites/table.ts";
 
 /** Their loops, problems and warnings come in this order. */
-const BY_NAME = {
-  paths,
-  stacks,
-  jobs,
-  users: { ...users, writes: USER_WRITES },
-  sites,
-  volumes,
-  backups,
-  alerts,
-  plugins,
-};
+const BY_NAME = { paths, stacks, jobs, users, sites, volumes, backups, alerts, plugins };
 
 /** All features. */
 export const FEATURES: readonly ManagerFeature<ManagerDependencies>[] = Object.values(BY_NAME);
 
-/** What the features offer the REST API, by their names. */
+/** What the features offer the REST API, by their names; without private members, so that the API can wrap them. */
 export type Served = {
-  [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T } ? T : undefined;
+  [K in keyof typeof BY_NAME]: (typeof BY_NAME)[K] extends { serve(parts: never): infer T }
+    ? Pick<T, keyof T>
+    : undefined;
 };
 
 /** Starts the features on a manager. */

@@ -42,6 +42,8 @@ export interface ManagerParts {
   identity: IdentitySource;
   peers: NodeConnector;
   control(request: ControlRequest): Promise<ControlReply>;
+  /** The leader comes first. */
+  managers(): { addr: string }[];
   why(view: StoreView, kind: Why["kind"], id: string): Why;
   /** Aborts when the manager stops. */
   stopped: AbortSignal;

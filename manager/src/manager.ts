@@ -115,6 +115,7 @@ export class Manager {
       monitor: this.monitor,
       identity: options.identity,
       control: (request) => this.control(request),
+      managers: () => this.managers(),
       why: (view, kind, id) => this.#why(view, kind, id),
       stopped: this.#stopped.signal,
     };
@@ -313,9 +314,8 @@ export class Manager {
     this.monitor.stop();
     this.#stopped.abort();
     if (this.#replica.leading) {
-      // Saves the others an election. If it fails, they hold one.
       const transfer = transferLeadership(this.#raft);
-      // if it fails, the others hold an election
+      // saves the others an election; if it fails, they hold one
       await withTimeout(this.#options.clock, TRANSFER_TIMEOUT_MS, "another manager", transfer).catch(
         () => {},
       );

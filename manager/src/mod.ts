@@ -1,3 +1,4 @@
+export type { Served } from "./all-features.ts";
 export { announce, serveAnnouncements } from "./announcements.ts";
 export { backupStatus, describeVolumes } from "./backups/describe.ts";
 export { isValidAt } from "./ca/expired.ts";
@@ -21,6 +22,6 @@ export { checkState, type RestoredCluster, restoreCluster } from "./startup/rest
 export type { Monitor } from "./status/monitor.ts";
 export { summariesOf } from "./status/summaries.ts";
 export { type ChangeSet, changesOf, isReady, type StoreView } from "./store/mod.ts";
+export { usersAddress } from "./users/admin.ts";
 export { apiCertificate } from "./users/certificates.ts";
-export { withGrants, withoutUser, withUser } from "./users/directory.ts";
-export { checkNewStacks, withoutImages } from "./users/names.ts";
+export { withoutUser, withUser } from "./users/directory.ts";

@@ -5,6 +5,7 @@ import {
   isCreelError,
   type Logger,
   type Random,
+  retryOutOfSequence,
   Semaphore,
   sleep,
 } from "@creel/shared";
@@ -116,19 +117,12 @@ export class Control {
     const retries =
       handlerOf(request)?.retries ??
       ["updateNode", "updateService", "restartService"].includes(request.kind?.$case ?? "");
-    const propose = () => (retries ? this.#proposeUpdate(request) : this.#propose(request));
+    const propose = () =>
+      retryOutOfSequence(
+        () => this.#propose(this.#withCurrentVersion(request)),
+        retries ? UPDATE_ATTEMPTS : 1,
+      );
     return publishesPorts(request) ? this.#publishing.run(propose) : propose();
-  }
-
-  async #proposeUpdate(request: ControlRequest): Promise<ControlReply> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#propose(this.#withCurrentVersion(request));
-      } catch (error) {
-        // the cluster changed the object between the check and the update
-        if (attempt === UPDATE_ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
-      }
-    }
   }
 
   #withCurrentVersion(request: ControlRequest): ControlRequest {

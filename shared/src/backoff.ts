@@ -1,4 +1,5 @@
 import type { Millis } from "./clock.ts";
+import { isCreelError } from "./errors/mod.ts";
 import type { Random } from "./random.ts";
 
 /** The wait after so many failures in a row: `first`, and `factor` times as long after each further one, up to `longest`. */
@@ -27,5 +28,16 @@ export class Backoff {
 
   reset(): void {
     this.#failures = 0;
+  }
+}
+
+/** Runs `change` again while another has written its objects between its read and its write. */
+export async function retryOutOfSequence<T>(change: () => Promise<T>, attempts = 10): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await change();
+    } catch (error) {
+      if (attempt >= attempts || !isCreelError(error, "out_of_sequence")) throw error;
+    }
   }
 }

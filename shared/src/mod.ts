@@ -1,6 +1,6 @@
 export type { NodeCheck, PathCheck } from "./api/nodes.ts";
 export type { PlannedAction } from "./api/plan.ts";
-export { Backoff, backoff } from "./backoff.ts";
+export { Backoff, backoff, retryOutOfSequence } from "./backoff.ts";
 export { type Clock, type Millis, sleep, systemClock, type Timer } from "./clock.ts";
 export * from "./errors/mod.ts";
 export { newId } from "./ids.ts";

@@ -1,3 +1,4 @@
+import type { Served } from "@creel/manager";
 import { CreelError, invalid } from "@creel/shared";
 import {
   type Grants,
@@ -26,7 +27,12 @@ const MAX_ENTRIES = 10_000;
 
 /** The cluster's users, and the record of what everybody has changed. */
 export function userHandlers(rest: RestTable, context: ApiContext): void {
-  const { cluster, users, audit } = context;
+  const { cluster, audit } = context;
+  async function change<T>(call: (users: Served["users"]) => Promise<T>): Promise<T> {
+    const result = await call(await cluster.feature("users"));
+    await context.userPortSettled?.();
+    return result;
+  }
   ownerHandlers(rest, context);
 
   rest.add("GET /creel/users", "admin:user", async () => {
@@ -36,16 +42,16 @@ export function userHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("POST /creel/users", "admin:user", async (request, reply) => {
     const body = readCreate(request.body);
-    const { user, certificate, ca, urls } = await users.add({
+    const wanted = {
       name: body.Name,
       role: body.Role,
       stacks: body.Stacks ?? [],
       grants: body.Grants ? fromGrants(body.Grants) : undefined,
       publicKey: body.PublicKey,
       lifetimeMs: (body.LifetimeSeconds ?? DEFAULT_LIFETIME_SECONDS) * 1000,
-      addresses: body.Addresses ?? [],
       replace: body.Replace ?? false,
-    });
+    };
+    const { user, certificate, ca, urls } = await change((users) => users.add(wanted, body.Addresses ?? []));
     reply.code(201);
     return { ...toUser(user), Certificate: certificate, CACertificate: ca, Hosts: urls };
   });
@@ -64,11 +70,11 @@ export function userHandlers(rest: RestTable, context: ApiContext): void {
     const { Add, Remove } = readChange(body);
     const add = { stacks: Add?.Stacks ?? [], grants: fromGrants(Add ?? {}) };
     const remove = { stacks: Remove?.Stacks ?? [], grants: fromGrants(Remove ?? {}) };
-    return toUser(await users.grant(params.name, add, remove));
+    return toUser((await change((users) => users.grant(params.name, add, remove))).user);
   });
 
   rest.add("DELETE /creel/users/:name", "admin:user", async ({ params }, reply) => {
-    await users.remove(params.name);
+    await change((users) => users.remove(params.name));
     return reply.code(204).send();
   });
 

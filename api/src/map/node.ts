@@ -1,3 +1,4 @@
+import type { ManagerStatus } from "@creel/manager";
 import { invalid } from "@creel/shared";
 import type * as Api from "@creel/shared/api/nodes";
 import type { Static } from "@creel/shared/api/schema";
@@ -8,7 +9,6 @@ import {
   type NodeSpec,
   NodeState,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { ManagerStatus } from "../backend.ts";
 import { fromMillis } from "../http/time.ts";
 import { toNodeGeneric } from "./generic-resources.ts";
 import { nodeTls } from "./tls-info.ts";

@@ -1,8 +1,9 @@
 import { createBuilder } from "@creel/builder";
+import type { Served } from "@creel/manager";
 import { CreelError } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { Guard } from "../access.ts";
-import type { ClusterBackend, FeatureBackends, ManagerBackend, PlannedCluster } from "../backend.ts";
+import type { ClusterBackend, ManagerBackend, PlannedCluster } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import type { EventHub } from "../events.ts";
 import { findService, findTask } from "../map/find.ts";
@@ -109,7 +110,7 @@ function limitedCluster(
 type Limit<T> = (whole: T, scope: () => Promise<Scope>) => T | Promise<T>;
 
 /** A feature that is not listed is for admins only. */
-const LIMITED_FEATURES: { [K in keyof FeatureBackends]?: Limit<FeatureBackends[K]> } = {
+const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
   backups: async (backups, scope) => limitedVolumes(backups, await scope()),
   sites: async (sites, scope) => limitedRoutes(sites, await scope()),
   jobs: (jobs, scope) => ({

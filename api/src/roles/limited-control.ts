@@ -1,4 +1,4 @@
-import { isCreelError } from "@creel/shared";
+import { retryOutOfSequence } from "@creel/shared";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { write } from "@creel/shared/kind";
 import type { PlannedCluster } from "../backend.ts";
@@ -7,9 +7,6 @@ import { checkChange } from "./changes.ts";
 import { objectClaims, serviceClaims } from "./claims.ts";
 import { type LimitedUser, Scope } from "./scope.ts";
 
-/** How often a request is checked while others write the same records. */
-const ATTEMPTS = 5;
-
 /** Checks a user's change, records what it makes as their stack's, and carries it out. */
 export async function limitedControl(
   state: PlannedCluster,
@@ -17,19 +14,15 @@ export async function limitedControl(
   user: LimitedUser,
   request: ControlRequest,
 ): Promise<ControlReply> {
-  for (let attempt = 1; ; attempt++) {
+  const scope = await retryOutOfSequence(async () => {
     const scope = new Scope(user, await state.view({ linearizable: true }));
     await checkChange(scope, images, request);
     const before = serviceClaims(scope, scope.checked);
-    try {
-      if (before.length > 0) await state.control(write(before));
-    } catch (error) {
-      if (attempt === ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
-      continue;
-    }
-    const reply = await state.control(request);
-    const after = objectClaims(scope, request, reply.id);
-    if (after.length > 0) await state.control(write(after));
-    return reply;
-  }
+    if (before.length > 0) await state.control(write(before));
+    return scope;
+  });
+  const reply = await state.control(request);
+  const after = objectClaims(scope, request, reply.id);
+  if (after.length > 0) await state.control(write(after));
+  return reply;
 }

@@ -1,11 +1,13 @@
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus, Problem, Subject } from "@creel/shared/api/status";
-import type { MonitorBackend } from "../backend.ts";
+import type { ManagerBackend } from "../backend.ts";
 import type { Scope } from "./scope.ts";
 import { HIDDEN, withoutCommands } from "./task-errors.ts";
 
+type Monitor = ManagerBackend["monitor"];
+
 /** A deployer sees that other stacks have problems, but not their causes, as with `why`. */
-export function limitedMonitor(monitor: MonitorBackend, currentScope: () => Promise<Scope>): MonitorBackend {
+export function limitedMonitor(monitor: Monitor, currentScope: () => Promise<Scope>): Monitor {
   return {
     stats: (serviceIds) => monitor.stats(serviceIds),
     history: (query) => monitor.history(query),

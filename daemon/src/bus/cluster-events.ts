@@ -1,5 +1,6 @@
-import { type ClusterEvent, ClusterObjectEvent, toEvent } from "@creel/api";
+import { ClusterObjectEvent, toEvent } from "@creel/api";
 import { subjects, token } from "@creel/bus";
+import type { ClusterEvent } from "@creel/manager";
 import type { Clock, Timer } from "@creel/shared";
 import type { NatsConnection, Subscription } from "nats";
 import type { Names } from "./names.ts";

@@ -1,19 +1,17 @@
 import type {
   AddressRequest,
   ClusterBackend,
-  ClusterEvent,
   ClusterView,
   DistributeImageRequest,
-  FeatureBackends,
   ImageDistributionProgress,
   InitRequest,
   JoinRequest,
   LocalNodeState,
-  ManagerStatus,
   NodeImages,
   RestoreRequest,
 } from "@creel/api";
-import { joinCluster, type Manager, newCluster, recertify, restoreCluster } from "@creel/manager";
+import type { ClusterEvent, Manager, ManagerStatus, Served } from "@creel/manager";
+import { joinCluster, newCluster, recertify, restoreCluster } from "@creel/manager";
 import { CreelError, isCreelError, messageOf, messageWithHint, type Timer } from "@creel/shared";
 import type { Audit } from "@creel/shared/api/users";
 import { Availability, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -330,9 +328,8 @@ export class ClusterNode implements ClusterBackend {
   readonly control: ClusterBackend["control"] = async (request) =>
     (await this.requireManager()).control(request);
 
-  async feature<K extends keyof FeatureBackends>(name: K): Promise<FeatureBackends[K]> {
-    const features: FeatureBackends = (await this.requireManager()).features;
-    return features[name];
+  async feature<K extends keyof Served>(name: K): Promise<Served[K]> {
+    return (await this.requireManager()).features[name];
   }
 
   restore(request: RestoreRequest): Promise<string> {

@@ -1,9 +1,8 @@
 import type { ApiContext } from "@creel/api";
-import { changesOf, type Manager } from "@creel/manager";
+import { changesOf, type Manager, usersAddress } from "@creel/manager";
 import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import type { NodeAddresses } from "../cluster/addresses.ts";
 import { UserListener } from "./listener.ts";
-import { usersAddress } from "./users.ts";
 
 /** Keeps the users' port as the cluster's state says, while this node is a manager. */
 export class UserPort {

@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { type Clock, CreelError, invalid, isCreelError, messageOf } from "@creel/shared";
+import { CreelError, invalid, isCreelError, messageOf, retryOutOfSequence } from "@creel/shared";
 import type {
   BackupSnapshot,
   BackupStatus,
@@ -9,13 +9,13 @@ import type {
 } from "@creel/shared/api/backups";
 import type { ClusterVolume, OperationsStarted, VolumeOperation } from "@creel/shared/api/cluster-volumes";
 import { requireFeatures, STORED_KINDS } from "@creel/shared/features";
-import type { ControlRequest, ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
+import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Operation, Phase, type Repository, type Step } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { BACKUP_CONFIGS, BACKUP_RECORDS, OPERATIONS } from "@creel/shared/kinds/backups";
 import { hostnameOf } from "@creel/shared/node-name";
 import { checkRepository, isSameKey } from "@creel/shared/repository";
-import type { NodeConnector } from "@creel/shared/tls";
+import type { ManagerParts } from "../feature.ts";
 import { createdOn, ended, isActive, notStartedText, operationsIn } from "../locations/mod.ts";
 import { isReady, type StoreView } from "../store/mod.ts";
 import { backupStatus, describeOperation, describeSnapshot, describeVolumes } from "./describe.ts";
@@ -29,31 +29,21 @@ import { doStep } from "./steps.ts";
 import { findAnonymous } from "./survey.ts";
 import { undoOf } from "./undo.ts";
 
-const ATTEMPTS = 10;
 const MEASURE_TIMEOUT_MS = 30_000;
 const REPOSITORY_TIMEOUT_MS = 600_000;
 
-/** What {@link VolumeAdmin} needs of its manager. */
-export interface AdminOptions {
-  nodeId(): string;
-  /** With every acknowledged change. */
-  view(): Promise<StoreView>;
-  control(request: ControlRequest): Promise<unknown>;
-  peers: NodeConnector;
-  clock: Clock;
-}
-
 /** Answers users' requests about the cluster's volumes and their backups, on any manager. */
 export class VolumeAdmin {
-  readonly #options: AdminOptions;
+  readonly #parts: ManagerParts;
+  readonly #view = (): Promise<StoreView> => this.#parts.replica.linearizableView();
 
-  constructor(options: AdminOptions) {
-    this.#options = options;
+  constructor(parts: ManagerParts) {
+    this.#parts = parts;
   }
 
   /** With `sizes`, the nodes measure their volumes; those of a node that does not answer have none. */
   async volumes(sizes: boolean): Promise<ClusterVolume[]> {
-    const view = await this.#options.view();
+    const view = await this.#view();
     const volumes = describeVolumes(view);
     const asked = view
       .nodes()
@@ -61,7 +51,7 @@ export class VolumeAdmin {
     const step = { kind: { $case: "listVolumes", value: {} } } as const;
     await Promise.allSettled(
       asked.map(async (node) => {
-        const { numbers } = await doStep(this.#options.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
+        const { numbers } = await doStep(this.#parts.peers, node, step, { timeoutMs: MEASURE_TIMEOUT_MS });
         for (const volume of volumes)
           if (volume.NodeID === node.id && Object.hasOwn(numbers, volume.Name))
             volume.Size = numbers[volume.Name]!;
@@ -72,7 +62,7 @@ export class VolumeAdmin {
 
   /** Removes a node's volume that no service needs. */
   async removeVolume(name: string, nodeId: string): Promise<void> {
-    const view = await this.#options.view();
+    const view = await this.#view();
     const node = view.node(nodeId);
     if (!node || createdOn(node, name) === undefined) throw new CreelError("no_such_volume", { name });
     requireIdle(view, name);
@@ -81,23 +71,24 @@ export class VolumeAdmin {
       throw new CreelError("volume_in_use", {
         message: `volume ${name} has the data of service ${user.spec!.name}`,
       });
-    await doStep(this.#options.peers, node, { kind: { $case: "removeVolume", value: name } });
+    await doStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
   }
 
   move(name: string, nodes: { from?: string; toNodeId?: string }): Promise<OperationsStarted> {
-    return this.#start((view) => [moveOf(view, name, nodes, this.#options.clock.now())]);
+    return this.#start((view) => [moveOf(view, name, nodes, this.#parts.clock.now())]);
   }
 
   /** With `survey`, the nodes are asked for the anonymous volumes of their tasks. */
   async status(survey = false): Promise<BackupStatus> {
-    const { peers, clock } = this.#options;
-    const view = await this.#options.view();
+    const { peers, clock } = this.#parts;
+    const view = await this.#view();
     return backupStatus(view, clock.now(), survey ? await findAnonymous(peers, view) : undefined);
   }
 
   /** Opens or creates a repository, and stores it. Returns a warning for each node that cannot use it. */
   async init(request: InitBackupsRequest): Promise<string[]> {
-    const { clock, nodeId } = this.#options;
+    const { clock, identity } = this.#parts;
+    const { nodeId } = identity.current();
     const repository: Repository = {
       location: request.Repository,
       password: nodesPassword(request.Password),
@@ -109,7 +100,7 @@ export class VolumeAdmin {
     checkRepository(repository);
     const configOf = (view: StoreView) =>
       withSettings(configIn(view) ?? defaultConfig(clock.now()), request, clock.now());
-    const before = await this.#options.view();
+    const before = await this.#view();
     requireFeatures([STORED_KINDS], before.nodes());
     requireWriting(before);
     if (request.KeepAll) requireFeatures([MOMENTS], before.nodes());
@@ -121,8 +112,8 @@ export class VolumeAdmin {
           value: { userPassword, formerPassword: "" },
         })
       ).message;
-    repository.keyId = await open(nodeId(), request.Password);
-    const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId());
+    repository.keyId = await open(nodeId, request.Password);
+    const others = before.nodes().filter((node) => isReady(node) && node.id !== nodeId);
     const warnings = await Promise.all(
       others.map(async (node) => {
         const other = (found: string) =>
@@ -150,13 +141,13 @@ export class VolumeAdmin {
       const config = requireConfig(view);
       if (change.KeepAll) requireFeatures([MOMENTS], view.nodes());
       return [
-        BACKUP_CONFIGS.put(withSettings(config, change, this.#options.clock.now()), config.meta?.version),
+        BACKUP_CONFIGS.put(withSettings(config, change, this.#parts.clock.now()), config.meta?.version),
       ];
     });
   }
 
   async snapshots(): Promise<BackupSnapshot[]> {
-    const [snapshots, view] = [await this.#snapshots(), await this.#options.view()];
+    const [snapshots, view] = [await this.#snapshots(), await this.#view()];
     return snapshots.map((snapshot) => describeSnapshot(view, snapshot));
   }
 
@@ -165,7 +156,7 @@ export class VolumeAdmin {
    * keys are removed only once the state is backed up with it, so that one of the two passwords recovers the cluster at every moment.
    */
   async changePassword(password: string): Promise<OperationsStarted> {
-    const before = await this.#options.view();
+    const before = await this.#view();
     requireWriting(before);
     requireFeatures([MOMENTS], before.nodes());
     const old = requireConfig(before);
@@ -173,7 +164,7 @@ export class VolumeAdmin {
     checkRepository(repository);
     const open = async (as: Repository, userPassword = "", formerPassword = "") =>
       (
-        await this.#inRepository(before, this.#options.nodeId(), as, {
+        await this.#inRepository(before, this.#parts.identity.current().nodeId, as, {
           $case: "openRepository",
           value: { userPassword, formerPassword },
         })
@@ -217,7 +208,7 @@ export class VolumeAdmin {
   /** `request.Node` is a node's id. */
   async restore(request: RestoreVolumeRequest): Promise<OperationsStarted> {
     const snapshots = await this.#snapshots();
-    return await this.#start((view) => [restoreOf(view, request, snapshots, this.#options.clock.now())]);
+    return await this.#start((view) => [restoreOf(view, request, snapshots, this.#parts.clock.now())]);
   }
 
   /** Gives a volume back what its last restore has replaced. */
@@ -227,14 +218,14 @@ export class VolumeAdmin {
 
   /** Newest first. */
   async operations(): Promise<VolumeOperation[]> {
-    const view = await this.#options.view();
+    const view = await this.#view();
     return operationsIn(view)
       .reverse()
       .map((operation) => describeOperation(view, operation));
   }
 
   async operation(id: string): Promise<VolumeOperation> {
-    const view = await this.#options.view();
+    const view = await this.#view();
     return describeOperation(view, operationIn(view, id));
   }
 
@@ -253,23 +244,29 @@ export class VolumeAdmin {
         isStarting
           ? notStartedText(view, operation, "the wait for its tasks was cancelled")
           : "it was cancelled",
-        this.#options.clock.now(),
+        this.#parts.clock.now(),
       );
       return [OPERATIONS.put(cancelled, operation.meta?.version)];
     });
   }
 
   async #snapshots() {
-    const view = await this.#options.view();
+    const view = await this.#view();
     const kind = { $case: "listSnapshots", value: {} } as const;
-    return (await this.#inRepository(view, this.#options.nodeId(), requireConfig(view).repository!, kind))
-      .snapshots;
+    return (
+      await this.#inRepository(
+        view,
+        this.#parts.identity.current().nodeId,
+        requireConfig(view).repository!,
+        kind,
+      )
+    ).snapshots;
   }
 
   async #inRepository(view: StoreView, nodeId: string, repository: Repository, kind: Step["kind"]) {
     const ask = () =>
       doStep(
-        this.#options.peers,
+        this.#parts.peers,
         view.node(nodeId)!,
         { repository, kind },
         { timeoutMs: REPOSITORY_TIMEOUT_MS },
@@ -283,23 +280,17 @@ export class VolumeAdmin {
   async #start(draftsIn: (view: StoreView) => Operation[]): Promise<OperationsStarted> {
     let ids: string[] = [];
     await this.#write((view) => {
-      const added = numbered(view, draftsIn(view), this.#options.clock.now());
+      const added = numbered(view, draftsIn(view), this.#parts.clock.now());
       ids = added.ids;
       return added.writes;
     });
-    const view = await this.#options.view();
+    const view = await this.#view();
     return { Operations: ids.map((id) => describeOperation(view, operationIn(view, id))) };
   }
 
   /** Makes the writes, and checks the request again if another one was faster. */
   async #write(writesIn: (view: StoreView) => ObjectWrite[]): Promise<void> {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return void (await this.#options.control(write(writesIn(await this.#options.view()))));
-      } catch (error) {
-        if (attempt === ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
-      }
-    }
+    await retryOutOfSequence(async () => this.#parts.control(write(writesIn(await this.#view()))));
   }
 }
 

@@ -24,12 +24,5 @@ export const backups = {
   findings: ({ view, now }) => backupFindings(view, now),
   risks: dataWithoutBackups,
   servicesOnHold,
-  serve: ({ identity, replica, control, peers, clock }) =>
-    new VolumeAdmin({
-      nodeId: () => identity.current().nodeId,
-      view: () => replica.linearizableView(),
-      control,
-      peers,
-      clock,
-    }),
+  serve: (parts) => new VolumeAdmin(parts),
 } satisfies ManagerFeature;

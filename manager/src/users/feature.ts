@@ -1,10 +1,13 @@
 import type { ManagerFeature } from "../feature.ts";
+import { userAdmin } from "./admin.ts";
 import { checkStackCase, checkVolumeOwners, imageWarnings } from "./checks.ts";
 import { owners } from "./owners.ts";
 import { upgradeUsers } from "./upgrade.ts";
+import { USER_WRITES } from "./writes.ts";
 
 /** Users, and what belongs to whose stacks. */
 export const users = {
+  writes: USER_WRITES,
   checkService(spec, existing, { view }) {
     checkVolumeOwners(spec, view);
     checkStackCase(spec, existing?.spec, view);
@@ -17,4 +20,5 @@ export const users = {
           { name: "owners", run: owners() },
           { name: "upgrade-users", run: upgradeUsers },
         ],
+  serve: userAdmin,
 } satisfies ManagerFeature;

@@ -9,7 +9,7 @@ const TABLE: Record<string, string[]> = {
   worker: ["shared"],
   builder: ["shared"],
   bus: ["shared"],
-  api: ["shared", "builder"],
+  api: ["shared", "builder", "manager"],
   daemon: ["shared", "node-raft-server", "manager", "worker", "builder", "api", "bus"],
   dashboard: ["shared"],
   cli: ["shared", "bus", "dashboard"],

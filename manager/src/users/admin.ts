@@ -1,15 +1,17 @@
 import { isIP } from "node:net";
-import type { ClusterBackend, NewUserRequest, UsersBackend } from "@creel/api";
-import { checkNewStacks, withGrants, withoutImages, withoutUser, withUser } from "@creel/manager";
-import { type Clock, invalid, isCreelError, type Random } from "@creel/shared";
+import { invalid, retryOutOfSequence } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
 import { directoryOf, GRANTS, USERS } from "@creel/shared/kinds/users";
+import type { ManagerParts } from "../feature.ts";
+import type { StoreView } from "../store/mod.ts";
+import { type NewUser, withGrants, withoutUser, withUser } from "./directory.ts";
+import { checkNewStacks, withoutImages } from "./names.ts";
 
-/** How often a change is tried while others change the users too. */
-const ATTEMPTS = 10;
+type Access = Pick<User, "stacks" | "grants">;
+type Change = { directory: UserDirectory; user?: User; writes?: ObjectWrite[] };
 
 /** Where a manager serves users: on the port after the one for nodes. `addr` is host:port. */
 export function usersAddress(addr: string): { host: string; port: number } {
@@ -17,63 +19,42 @@ export function usersAddress(addr: string): { host: string; port: number } {
   return { host: addr.slice(0, at), port: Number(addr.slice(at + 1)) + 1 };
 }
 
-/** Adds and removes the cluster's users. `settled` resolves when this manager's port has followed a change. */
-export function createUsers(
-  cluster: ClusterBackend,
-  tools: { clock: Clock; random: Random },
-  settled: () => Promise<void>,
-): UsersBackend {
-  const currentView = () => cluster.view({ linearizable: true });
-
-  async function change<T extends { directory: UserDirectory; user?: User; writes?: ObjectWrite[] }>(
-    make: (view: Awaited<ReturnType<typeof currentView>>) => Promise<T>,
-  ): Promise<T> {
-    for (let attempt = 1; ; attempt++) {
-      const view = await currentView();
+/** Adds, changes and removes the cluster's users, on any manager. */
+export function userAdmin(parts: ManagerParts) {
+  const change = <T extends Change>(make: (view: StoreView) => T | Promise<T>): Promise<T> =>
+    retryOutOfSequence(async () => {
+      const view = await parts.replica.linearizableView();
       const made = await make(view);
       if (made.user) checkNewStacks(view, made.user);
       // older managers would drop grants, and not keep the names of a pattern's stacks from others
       if (made.user?.grants || made.user?.stacks.some((stack) => stack.endsWith("*")))
         requireFeatures([GRANTS], view.nodes());
-      try {
-        await cluster.control(
-          write([
-            USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT),
-            ...(made.writes ?? []),
-          ]),
-        );
-        await settled();
-        return made;
-      } catch (error) {
-        if (attempt === ATTEMPTS || !isCreelError(error, "out_of_sequence")) throw error;
-      }
-    }
-  }
+      const put = USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT);
+      await parts.control(write([put, ...(made.writes ?? [])]));
+      return made;
+    });
 
   return {
-    async add({ addresses, ...request }: NewUserRequest) {
-      await cluster.view();
-      const managers = cluster.remoteManagers().map(({ addr }) => usersAddress(addr));
+    /** `addresses` are HOST or HOST:PORT; none stands for the managers' own. The certificates are PEM. */
+    async add(request: Omit<NewUser, "hosts">, addresses: string[]) {
+      const managers = parts.managers().map(({ addr }) => usersAddress(addr));
       const given = addresses.map((address) => parseAddress(address, managers[0]!.port));
       const hosts = given.map(({ host }) => host);
       const { directory, user, certificate } = await change((view) =>
-        withUser(directoryOf(view), view.cluster(), { ...request, hosts }, tools),
+        withUser(directoryOf(view), view.cluster(), { ...request, hosts }, parts),
       );
       const urls = (given.length > 0 ? given : managers).map(
         ({ host, port }) => `tcp://${isIP(host) === 6 ? `[${host}]` : host}:${port}`,
       );
       return { user, certificate, ca: directory.caCertificate, urls };
     },
-    async grant(name, add, remove) {
-      const { user } = await change(async (view) => {
+    grant: (name: string, add: Access, remove: Access) =>
+      change((view) => {
         const { grants, writes } = withoutImages(view, name, remove.grants);
         return { ...withGrants(directoryOf(view), name, add, { ...remove, grants }), writes };
-      });
-      return user;
-    },
-    async remove(name) {
-      await change(async (view) => ({ directory: withoutUser(directoryOf(view), name, tools.clock.now()) }));
-    },
+      }),
+    remove: (name: string) =>
+      change((view) => ({ directory: withoutUser(directoryOf(view), name, parts.clock.now()) })),
   };
 }
 
