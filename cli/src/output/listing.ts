@@ -17,7 +17,8 @@ export interface ListView<T> {
    * value.
    */
   fields: Record<string, (item: T) => unknown>;
-  headings: Record<string, string>;
+  /** Those that are not the placeholder's words in capitals, as `LAST RUN` is for `LastRun`. */
+  headings?: Record<string, string> | undefined;
   columns: string[];
   /** The placeholder that `--quiet` prints (default: ID). */
   quiet?: string;
@@ -36,7 +37,7 @@ export async function formatList<T>(items: T[], view: ListView<T>, o: ListOption
   const format = o.format?.trim() ?? "";
   if (format === "" || format === "table") {
     if (o.quiet) return items.map((item) => String(view.fields[view.quiet ?? "ID"]!(item)));
-    const head = view.columns.map((name) => view.headings[name]!);
+    const head = view.columns.map((name) => headingOf(view, name));
     const rows = items.map((item) => view.columns.map((name) => singleLine(view.fields[name]!(item))));
     return fitToTerminal([head, ...rows], o, false);
   }
@@ -80,13 +81,13 @@ function templateHeadings<T>(view: ListView<T>): Record<string, unknown> {
   return Object.fromEntries(
     Object.keys(view.fields).map((name) => [
       name,
-      name === "Label" ? (label: string) => label : (view.headings[name] ?? spaced(name).toUpperCase()),
+      name === "Label" ? (label: string) => label : headingOf(view, name),
     ]),
   );
 }
 
-function spaced(name: string): string {
-  return name.replace(/([a-z])([A-Z])/g, "$1 $2");
+function headingOf<T>({ headings }: ListView<T>, name: string): string {
+  return headings?.[name] ?? name.replace(/([a-z])([A-Z])/g, "$1 $2").toUpperCase();
 }
 
 function singleLine(value: unknown): string {

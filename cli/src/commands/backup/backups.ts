@@ -18,14 +18,6 @@ const view = (o: ListOptions): ListView<BackupSnapshot> => ({
     Own: ({ Own }) => Own !== false,
     Cluster: ({ ClusterID }) => ClusterID,
   },
-  headings: {
-    Snapshot: "SNAPSHOT",
-    Volume: "VOLUME",
-    Time: "TIME",
-    Node: "NODE",
-    Method: "METHOD",
-    Size: "SIZE",
-  },
   columns: ["Snapshot", "Volume", "Time", "Node", "Method", "Size"],
   quiet: "Snapshot",
 });

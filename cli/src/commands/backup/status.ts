@@ -21,7 +21,7 @@ const PLACES: ListView<BackupPlace> = {
       return `${backupText(Backup)}${Backup.VerifiedAt && !Backup.VerifyError ? `, verified ${ago(Backup.VerifiedAt)}` : ""}`;
     },
   },
-  headings: { Name: "PLACE", Services: "SERVICES", Node: "NODE", Size: "SIZE", Backup: "LAST BACKUP" },
+  headings: { Name: "PLACE", Backup: "LAST BACKUP" },
   columns: ["Name", "Services", "Node", "Size", "Backup"],
   quiet: "Name",
 };

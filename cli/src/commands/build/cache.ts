@@ -63,17 +63,7 @@ function view(o: ListOptions): ListView<BuildCacheEntry> {
       LastUsedSince: (entry) => (entry.LastUsedAt ? ago(entry.LastUsedAt) : ""),
       UsageCount: (entry) => entry.UsageCount,
     },
-    headings: {
-      ID: "ID",
-      Type: "TYPE",
-      Description: "DESCRIPTION",
-      Size: "SIZE",
-      Reclaimable: "RECLAIMABLE",
-      Shared: "SHARED",
-      CreatedSince: "CREATED",
-      LastUsedSince: "LAST USED",
-      UsageCount: "USAGE",
-    },
+    headings: { CreatedSince: "CREATED", LastUsedSince: "LAST USED", UsageCount: "USAGE" },
     columns: ["ID", "Description", "Size", "Reclaimable", "LastUsedSince"],
   };
 }

@@ -82,7 +82,6 @@ const view: ListView<Row> = {
     Host: (row) => row.host,
     Dir: (row) => row.dir,
   },
-  headings: { Lab: "LAB", Node: "NODE", Address: "ADDRESS", State: "STATE", Host: "HOST", Dir: "DIR" },
   columns: ["Lab", "Node", "Address", "State", "Host"],
   quiet: "Lab",
 };

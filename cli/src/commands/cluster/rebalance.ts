@@ -19,7 +19,7 @@ const view: ListView<TaskMove> = {
     From: (move) => move.From.Hostname,
     To: (move) => move.To.Hostname,
   },
-  headings: { ID: "TASK", Name: "NAME", From: "FROM", To: "TO" },
+  headings: { ID: "TASK" },
   columns: ["ID", "Name", "From", "To"],
 };
 

@@ -70,17 +70,7 @@ export function view(o: ListOptions): ListView<ContainerUsage> {
       BlockIO: (usage) => `${humanSize(usage.read)} / ${humanSize(usage.written)}`,
       PIDs: (usage) => usage.pids,
     },
-    headings: {
-      Container: "CONTAINER",
-      ID: "CONTAINER ID",
-      Name: "NAME",
-      CPUPerc: "CPU %",
-      MemUsage: "MEM USAGE / LIMIT",
-      MemPerc: "MEM %",
-      NetIO: "NET I/O",
-      BlockIO: "BLOCK I/O",
-      PIDs: "PIDS",
-    },
+    headings: { ID: "CONTAINER ID", CPUPerc: "CPU %", MemUsage: "MEM USAGE / LIMIT", MemPerc: "MEM %", NetIO: "NET I/O", BlockIO: "BLOCK I/O" },
     columns: ["ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"],
   };
 }
@@ -111,7 +101,7 @@ export function clusterView(o: ListOptions): ListView<PlacedUsage> {
   const { fields, headings, columns } = view(o);
   return {
     fields: { ...fields, Node: ({ Node }) => Node, Service: ({ Service }) => Service ?? "" },
-    headings: { ...headings, Node: "NODE", Service: "SERVICE" },
+    headings,
     columns: ["Name", "Node", ...columns.slice(2)],
   };
 }

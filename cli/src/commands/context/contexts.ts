@@ -36,13 +36,7 @@ const view: ListView<Row> = {
     // what the table shows for the one in use
     Shown: (row) => `${row.name}${row.current ? " *" : ""}`,
   },
-  headings: {
-    Shown: "NAME",
-    Name: "NAME",
-    Description: "DESCRIPTION",
-    DockerEndpoint: "DOCKER ENDPOINT",
-    Error: "ERROR",
-  },
+  headings: { Shown: "NAME" },
   columns: ["Shown", "Description", "DockerEndpoint"],
   quiet: "Name",
 };

@@ -74,15 +74,7 @@ function view(o: LsOptions): ListView<Row> {
       Containers: (image) =>
         image.Containers === undefined || image.Containers < 0 ? "N/A" : String(image.Containers),
     },
-    headings: {
-      ID: "IMAGE ID",
-      Repository: "REPOSITORY",
-      Tag: "TAG",
-      Digest: "DIGEST",
-      CreatedSince: "CREATED",
-      CreatedAt: "CREATED AT",
-      Size: "SIZE",
-    },
+    headings: { ID: "IMAGE ID", CreatedSince: "CREATED" },
     columns: ["Repository", "Tag", ...(o.digests ? ["Digest"] : []), "ID", "CreatedSince", "Size"],
   };
 }
@@ -114,14 +106,7 @@ export function history(command: Command, bind: Bind): void {
               Size: (image) => (o.human === false ? String(image.Size) : humanSize(image.Size)),
               Comment: (image) => image.Comment,
             },
-            headings: {
-              ID: "IMAGE",
-              CreatedSince: "CREATED",
-              CreatedAt: "CREATED AT",
-              CreatedBy: "CREATED BY",
-              Size: "SIZE",
-              Comment: "COMMENT",
-            },
+            headings: { ID: "IMAGE", CreatedSince: "CREATED" },
             columns: ["ID", "CreatedSince", "CreatedBy", "Size", "Comment"],
           };
           for (const line of await formatList(layers, view, o)) print(line);

@@ -15,13 +15,6 @@ const jobs: ListView<Job> = {
     Result: ({ Runs }) => Runs[0]?.Result ?? "-",
     NextRun: ({ NextRun, Paused }) => (NextRun ? `${NextRun.slice(0, 19)}Z` : Paused ? "paused" : "-"),
   },
-  headings: {
-    Name: "NAME",
-    Schedule: "SCHEDULE",
-    LastRun: "LAST RUN",
-    Result: "RESULT",
-    NextRun: "NEXT RUN",
-  },
   columns: ["Name", "Schedule", "LastRun", "Result", "NextRun"],
   quiet: "Name",
 };
@@ -35,7 +28,6 @@ const runs: ListView<JobRun> = {
     Result: ({ Result }) => Result,
     Message: ({ Message }) => Message,
   },
-  headings: { Run: "RUN", Started: "STARTED", Took: "TOOK", Result: "RESULT", Message: "MESSAGE" },
   columns: ["Run", "Started", "Took", "Result", "Message"],
   quiet: "Run",
 };

@@ -40,7 +40,7 @@ function view(o: ListOptions): ListView<Network> {
       CreatedAt: (network) => network.Created,
       ...labelFields<Network>((network) => network.Labels),
     },
-    headings: { ID: "NETWORK ID", Name: "NAME", Driver: "DRIVER", Scope: "SCOPE", CreatedAt: "CREATED AT" },
+    headings: { ID: "NETWORK ID" },
     columns: ["ID", "Name", "Driver", "Scope"],
   };
 }

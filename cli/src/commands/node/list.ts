@@ -54,15 +54,7 @@ function view({ NodeID: self, Cluster }: SwarmInfo, marked: boolean): ListView<N
       TLSStatus: (node) => tlsStatus(node, Cluster?.TLSInfo),
       EngineVersion: (node) => node.Description.Engine.EngineVersion,
     },
-    headings: {
-      ID: "ID",
-      Hostname: "HOSTNAME",
-      Status: "STATUS",
-      Availability: "AVAILABILITY",
-      ManagerStatus: "MANAGER STATUS",
-      TLSStatus: "TLS STATUS",
-      EngineVersion: "ENGINE VERSION",
-    },
+    headings: { TLSStatus: "TLS STATUS" },
     columns: ["ID", "Hostname", "Status", "Availability", "ManagerStatus", "EngineVersion"],
   };
 }

@@ -15,14 +15,7 @@ const view: ListView<VolumeOperation> = {
     State: ({ State }) => State,
     Message: ({ Message }) => Message,
   },
-  headings: {
-    Number: "NUMBER",
-    Kind: "KIND",
-    Subject: "OF",
-    Started: "STARTED",
-    State: "STATE",
-    Message: "MESSAGE",
-  },
+  headings: { Subject: "OF" },
   columns: ["Number", "Kind", "Subject", "Started", "State", "Message"],
   quiet: "Number",
 };

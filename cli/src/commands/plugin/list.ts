@@ -16,13 +16,7 @@ const ofNode = (short: boolean): ListView<Plugin> => ({
     Enabled: (plugin) => plugin.Enabled,
     PluginReference: (plugin) => plugin.PluginReference ?? "",
   },
-  headings: {
-    ID: "ID",
-    Name: "NAME",
-    Description: "DESCRIPTION",
-    Enabled: "ENABLED",
-    PluginReference: "IMAGE",
-  },
+  headings: { PluginReference: "IMAGE" },
   columns: ["ID", "Name", "Description", "Enabled"],
 });
 
@@ -34,7 +28,7 @@ const ofCluster: ListView<{ plugin: ClusterPlugin; node: ClusterPlugin["Nodes"][
     State: ({ node }) => node.State,
     Error: ({ node }) => node.Error ?? "",
   },
-  headings: { Name: "NAME", PluginReference: "IMAGE", Node: "NODE", State: "STATE", Error: "ERROR" },
+  headings: { PluginReference: "IMAGE" },
   columns: ["Name", "Node", "State", "Error"],
   quiet: "Name",
 };

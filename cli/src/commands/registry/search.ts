@@ -38,13 +38,7 @@ function view(o: SearchOptions): ListView<SearchResult> {
       IsOfficial: (result) => mark(result.is_official),
       IsAutomated: (result) => mark(result.is_automated),
     },
-    headings: {
-      Name: "NAME",
-      Description: "DESCRIPTION",
-      StarCount: "STARS",
-      IsOfficial: "OFFICIAL",
-      IsAutomated: "AUTOMATED",
-    },
+    headings: { StarCount: "STARS", IsOfficial: "OFFICIAL", IsAutomated: "AUTOMATED" },
     columns: ["Name", "Description", "StarCount", "IsOfficial"],
     quiet: "Name",
   };

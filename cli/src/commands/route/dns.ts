@@ -13,7 +13,6 @@ const view: ListView<DnsDomain> = {
     Variables: (domain) => domain.Variables.join(", "),
     Resolvers: (domain) => domain.Resolvers.join(", "),
   },
-  headings: { Domain: "DOMAIN", Provider: "PROVIDER", Variables: "VARIABLES", Resolvers: "RESOLVERS" },
   columns: ["Domain", "Provider", "Variables", "Resolvers"],
   quiet: "Domain",
 };

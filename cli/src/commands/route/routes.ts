@@ -17,16 +17,6 @@ const view: ListView<HttpRoute> = {
     Certificate: (route) => certificateText(route.Certificate),
     Error: (route) => errorOf(route) ?? "",
   },
-  headings: {
-    Route: "ROUTE",
-    Host: "HOST",
-    Path: "PATH",
-    Service: "SERVICE",
-    Tasks: "TASKS",
-    Redirect: "REDIRECT",
-    Certificate: "CERTIFICATE",
-    Error: "ERROR",
-  },
   columns: ["Route", "Service", "Tasks", "Certificate"],
   quiet: "Route",
 };

@@ -22,7 +22,7 @@ const view: ListView<SecretOrConfig> = {
     UpdatedAt: (object) => ago(object.UpdatedAt),
     ...labelFields<SecretOrConfig>((object) => object.Spec.Labels),
   },
-  headings: { ID: "ID", Name: "NAME", Driver: "DRIVER", CreatedAt: "CREATED", UpdatedAt: "UPDATED" },
+  headings: { CreatedAt: "CREATED", UpdatedAt: "UPDATED" },
   columns: ["ID", "Name", "CreatedAt", "UpdatedAt"],
 };
 

@@ -44,7 +44,6 @@ export function serviceView(o: ListOptions): ListView<Service> {
           .join(", "),
       ...labelFields<Service>((service) => service.Spec.Labels),
     },
-    headings: { ID: "ID", Name: "NAME", Mode: "MODE", Replicas: "REPLICAS", Image: "IMAGE", Ports: "PORTS" },
     columns: ["ID", "Name", "Mode", "Replicas", "Image", "Ports"],
   };
 }

@@ -72,16 +72,6 @@ function view(o: ListOptions): ListView<Row> {
           .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
           .join(","),
     },
-    headings: {
-      ID: "ID",
-      Name: "NAME",
-      Image: "IMAGE",
-      Node: "NODE",
-      DesiredState: "DESIRED STATE",
-      CurrentState: "CURRENT STATE",
-      Error: "ERROR",
-      Ports: "PORTS",
-    },
     columns: ["ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"],
   };
 }

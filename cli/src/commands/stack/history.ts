@@ -36,16 +36,6 @@ export function history(command: Command, bind: Bind): void {
           Changes: (each: Deployment) => summaryOf(each, o.trunc !== false),
           Error: (each: Deployment) => each.Error ?? "",
         },
-        headings: {
-          Number: "NUMBER",
-          State: "STATE",
-          Created: "CREATED",
-          CreatedAt: "CREATED AT",
-          Author: "AUTHOR",
-          Commit: "COMMIT",
-          Changes: "CHANGES",
-          Error: "ERROR",
-        },
         columns: [
           "Number",
           "State",

@@ -52,7 +52,6 @@ export function ls(command: Command, bind: Bind): void {
         stacks,
         {
           fields: { Name: ([name]) => name, Services: ([, count]) => count },
-          headings: { Name: "NAME", Services: "SERVICES" },
           columns: ["Name", "Services"],
           quiet: "Name",
         },

@@ -86,6 +86,6 @@ const view: ListView<Row> = {
     Reclaimable: (row) =>
       `${humanSize(row.reclaimable)}${row.size > 0 ? ` (${Math.floor((100 * row.reclaimable) / row.size)}%)` : ""}`,
   },
-  headings: { Type: "TYPE", TotalCount: "TOTAL", Active: "ACTIVE", Size: "SIZE", Reclaimable: "RECLAIMABLE" },
+  headings: { TotalCount: "TOTAL" },
   columns: ["Type", "TotalCount", "Active", "Size", "Reclaimable"],
 };

@@ -29,7 +29,7 @@ const view: ListView<AuditEntry> = {
     What: (entry) => shown(`${entry.Action} ${entry.Object}`.trim()),
     Outcome: ({ Result, Detail }) => shown(Detail ? `${Result}: ${Detail}` : Result),
   },
-  headings: { Time: "TIME", User: "USER", Via: "VIA", Node: "NODE", What: "WHAT", Outcome: "RESULT" },
+  headings: { Outcome: "RESULT" },
   columns: ["Time", "User", "Via", "Node", "What", "Outcome"],
 };
 

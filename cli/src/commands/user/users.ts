@@ -142,7 +142,7 @@ const view: ListView<User> = {
       return left > 0 ? `in ${humanDuration(left).toLowerCase()}` : "expired";
     },
   },
-  headings: { Name: "NAME", Role: "ROLE", Stacks: "STACKS", CreatedAt: "CREATED", Expires: "EXPIRES" },
+  headings: { CreatedAt: "CREATED" },
   columns: ["Name", "Role", "Stacks", "CreatedAt", "Expires"],
   quiet: "Name",
 };

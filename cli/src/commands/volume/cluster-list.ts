@@ -14,14 +14,7 @@ const view: ListView<ClusterVolume> = {
       Backup.At || Included || Backup.Error ? backupText(Backup) : Services.length > 0 ? "excluded" : "-",
     Status: ({ State, Activity }) => Activity || (State === "present" ? "" : State),
   },
-  headings: {
-    Name: "VOLUME NAME",
-    Node: "NODE",
-    Size: "SIZE",
-    Services: "SERVICES",
-    LastBackup: "LAST BACKUP",
-    Status: "STATUS",
-  },
+  headings: { Name: "VOLUME NAME" },
   columns: ["Name", "Node", "Size", "Services", "LastBackup", "Status"],
   quiet: "Name",
 };

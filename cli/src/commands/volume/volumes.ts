@@ -30,7 +30,7 @@ const view: ListView<Volume> = {
     Size: () => "N/A",
     ...labelFields<Volume>((volume) => volume.Labels),
   },
-  headings: { Driver: "DRIVER", Name: "VOLUME NAME", Scope: "SCOPE", Mountpoint: "MOUNTPOINT" },
+  headings: { Name: "VOLUME NAME" },
   columns: ["Driver", "Name"],
   quiet: "Name",
 };
