@@ -1,11 +1,5 @@
 import type { PutConfig, PutSecret, SetRevision } from "@creel/shared/gen/cluster/v1/actions.ts";
-import type {
-  Rotation,
-  Secret,
-  Service,
-  ServiceSpec,
-  UpdateStatus,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Rotation, type Secret, type Service, type ServiceSpec, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type CowTable, isNameTaken } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import type { Tables } from "./tables.ts";
@@ -91,15 +85,11 @@ function repin(
 }
 
 function rollbackStatus(tx: Transaction, what: string, { message }: Rotation): UpdateStatus {
-  return {
+  return UpdateStatus.fromPartial({
     state: "rollback_started",
     startedAt: tx.time,
-    completedAt: 0,
     message: `rotation of ${what} undone: ${message}`,
-    failure: undefined,
-    restart: undefined,
-    taskId: undefined,
-  };
+  });
 }
 
 /** Refuses a spec that refers to a secret or config that does not exist. */
