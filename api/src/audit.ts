@@ -4,10 +4,10 @@ import type { AuditEntry } from "@creel/shared/api/users";
 import { commitText } from "@creel/shared/commit";
 import type { Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { withoutDigest } from "@creel/shared/image-reference";
+import { taskName } from "@creel/shared/task-template";
 import type { Call, Guard, ObjectKind, RestRoute } from "./access.ts";
 import type { AuditTopic, ClusterView } from "./backend.ts";
 import type { ApiContext } from "./context.ts";
-import { taskName } from "./map/find.ts";
 
 const MAX_TEXT = 200;
 /** For the changes of a deployment, and for grants. */

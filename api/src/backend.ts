@@ -1,18 +1,10 @@
-import type { ClusterEvent, Manager, ManagerStatus, Monitor, Served } from "@creel/manager";
+import type { ClusterEvent, Manager, ManagerStatus, Monitor, Served, StoreView } from "@creel/manager";
 import type { Plan, PromiseClient } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
-import type {
-  Cluster,
-  Config,
-  Network,
-  Node,
-  Secret,
-  Service,
-  Task,
-} from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { Cluster } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
@@ -24,7 +16,6 @@ import type {
   VolumesServer,
 } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { PluginsServer } from "@creel/shared/gen/engine/v1/plugin.ts";
-import type { Kind, Objects, Stored } from "@creel/shared/kind";
 
 /** Docker's `Swarm.LocalNodeState`. */
 export type LocalNodeState = SwarmInfo["LocalNodeState"];
@@ -116,22 +107,12 @@ export interface NodeImages {
 }
 
 /** An immutable snapshot of the cluster's objects. */
-export interface ClusterView {
-  cluster(): Cluster;
-  nodes(): Node[];
-  node(id: string): Node | undefined;
-  services(): Service[];
-  service(id: string): Service | undefined;
-  serviceByName(name: string): Service | undefined;
-  tasks(): Task[];
-  task(id: string): Task | undefined;
-  tasksOfService(serviceId: string): Task[];
-  networks(): Network[];
-  network(id: string): Network | undefined;
-  secrets(): Secret[];
-  configs(): Config[];
-  of<T extends Stored>(kind: Kind<T>): Objects<T>;
-}
+export interface ClusterView
+  extends Pick<
+      StoreView,
+      "cluster" | "nodes" | "node" | "networks" | "network" | "secrets" | "configs" | "of"
+    >,
+    Pick<StoreView, "services" | "service" | "serviceByName" | "tasks" | "task" | "tasksOfService"> {}
 
 /**
  * What the API needs of the cluster; the daemon implements it with its manager and worker. All methods reject with

@@ -138,3 +138,10 @@ export function table(measures: Measure[]): string {
   );
   return [...lines, ...notes].join("\n");
 }
+
+/** How many milliseconds the work takes. */
+export async function timeOf(work: () => Promise<unknown>): Promise<number> {
+  const started = performance.now();
+  await work();
+  return performance.now() - started;
+}

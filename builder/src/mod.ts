@@ -6,3 +6,4 @@ export { createBuilder } from "./solve/builder.ts";
 export type { BuilderDependencies } from "./solve/dependencies.ts";
 export { gitSource } from "./solve/git-identifier.ts";
 export type * from "./types.ts";
+export { parseBoolean } from "./values/boolean.ts";

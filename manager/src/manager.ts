@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import { CreelError, messageOf, type Plan, Semaphore, type Why } from "@creel/shared";
+import { CreelError, messageOf, type Plan, Semaphore, type Why, withTimeout } from "@creel/shared";
 import type { ControlReply, ControlRequest, TaskLogsRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import { NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Identity } from "@creel/shared/tls";
@@ -22,7 +22,6 @@ import { Membership } from "./membership/service.ts";
 import { Orchestrator } from "./orchestrator.ts";
 import { ChangePlan } from "./plan/plan.ts";
 import { Replica } from "./replica/replica.ts";
-import { withTimeout } from "./replica/with-timeout.ts";
 import { Control } from "./requests.ts";
 import { dependenciesOf, type ManagerDependencies } from "./startup/dependencies.ts";
 import type { ManagerOptions } from "./startup/options.ts";

@@ -13,3 +13,4 @@ export { type Random, seededRandom, systemRandom } from "./random.ts";
 export { Semaphore } from "./semaphore.ts";
 export { inOneSlice, inSlices, inTurn, type Steps } from "./slices.ts";
 export type { Why, WhyCause, WhyCode } from "./why.ts";
+export { withTimeout } from "./with-timeout.ts";

@@ -1,12 +1,13 @@
 import { invalid } from "@creel/shared";
 import { anyOf, labelsMatch } from "@creel/shared/filters";
 import { type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { taskName } from "@creel/shared/task-template";
 import type { ClusterView } from "../backend.ts";
 import type { ApiContext } from "../context.ts";
 import { booleanFilter, parseFilters } from "../http/filters.ts";
 import { text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
-import { findTask, taskName } from "../map/find.ts";
+import { findTask } from "../map/find.ts";
 import { desiredState, toTask } from "../map/task.ts";
 
 const FILTERS = ["_up-to-date", "desired-state", "id", "label", "name", "node", "runtime", "service"];

@@ -3,8 +3,8 @@ import type { Cause, Explanation } from "@creel/shared/api/why";
 import { type Network, type Service, type Task, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { addressesOf } from "@creel/shared/overlay-addresses";
+import { taskName } from "@creel/shared/task-template";
 import type { ClusterBackend, ClusterView } from "../backend.ts";
-import { taskName } from "../map/find.ts";
 import { MAX_TASKS, type TaskInterface, taskInterface } from "../task-interfaces.ts";
 
 /** A service on a network, with those of its tasks that are wanted. */

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from "node:http";
-import { CreelError } from "@creel/shared";
+import { systemClock, withTimeout } from "@creel/shared";
 
 /** How long a build and the request with its context wait for each other. */
 const UPLOAD_TIMEOUT_MS = 5_000;
@@ -35,7 +35,7 @@ export class BuildIds {
   async takeUpload(id: string): Promise<IncomingMessage> {
     const upload = this.#upload(id);
     try {
-      const body = await withTimeout(upload.body.promise, `the upload of the context for build ${id}`);
+      const body = await inTime(upload.body.promise, `the upload of the context for build ${id}`);
       upload.accepted.resolve();
       return body;
     } finally {
@@ -48,7 +48,7 @@ export class BuildIds {
     const upload = this.#upload(id);
     upload.body.resolve(body);
     try {
-      await withTimeout(upload.accepted.promise, `build ${id}`);
+      await inTime(upload.accepted.promise, `build ${id}`);
     } catch (error) {
       this.#uploads.delete(id);
       throw error;
@@ -72,17 +72,5 @@ export class BuildIds {
   }
 }
 
-async function withTimeout<T>(promise: Promise<T>, what: string): Promise<T> {
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(
-      () => reject(new CreelError("timeout", { what, ms: UPLOAD_TIMEOUT_MS })),
-      UPLOAD_TIMEOUT_MS,
-    );
-  });
-  try {
-    return await Promise.race([promise, timeout]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
+const inTime = <T>(promise: Promise<T>, what: string): Promise<T> =>
+  withTimeout(systemClock, UPLOAD_TIMEOUT_MS, what, promise);

@@ -1,4 +1,5 @@
 import { setFlagsFromString } from "node:v8";
+import { parseBoolean } from "@creel/builder";
 import { CreelError } from "@creel/shared";
 import { anyOf, type Filters } from "@creel/shared/filters";
 
@@ -65,13 +66,7 @@ function matches(name: string, wanted: string): boolean {
 export function booleanFilter(filters: Filters, key: string): boolean | undefined {
   const values = filters.get(key);
   if (values === undefined) return undefined;
-  const value = values.length === 1 ? booleanOf(values[0]!) : undefined;
+  const value = values.length === 1 ? parseBoolean(values[0]!) : undefined;
   if (value !== undefined) return value;
   throw new CreelError("invalid_filter", { filter: `${key}=${values}` });
-}
-
-/** Parses a boolean as Go's `strconv.ParseBool`; undefined if it is invalid. */
-export function booleanOf(text: string): boolean | undefined {
-  if (["1", "t", "T", "true", "True", "TRUE"].includes(text)) return true;
-  return ["0", "f", "F", "false", "False", "FALSE"].includes(text) ? false : undefined;
 }

@@ -1,3 +1,4 @@
+import { parseBoolean } from "@creel/builder";
 import { invalid } from "@creel/shared";
 import type { CreateContainer, HostConfig } from "@creel/shared/api/container-config";
 import type {
@@ -7,7 +8,6 @@ import type {
   NetworkAttachment,
   RestartPolicy,
 } from "@creel/shared/gen/engine/v1/container.ts";
-import { booleanOf } from "../http/filters.ts";
 import { checkCapabilities } from "./capabilities.ts";
 import { validateCreate } from "./container-validation.ts";
 import { fromBind, fromMount, fromTmpfs } from "./mounts.ts";
@@ -169,7 +169,7 @@ function securityOptions(options: string[]) {
   const parsed = { noNewPrivileges: false, seccomp: "", apparmor: "", openPaths: false };
   for (const option of options) {
     const [, name, value] = /^([^=:]+)(?:[=:]([\s\S]*))?$/.exec(option) ?? [];
-    const flag = booleanOf(value ?? "true");
+    const flag = parseBoolean(value ?? "true");
     if (name === "no-new-privileges" && flag !== undefined) parsed.noNewPrivileges = flag;
     else if (name === "seccomp") parsed.seccomp = value === "builtin" ? "" : (value ?? "");
     else if (name === "systempaths" && value === "unconfined") parsed.openPaths = true;

@@ -1,5 +1,6 @@
 import { CreelError, type ErrorCode } from "@creel/shared";
 import type { Node, Service, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { taskName } from "@creel/shared/task-template";
 import type { ClusterView } from "../backend.ts";
 
 /** Finds an object by its id, else its name, else a unique prefix of its id. Throws `notFound` if there is none. */
@@ -34,8 +35,3 @@ export const findNode = (view: ClusterView, id: string, self: string): Node =>
 
 export const findTask = (view: ClusterView, id: string): Task =>
   view.task(id) ?? findOne(view.tasks(), id, taskName, "no_such_task");
-
-/** A task's name: SERVICE.SLOT.ID, or SERVICE.NODE-ID.ID for global services. */
-export function taskName(task: Task): string {
-  return `${task.serviceName}.${task.slot || task.nodeId}.${task.id}`;
-}

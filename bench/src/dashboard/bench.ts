@@ -3,7 +3,7 @@ import type { Service } from "@creel/shared/api/services";
 import type { Page } from "playwright-core";
 import { startBrowser, startDashboard } from "../../../tools/src/dashboard.ts";
 import type { Bench, Run } from "../bench.ts";
-import { type Measure, measure } from "../measure.ts";
+import { type Measure, measure, timeOf } from "../measure.ts";
 import { CREELD, cpuOf, processesOf } from "../processes.ts";
 import { NODES, startLargeCluster, TASKS } from "./cluster.ts";
 import { idleWithAlerts } from "./idle.ts";
@@ -18,12 +18,6 @@ async function shows(page: Page, text: string): Promise<void> {
     setTimeout(() => reject(new Error("the page does not show the text")), 60000);
     look();
   })`);
-}
-
-async function timed(work: () => Promise<unknown>): Promise<number> {
-  const started = performance.now();
-  await work();
-  return performance.now() - started;
 }
 
 /** The cost of monitoring on an idle node, and the speed of the dashboard. */
@@ -50,14 +44,14 @@ export async function largeCluster({ cleanup, rounds, log }: Run): Promise<Measu
   for (let round = 0; round < rounds; round++) {
     await page.goto("about:blank");
     const open = () => page.goto(`${served.origin}/#/tasks`, { waitUntil: "commit" });
-    first.push(await timed(() => open().then(() => shows(page, "of 5,000 tasks"))));
+    first.push(await timeOf(() => open().then(() => shows(page, "of 5,000 tasks"))));
     for (const replicas of [101, 100]) {
       await delay(1000);
       const { ID, Version, Spec } = await rest.get<Service>("/services/team1_web");
       const spec = { ...Spec, Mode: { Replicated: { Replicas: replicas } } };
       const scale = () =>
         rest.post(`/services/${ID}/update?version=${Version.Index}&resolveImage=never`, spec);
-      change.push(await timed(() => scale().then(() => shows(page, `of 5,00${replicas - 100} tasks`))));
+      change.push(await timeOf(() => scale().then(() => shows(page, `of 5,00${replicas - 100} tasks`))));
     }
   }
   const { pid } = processesOf(lab.node("node1").pid).find(({ command }) => CREELD.test(command))!;

@@ -4,7 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import type { Bench, Run } from "../bench.ts";
 import { folder, startCreel } from "../creel.ts";
-import { type Goal, type Measure, measure, median } from "../measure.ts";
+import { type Goal, type Measure, measure, median, timeOf } from "../measure.ts";
 import { CREELD, cpuOf, processesOf } from "../processes.ts";
 import { interleave } from "../rounds.ts";
 import { containerStart } from "./container-start.ts";
@@ -22,12 +22,6 @@ const WATCH_MS = 30_000;
 type Labs = Record<"few" | "many", Lab>;
 /** Milliseconds for all objects. */
 type Sample = Record<"create" | "list" | "remove", number>;
-
-async function timeOf(work: () => Promise<unknown>): Promise<number> {
-  const started = performance.now();
-  await work();
-  return performance.now() - started;
-}
 
 /** What creeld and creel-engine use while nobody asks them, in percent of one core. */
 async function idleCpu(lab: Lab): Promise<number> {

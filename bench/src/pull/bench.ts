@@ -1,4 +1,3 @@
-import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import type { Bench } from "../bench.ts";
 import type { Cleanup } from "../cleanup.ts";
@@ -11,15 +10,8 @@ import { type Measure, measure } from "../measure.ts";
 import { find } from "../peers.ts";
 import { Registry } from "../registry.ts";
 import { interleave } from "../rounds.ts";
+import { seconds } from "../volume.ts";
 import { daemonClient, type ImageClient, podmanClient } from "./image-clients.ts";
-
-/** Measures `work` in seconds. Earlier writes are synced first, so that a sample includes only its own. */
-async function seconds(work: () => Promise<unknown>): Promise<number> {
-  execFileSync("sync");
-  const started = performance.now();
-  await work();
-  return (performance.now() - started) / 1000;
-}
 
 /** Starts a host's registries. All hosts share the folder of the first one; the second is emptied before each push. */
 async function registries(

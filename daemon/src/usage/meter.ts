@@ -1,4 +1,4 @@
-import { type Clock, type Logger, type Millis, messageOf, Semaphore, sleep, toGrpc } from "@creel/shared";
+import { type Clock, type Logger, type Millis, messageOf, Semaphore, sleep, unary } from "@creel/shared";
 import type { RouteMetrics } from "@creel/shared/api/http-routes";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
@@ -9,7 +9,6 @@ import {
   NodeUsageService,
 } from "@creel/shared/gen/cluster/v1/usage.ts";
 import type { NodeServer } from "@creel/shared/tls";
-import type { handleUnaryCall } from "@grpc/grpc-js";
 import type { ProxySupervisor } from "../proxy/supervisor.ts";
 import {
   type ContainerCounters,
@@ -62,13 +61,6 @@ export class UsageMeter {
 
   /** Answers managers, and keeps the history until `signal` aborts. */
   serve(server: NodeServer, signal: AbortSignal): void {
-    const unary =
-      <Q, A>(answer: (request: Q) => Promise<A>): handleUnaryCall<Q, A> =>
-      ({ request }, done) =>
-        answer(request).then(
-          (reply) => done(null, reply),
-          (error: unknown) => done(toGrpc(error)),
-        );
     const service: NodeUsageServer = {
       current: unary(({ allContainers }) => this.current(allContainers)),
       history: unary((request) => this.history(request)),

@@ -102,30 +102,42 @@ export async function issueCertificate(
   now: Millis,
   random: Random,
 ): Promise<string> {
-  const publicKey = await verifiedKey(csr);
-  const rootCertificate = new x509.X509Certificate(root.certificate);
-  const { key: signingKey, algorithm: signingAlgorithm } = await importKey(root.key);
+  const { nodeId, clusterId } = subject;
+  const unit = organizationalUnitOf(subject.role);
+  const extensions = [
+    new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
+    new x509.SubjectAlternativeNameExtension([nodeId, unit].map((value) => ({ type: "dns", value }))),
+  ];
+  const leaf = { subject: `CN=${nodeId}, OU=${unit}, O=${clusterId}`, publicKey: await verifiedKey(csr) };
+  return await signLeaf(root, { ...leaf, extensions, notAfter: new Date(now + lifeMs) }, now, random);
+}
+
+/** Signs a certificate that can sign no other, and returns PEM. */
+export async function signLeaf(
+  ca: RootKeys,
+  leaf: {
+    subject: string | x509.JsonName;
+    publicKey: CryptoKey;
+    extensions: x509.Extension[];
+    notAfter: Date;
+  },
+  now: Millis,
+  random: Random,
+): Promise<string> {
+  const issuer = new x509.X509Certificate(ca.certificate);
+  const { key: signingKey, algorithm: signingAlgorithm } = await importKey(ca.key);
   const certificate = await x509.X509CertificateGenerator.create({
+    ...leaf,
     serialNumber: serialNumber(random),
-    subject: `CN=${subject.nodeId}, OU=${organizationalUnitOf(subject.role)}, O=${subject.clusterId}`,
-    issuer: rootCertificate.subjectName.toJSON(),
+    issuer: issuer.subjectName.toJSON(),
     notBefore: new Date(now - BACKDATE_MS),
-    notAfter: new Date(now + lifeMs),
-    publicKey,
     signingKey,
     signingAlgorithm,
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([
-        x509.ExtendedKeyUsage.serverAuth,
-        x509.ExtendedKeyUsage.clientAuth,
-      ]),
-      new x509.SubjectAlternativeNameExtension([
-        { type: "dns", value: subject.nodeId },
-        { type: "dns", value: organizationalUnitOf(subject.role) },
-      ]),
-      await x509.AuthorityKeyIdentifierExtension.create(rootCertificate.publicKey),
+      ...leaf.extensions,
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
   return `${certificate.toString("pem")}\n`;

@@ -1,4 +1,4 @@
-import { isCreelError, toGrpc } from "@creel/shared";
+import { isCreelError, toGrpc, unary } from "@creel/shared";
 import { LEADER_KEY } from "@creel/shared/tls";
 import type { handleUnaryCall, ServerUnaryCall } from "@grpc/grpc-js";
 
@@ -14,10 +14,5 @@ export function unaryMethod<Q, R>(
   leaderAddr: () => string,
   handler: (request: Q, call: ServerUnaryCall<Q, R>) => Promise<R>,
 ): handleUnaryCall<Q, R> {
-  return (call, callback) => {
-    handler(call.request, call).then(
-      (reply) => callback(null, reply),
-      (error) => callback(errorStatus(error, leaderAddr())),
-    );
-  };
+  return unary(handler, (error) => errorStatus(error, leaderAddr()));
 }

@@ -43,7 +43,7 @@ export function mayRestart(service: Service, slot: TaskRecord[], ended: TaskReco
 }
 
 /** Number of consecutive restarts before this task, including tasks that are no longer in the history. */
-function restartsBefore({ madeBy }: TaskRecord): number {
+export function restartsBefore({ madeBy }: TaskRecord): number {
   return madeBy?.kind === CauseKind.CAUSE_RESTART ? madeBy.count : 0;
 }
 

@@ -6,13 +6,13 @@ import {
   type Millis,
   messageOf,
   Semaphore,
+  withTimeout,
 } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import { type Action, Entry } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { Committed, LogIndex, RaftServer, RaftStatus } from "node-raft-server";
 import { type ChangeSet, type Refusal, type Store, type StoreView, snapshotSlices } from "../store/mod.ts";
 import { featureLevelOf, featuresOfActions } from "./features.ts";
-import { withTimeout } from "./with-timeout.ts";
 
 const MAX_IN_FLIGHT = 6;
 const MAX_QUEUED = 1_000;

@@ -4,8 +4,8 @@ import type { SignedCertificate, SiteAuthority } from "@creel/shared/gen/cluster
 import { ABSENT, write } from "@creel/shared/kind";
 import { CLUSTER_CERTIFICATES, ONLY, SITE_AUTHORITY } from "@creel/shared/kinds/routes";
 import { ANY_HOST } from "@creel/shared/route-labels";
-import { BACKDATE_MS, serialNumber } from "../ca/certificates.ts";
-import { exportKey, importKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
+import { BACKDATE_MS, serialNumber, signLeaf } from "../ca/certificates.ts";
+import { exportKey, newKeys, SIGNING_ALGORITHM, x509 } from "../ca/signing-keys.ts";
 import type { Controller, ControllerContext } from "../controllers/controller.ts";
 import { hostsWithHttps } from "./certificates.ts";
 import { routesChanged } from "./claims.ts";
@@ -74,23 +74,16 @@ async function sign(
   random: Random,
 ): Promise<SignedCertificate> {
   const keys = await newKeys();
-  const issuer = new x509.X509Certificate(authority.certificate);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: serialNumber(random),
+  const extensions = [
+    new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+    new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? NO_NAME : host }]),
+  ];
+  const leaf = {
     subject: "O=Creel",
-    issuer: issuer.subjectName.toJSON(),
-    notBefore: new Date(now - BACKDATE_MS),
-    notAfter: new Date(now + LIFE_MS),
     publicKey: keys.publicKey,
-    signingKey: (await importKey(authority.key)).key,
-    signingAlgorithm: SIGNING_ALGORITHM,
-    extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
-      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: host === ANY_HOST ? NO_NAME : host }]),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-    ],
-  });
-  return parseCertificate(`${certificate.toString("pem")}\n${await exportKey(keys.privateKey)}`, host);
+    extensions,
+    notAfter: new Date(now + LIFE_MS),
+  };
+  const certificate = await signLeaf(authority, leaf, now, random);
+  return parseCertificate(certificate + (await exportKey(keys.privateKey)), host);
 }

@@ -1,4 +1,4 @@
-import type { Clock, Millis } from "@creel/shared";
+import { type Clock, type Millis, withTimeout } from "@creel/shared";
 import type { OverviewChanges } from "@creel/shared/api/overview";
 import type { ClusterStatus } from "@creel/shared/api/status";
 import type { ClusterStats, UsageHistory } from "@creel/shared/api/usage";
@@ -7,7 +7,6 @@ import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { RaftStatus } from "node-raft-server";
 import type { Replica } from "../replica/replica.ts";
-import { withTimeout } from "../replica/with-timeout.ts";
 import { isReady } from "../store/mod.ts";
 import { ClusterUsage, type HistoryQuery } from "../usage/cluster-usage.ts";
 import { LiveUsage } from "../usage/live-usage.ts";

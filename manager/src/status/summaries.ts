@@ -1,7 +1,8 @@
 import type { NodeSummary, ServiceSummary, TaskSummary } from "@creel/shared/api/overview";
-import { CauseKind, type Node, TaskState, taskStateToJSON } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type Node, TaskState, taskStateToJSON } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { failureText, taskName } from "../causes/format.ts";
+import { restartsBefore } from "../loops/restart-policy.ts";
 import {
   isDown,
   isFinished,
@@ -93,16 +94,11 @@ function taskSummary(view: StoreView, task: TaskRecord): TaskSummary {
     NodeID: task.nodeId,
     State,
     Since: new Date(State === "running" ? task.runningSince : task.updatedAt).toISOString(),
-    Restarts: restartsOf(task),
+    Restarts: restartsBefore(task),
     ...(task.err !== "" && { Error: failureText(task.err) }),
   };
   known.set(task, summary);
   return summary;
-}
-
-/** How often the task's slot was restarted in a row. */
-function restartsOf({ madeBy }: TaskRecord): number {
-  return madeBy?.kind === CauseKind.CAUSE_RESTART ? madeBy.count : 0;
 }
 
 function taskState(view: StoreView, task: TaskRecord): string {

@@ -1,5 +1,11 @@
 import type { PutConfig, PutSecret, SetRevision } from "@creel/shared/gen/cluster/v1/actions.ts";
-import { type Rotation, type Secret, type Service, type ServiceSpec, UpdateStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import {
+  type Rotation,
+  type Secret,
+  type Service,
+  type ServiceSpec,
+  UpdateStatus,
+} from "@creel/shared/gen/cluster/v1/objects.ts";
 import { type CowTable, isNameTaken } from "./cow-table.ts";
 import { freeze } from "./freeze.ts";
 import type { Tables } from "./tables.ts";

@@ -1,8 +1,8 @@
 import { createPublicKey, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { invalid, type Millis, type Random } from "@creel/shared";
-import { BACKDATE_MS, type RootKeys, serialNumber } from "../ca/certificates.ts";
-import { exportKey, importKey, newKeys, x509 } from "../ca/signing-keys.ts";
+import { type RootKeys, signLeaf } from "../ca/certificates.ts";
+import { exportKey, newKeys, x509 } from "../ca/signing-keys.ts";
 
 /** Signs a user's public key (PEM). The certificate is good for nothing but to be a client. */
 export async function userCertificate(
@@ -15,7 +15,8 @@ export async function userCertificate(
 ): Promise<string> {
   const usage = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const subject: x509.JsonName = [{ CN: [name] }, { OU: ["creel-user"] }];
-  return await sign(ca, subject, await readKey(publicKey), [usage], new Date(expiresAt), now, random);
+  const leaf = { subject, publicKey: await readKey(publicKey), extensions: [usage] };
+  return await signLeaf(ca, { ...leaf, notAfter: new Date(expiresAt) }, now, random);
 }
 
 /** A new key and a certificate, with which a manager serves the API under these names and addresses. Both PEM. */
@@ -33,46 +34,9 @@ export async function apiCertificate(
     ),
   ];
   const { notAfter } = new x509.X509Certificate(ca.certificate);
-  const cert = await sign(
-    ca,
-    [{ CN: ["creel-api"] }],
-    publicKey as CryptoKey,
-    extensions,
-    notAfter,
-    now,
-    random,
-  );
+  const leaf = { subject: [{ CN: ["creel-api"] }], publicKey: publicKey as CryptoKey, extensions, notAfter };
+  const cert = await signLeaf(ca, leaf, now, random);
   return { cert, key: await exportKey(privateKey as CryptoKey) };
-}
-
-async function sign(
-  ca: RootKeys,
-  subject: x509.JsonName,
-  publicKey: CryptoKey,
-  extensions: x509.Extension[],
-  notAfter: Date,
-  now: Millis,
-  random: Random,
-): Promise<string> {
-  const issuer = new x509.X509Certificate(ca.certificate);
-  const { key: signingKey, algorithm: signingAlgorithm } = await importKey(ca.key);
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: serialNumber(random),
-    subject,
-    issuer: issuer.subjectName.toJSON(),
-    notBefore: new Date(now - BACKDATE_MS),
-    notAfter,
-    publicKey,
-    signingKey,
-    signingAlgorithm,
-    extensions: [
-      new x509.BasicConstraintsExtension(false, undefined, true),
-      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-      ...extensions,
-      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-    ],
-  });
-  return `${certificate.toString("pem")}\n`;
 }
 
 async function readKey(pem: string): Promise<CryptoKey> {

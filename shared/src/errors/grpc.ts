@@ -1,4 +1,10 @@
-import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
+import {
+  type handleUnaryCall,
+  Metadata,
+  type ServerUnaryCall,
+  type ServiceError,
+  status,
+} from "@grpc/grpc-js";
 import { CreelError, invalid } from "./error.ts";
 import { ERRORS, type ErrorCode } from "./registry.ts";
 
@@ -19,6 +25,19 @@ export function toGrpc(
   // the text is sent in a header, whose size is limited
   const text = message.length > MAX_TEXT ? `${message.slice(0, MAX_TEXT)}...` : message;
   return { code: grpc, details: text, message: text, metadata };
+}
+
+/** A gRPC method from an async function. */
+export function unary<Q, A>(
+  work: (request: Q, call: ServerUnaryCall<Q, A>) => Promise<A>,
+  toStatus: (error: unknown) => Partial<ServiceError> = toGrpc,
+): handleUnaryCall<Q, A> {
+  return (call, callback) => {
+    work(call.request, call).then(
+      (answer) => callback(null, answer),
+      (error: unknown) => callback(toStatus(error)),
+    );
+  };
 }
 
 /** Converts a gRPC error to one of Creel's; `target` names the server in errors of the transport. */

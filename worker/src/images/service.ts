@@ -1,4 +1,4 @@
-import { CreelError, invalid, type Logger, messageOf, toGrpc } from "@creel/shared";
+import { CreelError, invalid, type Logger, messageOf, toGrpc, unary } from "@creel/shared";
 import type {
   ContentChunk,
   FetchImageProgress,
@@ -7,7 +7,7 @@ import type {
   ReadContentRequest,
 } from "@creel/shared/gen/cluster/v1/images.ts";
 import type { AuthenticatedCall } from "@creel/shared/tls";
-import type { handleUnaryCall, ServerWritableStream } from "@grpc/grpc-js";
+import type { ServerWritableStream } from "@grpc/grpc-js";
 import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "./fetcher.ts";
 import { findImages } from "./find.ts";
@@ -31,17 +31,19 @@ export interface NodeImagesOptions {
 export function nodeImagesService(options: NodeImagesOptions): NodeImagesServer {
   const { client, transfers, authorize, logger } = options;
   const { images } = client;
+  const authorized = <Q, A>(work: (request: Q) => Promise<A>) =>
+    unary<Q, A>((request, call) => authorize(call).then(() => work(request)));
   return {
-    stat: unary(authorize, async ({ digests }) => {
+    stat: authorized(async ({ digests }) => {
       if (digests.length > MAX_DIGESTS) {
         throw invalid(`too many digests: at most ${MAX_DIGESTS} are allowed in one request`);
       }
       const { sizes } = await images.statBlobs({ digests });
       return { blobs: digests.map((digest, i) => transfers.stat(digest, sizes[i] ?? -1)) };
     }),
-    manifest: unary(authorize, ({ name, digest }) => images.getManifest({ ref: `${name}@${digest}` })),
-    find: unary(authorize, async ({ ref }) => ({ images: await findImages(images, ref, options.usedTags) })),
-    resolve: unary(authorize, async ({ ref }) => {
+    manifest: authorized(({ name, digest }) => images.getManifest({ ref: `${name}@${digest}` })),
+    find: authorized(async ({ ref }) => ({ images: await findImages(images, ref, options.usedTags) })),
+    resolve: authorized(async ({ ref }) => {
       const { repoDigests } = await images.inspect({ ref });
       if (repoDigests.length > 0) throw new CreelError("no_such_image", { ref });
       return await images.getManifest({ ref });
@@ -107,18 +109,4 @@ function finish(call: ServerWritableStream<unknown, unknown>, work: Promise<void
       call.emit("error", toGrpc(error));
     },
   );
-}
-
-function unary<Q, A>(
-  authorize: NodeImagesOptions["authorize"],
-  work: (request: Q) => Promise<A>,
-): handleUnaryCall<Q, A> {
-  return (call, callback) => {
-    authorize(call)
-      .then(() => work(call.request))
-      .then(
-        (answer) => callback(null, answer),
-        (error: unknown) => callback(toGrpc(error)),
-      );
-  };
 }

@@ -1,5 +1,5 @@
 import { readFile, rename, writeFile } from "node:fs/promises";
-import { isCreelError, type Logger, messageOf, Semaphore } from "@creel/shared";
+import { isCreelError, type Logger, messageOf, Semaphore, unary } from "@creel/shared";
 import type {
   ImageHistories,
   StackResourcesServer,
@@ -8,7 +8,7 @@ import type {
 } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import { digestOf, withoutTag } from "@creel/shared/image-reference";
 import type { EngineClient } from "../engine/client.ts";
-import { KEPT, unary } from "./service.ts";
+import { KEPT } from "./service.ts";
 
 /** The gRPC service with which managers look at this node's volumes, and make it remove old images. `path`: a file for its notes. */
 export function stackResourcesService(

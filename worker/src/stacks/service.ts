@@ -1,9 +1,8 @@
 import { stat } from "node:fs/promises";
-import { isCreelError, type Logger, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { isCreelError, type Logger, messageOf, Semaphore, unary } from "@creel/shared";
 import type { NodeStacksServer } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import { digestOf } from "@creel/shared/image-reference";
-import type { handleUnaryCall } from "@grpc/grpc-js";
 import type { EngineClient } from "../engine/client.ts";
 import type { ImageFetcher } from "../images/fetcher.ts";
 
@@ -64,14 +63,4 @@ function exists(path: string): Promise<boolean> {
       () => resolve(false),
     );
   });
-}
-
-/** A handler of gRPC for an async function. */
-export function unary<Q, A>(work: (request: Q) => Promise<A>): handleUnaryCall<Q, A> {
-  return ({ request }, callback) => {
-    work(request).then(
-      (answer) => callback(null, answer),
-      (error: unknown) => callback(toGrpc(error)),
-    );
-  };
 }

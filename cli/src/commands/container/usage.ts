@@ -70,7 +70,14 @@ export function view(o: ListOptions): ListView<ContainerUsage> {
       BlockIO: (usage) => `${humanSize(usage.read)} / ${humanSize(usage.written)}`,
       PIDs: (usage) => usage.pids,
     },
-    headings: { ID: "CONTAINER ID", CPUPerc: "CPU %", MemUsage: "MEM USAGE / LIMIT", MemPerc: "MEM %", NetIO: "NET I/O", BlockIO: "BLOCK I/O" },
+    headings: {
+      ID: "CONTAINER ID",
+      CPUPerc: "CPU %",
+      MemUsage: "MEM USAGE / LIMIT",
+      MemPerc: "MEM %",
+      NetIO: "NET I/O",
+      BlockIO: "BLOCK I/O",
+    },
     columns: ["ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"],
   };
 }

@@ -73,7 +73,12 @@ function view(o: Options): ListView<Row> {
       NetRate: (row) => rates(sum(row).NetworkIn, sum(row).NetworkOut),
       DiskRate: (row) => rates(sum(row).DiskRead, sum(row).DiskWrite),
     },
-    headings: { CPUPerc: "CPU %", MemUsage: "MEMORY", NetRate: "NET IN / OUT", DiskRate: "DISK READ / WRITE" },
+    headings: {
+      CPUPerc: "CPU %",
+      MemUsage: "MEMORY",
+      NetRate: "NET IN / OUT",
+      DiskRate: "DISK READ / WRITE",
+    },
     columns: ["Name", o.tasks ? "Node" : "Tasks", "CPUPerc", "MemUsage", "NetRate", "DiskRate"],
   };
 }

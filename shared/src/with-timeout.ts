@@ -1,4 +1,5 @@
-import { type Clock, CreelError, type Millis } from "@creel/shared";
+import type { Clock, Millis } from "./clock.ts";
+import { CreelError } from "./errors/mod.ts";
 
 /** Rejects with `timeout` if `promise` takes longer than `ms`. The work behind the promise is not cancelled. */
 export function withTimeout<T>(clock: Clock, ms: Millis, what: string, promise: Promise<T>): Promise<T> {
