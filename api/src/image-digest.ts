@@ -96,6 +96,7 @@ export async function resolveImage(
     const isPushed = () =>
       lookUp(`${withoutTag(ref)}@${best.image.digest}`, false).then(
         () => true,
+        // the registry has just answered for the tag, so a failure is taken for an unknown digest
         () => false,
       );
     if (isBuild ? isCreatedLater || isTaggedLater : isCreatedLater && !best.tagged && !(await isPushed()))

@@ -129,6 +129,7 @@ export class EngineSupervisor {
     if (!existsSync(this.#options.socket)) return false;
     return this.#client.ready(2000).then(
       () => true,
+      // not answering is what is asked about
       () => false,
     );
   }

@@ -19,6 +19,7 @@ export function creelCommit(): string {
     const ref = /^ref: (.*)$/.exec(head)?.[1];
     return (ref === undefined ? head : readFileSync(join(git, ref), "utf8").trim()).slice(0, 12);
   } catch {
+    // this is no git checkout
     return "";
   }
 }

@@ -64,6 +64,7 @@ const starting: Promise<Daemon> = import("./daemon.ts").then(({ startDaemon }) =
 // saved now, since the process may be killed
 starting.then(
   () => flushCompileCache(),
+  // a failed start is reported where it is awaited
   () => {},
 );
 let stopping = false;

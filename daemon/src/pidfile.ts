@@ -32,6 +32,7 @@ export function livePid(path: string, program: RegExp): number | undefined {
   try {
     pid = Number.parseInt(readFileSync(path, "utf8"), 10);
   } catch {
+    // no process has written the file
     return undefined;
   }
   return isProgram(pid, program) ? pid : undefined;
@@ -42,6 +43,7 @@ function isProgram(pid: number, program: RegExp): boolean {
   try {
     return program.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
   } catch {
+    // the process has ended
     return false;
   }
 }

@@ -23,6 +23,7 @@ export function usePath(): string[] {
   try {
     return current().pathname.slice(1).split("/").map(decodeURIComponent);
   } catch {
+    // an address with a stray % names no page
     return ["?"];
   }
 }

@@ -158,6 +158,7 @@ export function validRoutesOf(spec: LabelledSpec | undefined): LabelledRoute[] {
   try {
     return routesOf(spec);
   } catch {
+    // the leader refuses wrong labels of new specs, with the reason
     return [];
   }
 }

@@ -152,6 +152,7 @@ export class Job {
     this.progress.end();
     this.#build?.then(
       (build) => build.end(),
+      // a build that has not begun has nothing to end
       () => {},
     );
     this.#abort.abort();

@@ -71,6 +71,7 @@ function queryUnescape(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch {
+    // a name with a stray % is taken as it is
     return text;
   }
 }

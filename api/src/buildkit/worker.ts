@@ -10,6 +10,7 @@ export async function describeWorker({ engine, facts, hostname }: ApiContext): P
     engine.engine.info({}),
     engine.networks.inspect({ id: "bridge" }).then(
       (bridge) => bridge.gateway,
+      // a node may have no default bridge
       () => "",
     ),
   ]);

@@ -125,6 +125,7 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
       try {
         const size = await containers.size({ id: container.id }).then(
           ({ own }) => own,
+          // the size is only for the report
           () => 0,
         );
         await containers.remove({ id: container.id, force: false, volumes: false });

@@ -58,6 +58,7 @@ function matches(name: string, wanted: string): boolean {
   try {
     return new RegExp(wanted, "l").test(name);
   } catch {
+    // what is no pattern matches only itself
     return false;
   }
 }

@@ -26,6 +26,7 @@ export async function sendStream(reply: FastifyReply, contentType: string, sourc
   try {
     await pipeline(source, raw);
   } catch {
+    // the status is sent already: the client sees a body that is cut off
     source.destroy();
     raw.destroy();
   }

@@ -38,6 +38,7 @@ function parse(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
+    // the caller refuses what is no JSON
     return undefined;
   }
 }

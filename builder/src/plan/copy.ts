@@ -150,6 +150,7 @@ export function shownText(state: StageState, { original }: { original: string })
   try {
     return upperCaseName(state.scope.words.expand(original, state.lookup));
   } catch {
+    // only the name is affected; the step reports the error
     return upperCaseName(original);
   }
 }

@@ -35,6 +35,7 @@ export class Words {
     try {
       return processWord(text, { ...options, variables, escapeToken: this.#escape });
     } catch {
+      // the shell knows more syntax, and only the name is affected
       return text;
     }
   }

@@ -31,7 +31,7 @@ const HOSTS = "creel.hosts";
 export function hostsOf({ Metadata, Endpoints }: StoredContext): string[] {
   const first = Endpoints.docker?.Host;
   const listed = Metadata?.[HOSTS];
-  const all = typeof listed === "string" ? listed.split(",") : [];
+  const all: string[] = typeof listed === "string" ? listed.split(",") : [];
   // If docker has pointed the context elsewhere, the list is that of another cluster.
   return first ? [...new Set([first, ...(all.includes(first) ? all : [])])] : [];
 }

@@ -36,6 +36,7 @@ export async function sshAddress(target: SshTarget): Promise<string | undefined>
     });
     return (await lookup(/^hostname (\S+)/m.exec(stdout)![1]!, 4)).address;
   } catch {
+    // a name that only a jump host resolves has no address here
     return undefined;
   }
 }

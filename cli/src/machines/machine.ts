@@ -130,6 +130,7 @@ export class Machine {
         onSent?.(Math.min(1, (at + CHUNK) / input.length));
       }
     } catch {
+      // the pipe closes when ssh ends, whose status tells why
       return undefined;
     }
     return (await this.#answers.next()).value;

@@ -207,6 +207,7 @@ function errorMessage(answer: string): string {
   try {
     return (JSON.parse(answer) as { message?: string }).message ?? answer.trim();
   } catch {
+    // a proxy in between answers in plain text
     return answer.trim();
   }
 }

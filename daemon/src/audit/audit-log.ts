@@ -95,6 +95,7 @@ export function parseEntry(line: string): AuditEntry | undefined {
     const entry = JSON.parse(line) as AuditEntry;
     return Number.isNaN(Date.parse(entry.Time)) ? undefined : entry;
   } catch {
+    // a crash may have cut the line off
     return undefined;
   }
 }

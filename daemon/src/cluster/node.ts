@@ -455,6 +455,7 @@ export class ClusterNode implements ClusterBackend {
     const done = previous.then(work, work);
     const settled = done.then(
       () => {},
+      // the caller gets the error from `done`
       () => {},
     );
     this.#transition = settled;

@@ -114,6 +114,7 @@ export class Metrics implements MetricsBackend {
       async (gauge) => {
         this.#graphdriver ||= await engine.engine.info({}, { timeoutMs: SCRAPE_MS }).then(
           ({ storageDriver }) => storageDriver,
+          // a scrape goes on without an engine that does not answer
           () => "",
         );
         gauge.reset();
@@ -158,6 +159,7 @@ export class Metrics implements MetricsBackend {
           }
           return counts;
         },
+        // a scrape goes on without an engine that does not answer
         () => undefined,
       )
       .finally(() => {

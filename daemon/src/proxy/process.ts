@@ -141,6 +141,7 @@ export class ProxyProcess {
       // The link of a file that was replaced ends with " (deleted)".
       return readlinkSync(`/proc/${pidOf(this.base)}/exe`) !== realpathSync(binary);
     } catch {
+      // the process has ended, or the new file is not in place yet
       return false;
     }
   }
@@ -213,6 +214,7 @@ export class ProxyProcess {
       this.isLeaving ||= terminated === true;
       if (terminated) this.onChange();
     } catch {
+      // a proxy that sends anything else is not trusted
       this.kill();
     }
   }

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { basename, join } from "node:path";
-import { type Clock, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
+import { Backoff, type Clock, type Logger, messageOf, sleep, type Timer } from "@creel/shared";
 import { basesIn, killProxy, type Ports, type ProxyPaths, ProxyProcess, removeFiles } from "./process.ts";
 
 const MIN_RETRY_MS = 100;
@@ -28,7 +28,7 @@ export class ProxyProcesses {
   #ports: Ports | undefined;
   #isStarting = false;
   #timer: Timer | undefined;
-  #retryMs = MIN_RETRY_MS;
+  readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
   #startedAt = 0;
   #freeLooks = 0;
   #detached = false;
@@ -57,6 +57,7 @@ export class ProxyProcesses {
         else this.#add(adopted);
         if (Object.keys(own).length > 0) entries = own;
       } catch {
+        // a proxy that does not answer is replaced
         killProxy(base);
         removeFiles(base);
       }
@@ -138,8 +139,8 @@ export class ProxyProcesses {
     this.#isStarting = true;
     // One that keeps ending is started ever more seldom.
     const isSoon = clock.now() - this.#startedAt < STABLE_MS && (!predecessor || this.error !== "");
-    if (isSoon) await sleep(clock, this.#retryMs);
-    this.#retryMs = isSoon ? Math.min(2 * this.#retryMs, MAX_RETRY_MS) : MIN_RETRY_MS;
+    if (isSoon) await sleep(clock, this.#backoff.next());
+    else this.#backoff.reset();
     this.#startedAt = clock.now();
     this.#freeLooks = 0;
     try {

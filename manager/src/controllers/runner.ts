@@ -1,4 +1,4 @@
-import { isCreelError, type Millis, type Timer } from "@creel/shared";
+import { Backoff, isCreelError, type Millis, type Timer } from "@creel/shared";
 import type { Failures } from "../loops/isolation.ts";
 import type { ChangeSet } from "../store/mod.ts";
 import type { ControllerContext, NamedController } from "./controller.ts";
@@ -13,7 +13,7 @@ export class ControllerRunner {
   readonly #failures: Failures;
   #timer: Timer | undefined;
   #state: "idle" | "running" | "asked again" | "backing off" = "idle";
-  #retryMs = MIN_RETRY_MS;
+  readonly #backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
 
   constructor(named: NamedController, context: Omit<ControllerContext, "wake">, failures: Failures) {
     this.#named = named;
@@ -50,19 +50,19 @@ export class ControllerRunner {
       this.#succeeded(await controller.run(this.#context));
     } catch (error) {
       if (signal.aborted) return;
+      const waitMs = this.#backoff.next();
       // the first time, another writer was just faster
-      const raced = isCreelError(error, "out_of_sequence") && this.#retryMs === MIN_RETRY_MS;
+      const raced = isCreelError(error, "out_of_sequence") && waitMs === MIN_RETRY_MS;
       if (!raced) this.#failures.add(name, error, clock.now());
       this.#state = "backing off";
-      this.#runAfter(this.#retryMs);
-      this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+      this.#runAfter(waitMs);
     }
   }
 
   #succeeded(wakeAt: Millis | undefined): void {
     const again = this.#state === "asked again";
     this.#state = "idle";
-    this.#retryMs = MIN_RETRY_MS;
+    this.#backoff.reset();
     this.#failures.remove(this.#named.name);
     if (again) this.#runAfter(0);
     else if (wakeAt !== undefined) this.#runAfter(Math.max(1, wakeAt - this.#context.clock.now()));

@@ -1,4 +1,4 @@
-import { type Logger, type Millis, messageOf } from "@creel/shared";
+import { Backoff, type Logger, type Millis, messageOf } from "@creel/shared";
 import { requireFeatures } from "@creel/shared/features";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import type { LoopFailure } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -46,7 +46,7 @@ export function isolateLoops(create: () => NamedLoop[], failures: Failures): Nam
   const isolate = ({ name, run: first }: NamedLoop, position: number): NamedLoop => {
     let loop: Loop | undefined = first;
     let retryAt: Millis = 0;
-    let retryMs = MIN_RETRY_MS;
+    const backoff = new Backoff(MIN_RETRY_MS, MAX_RETRY_MS);
     const run: Loop = (view, changed, context) => {
       if (!loop && context.now < retryAt) return { actions: [], wakeAt: retryAt };
       try {
@@ -57,13 +57,12 @@ export function isolateLoops(create: () => NamedLoop[], failures: Failures): Nam
         const features = featuresOfActions(result.actions);
         if (features.length > 0) requireFeatures(features, view.nodes());
         failures.remove(name);
-        retryMs = MIN_RETRY_MS;
+        backoff.reset();
         return result;
       } catch (thrown) {
         failures.add(name, thrown, context.now);
         loop = undefined;
-        retryAt = context.now + retryMs;
-        retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
+        retryAt = context.now + backoff.next();
         return { actions: [], wakeAt: retryAt };
       }
     };

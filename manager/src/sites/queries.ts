@@ -140,6 +140,7 @@ function toEntry(line: string, node: string): AccessLogEntry[] {
       },
     ];
   } catch {
+    // a line that is cut off is no request
     return [];
   }
 }

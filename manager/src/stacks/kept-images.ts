@@ -1,4 +1,4 @@
-import { type Millis, messageOf } from "@creel/shared";
+import { backoff, type Millis, messageOf } from "@creel/shared";
 import { DEPLOYING, levelOf } from "@creel/shared/features";
 import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { ImageHistories } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
@@ -19,14 +19,14 @@ import { removeOldImages } from "./node-resources.ts";
 const COPIES = 3;
 const TIMEOUT_MS = 60 * 60_000;
 /** The first and the longest pause before images are asked for again. Even those that are kept may have been pruned since. */
-const PAUSE_MS = { first: 5_000, longest: 60 * 60_000 };
+const PAUSE_MS = { first: 10_000, longest: 60 * 60_000 };
 
 /**
  * Keeps the images of the deployments in the history on several nodes, so that a rollback needs no certain node or registry. All nodes
  * remove those that have left the history.
  */
 export function keptImages(peers: NodeConnector): Controller {
-  let pause = PAUSE_MS.first;
+  let failures = 0;
   /** Whether a node may have images that it need not keep. */
   let isUsed = false;
 
@@ -59,7 +59,7 @@ export function keptImages(peers: NodeConnector): Controller {
         ) ||
         (isUsed &&
           [...changes.nodes.values()].some(({ before, after }) => isReady(before) !== isReady(after)));
-      if (isNews) pause = PAUSE_MS.first;
+      if (isNews) failures = 0;
       return isNews;
     },
     async run(context): Promise<Millis | undefined> {
@@ -76,8 +76,8 @@ export function keptImages(peers: NodeConnector): Controller {
       ).every(Boolean);
       if (areKept) await Promise.all(nodes.slice(COPIES).map((node) => ask(context, node, [])));
       await removeOldImages(context.view(), peers, historiesOf(context.view()), context.signal);
-      pause = areKept ? PAUSE_MS.longest : Math.min(2 * pause, PAUSE_MS.longest);
-      return isUsed ? context.clock.now() + pause : undefined;
+      failures = areKept ? Number.POSITIVE_INFINITY : failures + 1;
+      return isUsed ? context.clock.now() + backoff(PAUSE_MS.first, PAUSE_MS.longest, failures) : undefined;
     },
   };
 }

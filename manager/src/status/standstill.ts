@@ -32,6 +32,7 @@ export async function silentManagers(
         await peer.calls.getRoot({});
         return [];
       } catch {
+        // not answering is what is asked about
         return [id];
       } finally {
         peer.close();
@@ -55,6 +56,7 @@ export async function othersHaveLeader(
       await peer.calls.standing({ raftId: manager.raftId });
       return true;
     } catch {
+      // not answering is what is asked about
       return false;
     } finally {
       peer.close();

@@ -18,6 +18,7 @@ function decode(data: Uint8Array | string): { text: string; valid: boolean } {
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(data), valid: true };
   } catch {
+    // `valid` tells the caller
     return { text: new TextDecoder(encoding).decode(data), valid: false };
   }
 }

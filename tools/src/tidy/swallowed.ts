@@ -1,9 +1,17 @@
 import type { Source } from "./files.ts";
 
 const PRODUCT = /^(api|builder|bus|cli|daemon|dashboard|manager|node-raft-server|shared|worker)\/src\//;
-/** `.catch(() => CONSTANT)` */
-const SWALLOWS =
-  /\.catch\(\s*\(\) => (\{\}|\[\]|""|undefined|null|true|false|-?\d+|[A-Za-z_.]+|\(\{[^()]*\}\)),?\s*\)/g;
+const CONSTANT = String.raw`\(\) => (\{\}|\[\]|""|-?\d+|[A-Za-z_.]+|\(\{[^()]*\}\)),?\s*\)`;
+const SWALLOWS = new RegExp(
+  [
+    String.raw`\.catch\(\s*${CONSTANT}`,
+    // the second argument of `then`, as the formatter writes it
+    String.raw`\.then\(\n(?<indent> +)(?=\S)(?:(?!//).*\n\k<indent>)+?${CONSTANT}`,
+    // a `catch` that does not look at the error, and neither begins with a comment nor reports a failure
+    String.raw`\bcatch \{(?!\s*(//|throw |\w+\.fail\())`,
+  ].join("|"),
+  "gm",
+);
 const STATEMENT_END = /[;{}]$|^$/;
 
 /** Checks that an error is only dropped with a reason: a comment in its statement, or on the line before. */

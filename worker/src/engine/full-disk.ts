@@ -31,6 +31,7 @@ function percentUsed(path: string): { percent: number; inodes: boolean } | undef
     const ofInodes = (files - ffree) / files || 0;
     return { percent: Math.ceil(100 * Math.max(ofBytes, ofInodes)), inodes: ofInodes > ofBytes };
   } catch {
+    // the folder is not there yet, so its use is unknown
     return undefined;
   }
 }

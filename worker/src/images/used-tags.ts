@@ -48,11 +48,11 @@ export class UsedTags {
   }
 }
 
-/** Empty if the file is missing or damaged: other nodes know the tags, too. */
 function read(path: string): Map<string, UsedTag> {
   try {
     return new Map(JSON.parse(readFileSync(path, "utf8")) as [string, UsedTag][]);
   } catch {
+    // missing or damaged: other nodes know the tags, too
     return new Map();
   }
 }

@@ -31,7 +31,7 @@ export function idByContent(entries: Map<string, SentEntry>): string {
   return createHash("sha256").update(JSON.stringify(listed)).digest("hex");
 }
 
-/** Undefined if nothing was ever sent. A damaged record is an empty one: then no file that differs is replaced. */
+/** Undefined if nothing was ever sent. A damaged record is an empty one. */
 export async function readRecord(root: Folder): Promise<SentRecord | undefined> {
   const found = await root.read(RECORD, MAX_SENT_BYTES);
   if (!found) return undefined;
@@ -50,6 +50,7 @@ export async function readRecord(root: Folder): Promise<SentRecord | undefined> 
       once: stored.once === true,
     };
   } catch {
+    // with an empty record, no file that differs is replaced
     return { owner: ROOT, entries: new Map(), trees: new Map(), once: false };
   }
 }

@@ -133,11 +133,11 @@ function activityOf(pid: number): { bytes: number; time: number } {
   return { bytes: sum("io", /rchar: (\d+)\nwchar: (\d+)/), time: nanos / 1e6 };
 }
 
-/** For a process that may have ended. */
 function orElse<T>(read: () => T, otherwise: T): T {
   try {
     return read();
   } catch {
+    // the process has ended
     return otherwise;
   }
 }

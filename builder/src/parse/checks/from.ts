@@ -46,6 +46,7 @@ export function tryExpand(
   try {
     return expand(word, variables, escapeToken);
   } catch {
+    // the build itself reports a word that cannot be expanded
     return undefined;
   }
 }

@@ -150,6 +150,7 @@ function tryExpandWords(
   try {
     return expandWords(word, variables, escapeToken);
   } catch {
+    // the build itself reports a word that cannot be expanded
     return [];
   }
 }

@@ -84,6 +84,7 @@ export function parseStringArray(text: string): string[] | undefined {
   try {
     values = JSON.parse(json);
   } catch {
+    // what is no JSON is the shell form
     return undefined;
   }
   if (!Array.isArray(values) || !values.every((value) => typeof value === "string")) {

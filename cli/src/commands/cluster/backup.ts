@@ -107,6 +107,7 @@ function isLocked(path: string): boolean {
     const [line = ""] = start.toString("utf8", 0, readSync(file, start)).split("\n");
     return (JSON.parse(line) as { locked?: boolean }).locked === true;
   } catch {
+    // the restore says what is wrong with a file that is no backup
     return false;
   } finally {
     closeSync(file);

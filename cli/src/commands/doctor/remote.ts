@@ -21,6 +21,7 @@ export async function examineBySsh(target: SshTarget): Promise<Finding[] | undef
     const { findings } = JSON.parse(await text(ssh.output)) as { findings: Finding[] };
     return findings.filter(({ area }) => area !== "versions" && area !== "daemon");
   } catch {
+    // ssh may allow no other command, or the machine has no creel
     return undefined;
   } finally {
     clearTimeout(timer);

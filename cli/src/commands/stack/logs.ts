@@ -53,6 +53,7 @@ async function run(context: Context, names: string[], o: FileOptions & LogOption
         id,
         client.call("GET /tasks/:id", { params: { id } }).then(
           ({ Slot }) => Slot,
+          // the lines of a removed task are shown without its slot
           () => undefined,
         ),
       );

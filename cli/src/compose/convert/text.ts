@@ -13,6 +13,7 @@ export function keepAsText(value: string): string {
     expandTemplate(value, SAMPLE, "");
     return value;
   } catch {
+    // these are no placeholders of ours
     return value.replaceAll("{{", '{{"{{"}}');
   }
 }

@@ -25,6 +25,7 @@ const checkParsed = (parse: (value: string) => number, wrong: string) => (value:
   try {
     return parse(value) >= 0 ? undefined : wrong;
   } catch {
+    // `wrong` says what the value must be
     return wrong;
   }
 };

@@ -9,6 +9,7 @@ export function validScheduleOf(job: Service): Schedule | undefined {
     if (schedule) nextTime(schedule, job.meta?.updatedAt ?? 0);
     return schedule;
   } catch {
+    // releases without schedules have accepted any labels
     return undefined;
   }
 }

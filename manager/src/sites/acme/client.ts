@@ -174,6 +174,7 @@ function parse(text: string): object {
   try {
     return Object(JSON.parse(text));
   } catch {
+    // the status tells what an answer without JSON means
     return {};
   }
 }

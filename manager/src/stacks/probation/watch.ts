@@ -229,7 +229,7 @@ export class Watch {
       return clock.now() >= (since.get(task.id) ?? 0) + ms;
     };
     const isUnaskedForGood = lasts(this.#unaskedSince, "unasked", UNASKED_MS);
-    const isWorseForGood = lasts(this.#worseSince, "worse", isLast ? 0 : patienceWith(scene, task));
+    const isWorseForGood = lasts(this.#worseSince, "worse", isLast ? 0 : worseTimeout(scene, task));
     if (!isUnaskedForGood || !isWorseForGood) return { ...finding, kind: "undecided" };
     // one that has served beside old ones, or before, is not starting
     const hasServed = !isWithheld && (scene.old.length > 0 || scene.probation.earlier.includes(task.id));
@@ -326,7 +326,7 @@ interface Finding {
 }
 
 /** For how long a task may be worse than the earlier version. */
-function patienceWith({ view, service, probation, old }: Scene, task: TaskRecord): Millis {
+function worseTimeout({ view, service, probation, old }: Scene, task: TaskRecord): Millis {
   if (old.length > 0) return 0;
   const steps = view.of(DEPLOYMENTS).get(probation.deployment)?.steps ?? [];
   const isAlone = steps.every((step) => !step.changes || step.service === service.spec?.name);

@@ -151,7 +151,7 @@ fn a_leaders_snapshot_replaces_the_log() {
 }
 
 #[test]
-fn a_snapshot_for_a_newcomer_names_it() {
+fn a_snapshot_for_a_new_member_names_it() {
     let dir = TempDir::new();
     let storage = open(&dir);
     let sent = storage.snapshot(0, 9).unwrap();

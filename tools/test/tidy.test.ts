@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { checkCycles } from "../src/tidy/cycles.ts";
+import type { Source } from "../src/tidy/files.ts";
+import { checkSwallowedErrors } from "../src/tidy/swallowed.ts";
+
+const source = (path: string, text: string): Source => ({ path, text, lines: text.split("\n") });
+
+describe("tidy", () => {
+  it("wants a reason for each way to drop an error", () => {
+    const complaints = (text: string) => checkSwallowedErrors([source("cli/src/a.ts", text)]).length;
+    for (const text of [
+      "// REASON\nawait work().catch(() => undefined);",
+      "work().then(\n  (all) => {\n    use(all);\n  },\n  // REASON\n  () => false,\n);",
+      "try {\n  work();\n} catch {\n  // REASON\n  return [];\n}",
+    ]) {
+      assert.equal(complaints(text), 0, text);
+      assert.equal(complaints(text.replace(/ *\/\/ REASON\n/, "")), 1, text);
+    }
+  });
+
+  it("sees a circle through a dynamic import, and one among the engine's modules", () => {
+    const engine = "runtime-native/engine/src";
+    for (const files of [
+      [source("cli/src/a.ts", 'import { b } from "./b.ts";'), source("cli/src/b.ts", 'import("./a.ts");')],
+      [source(`${engine}/a.rs`, "use crate::b::B;"), source(`${engine}/b.rs`, "use crate::a::A;")],
+    ]) {
+      assert.equal(checkCycles(files).length, 2);
+      assert.deepEqual(checkCycles(files.slice(1)), []);
+    }
+  });
+});
