@@ -131,8 +131,8 @@ export interface ClusterBackend {
   /** Resolves with the node's id once the node is ready. */
   init(request: InitRequest): Promise<string>;
   join(request: JoinRequest): Promise<void>;
-  /** Resolves with the address that the node advertises then. */
-  setAddress(request: AddressRequest): Promise<string>;
+  /** Resolves with the address that the node advertises then, and whether its machine has it. */
+  setAddress(request: AddressRequest): Promise<{ addr: string; isLocal: boolean }>;
   leave(force: boolean): Promise<void>;
   /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
   backup(): Promise<Uint8Array>;

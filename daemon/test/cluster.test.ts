@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node
 import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { lostAddress, withHeldAddresses } from "../src/cluster/address-changes.ts";
 import { managerAddress, resolveAddresses } from "../src/cluster/addresses.ts";
 import { MembershipFiles } from "../src/cluster/membership-files.ts";
 
@@ -13,6 +14,23 @@ describe("a node's addresses in a cluster", () => {
     const { held: _, machine: __, ...addresses } = all;
     return addresses;
   };
+
+  it("of releases before 0.4.0 are followed if they are alone on their interface", () => {
+    const address = "203.0.113.7";
+    const stored = { listen: "0.0.0.0:2377", advertise: `${address}:2377`, dataPath: address };
+    const follows = (...all: string[]) =>
+      withHeldAddresses(
+        stored,
+        all.map((each) => ({ name: "eth0", address: each })),
+      ).held?.map((each) => each.follows);
+    assert.deepEqual(follows(address), [true]);
+    assert.deepEqual(follows("203.0.113.8", address), [false]);
+    assert.equal(
+      lostAddress(withHeldAddresses(stored, [])),
+      address,
+      "one that is lost already stays a problem",
+    );
+  });
 
   it("are completed", () => {
     assert.deepEqual(resolve("0.0.0.0:7000", "127.0.0.1"), {

@@ -81,7 +81,8 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
     };
     if (Object.values(wanted).every(({ length }) => length === 0))
       throw invalid("give an address, an interface or a manager");
-    return { Addr: await cluster.setAddress(wanted) };
+    const { addr, isLocal } = await cluster.setAddress(wanted);
+    return { Addr: addr, IsLocal: isLocal };
   });
 
   rest.add("POST /swarm/leave", "admin:cluster", async (request, reply) => {

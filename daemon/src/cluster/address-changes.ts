@@ -5,9 +5,22 @@ import { type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls
 import type { DispatcherConnector } from "@creel/worker";
 import { hostOf, type NodeAddresses, type RequestedAddresses, uplinkAddress, withHost } from "./addresses.ts";
 import type { MembershipState } from "./membership-files.ts";
-import { interfaceAddresses, isLocal, machineId, successorOf } from "./own-addresses.ts";
+import { interfaceAddresses, isLocal, machineId, ownAddress, successorOf } from "./own-addresses.ts";
 
 const ANSWER_MS = 2_000;
+
+/**
+ * Completes what a release before 0.4.0 has stored, while the machine still has these addresses. It has not recorded whether a user
+ * gave them, so the node follows only an address that is alone on its interface: one among several was a choice.
+ */
+export function withHeldAddresses(addresses: NodeAddresses, all = interfaceAddresses()): NodeAddresses {
+  const { listen, advertise, dataPath, own = dataPath } = addresses;
+  if (addresses.held || !all.some(({ address }) => address === own)) return addresses;
+  const held = [...new Set([hostOf(listen), hostOf(advertise), own])]
+    .flatMap((address) => ownAddress(address, true, all))
+    .map((each) => ({ ...each, follows: each.siblings.length === 0 }));
+  return { ...addresses, held, machine: machineId() };
+}
 
 /** The addresses with the successors of those that the node follows; undefined if none has changed. */
 export function followedAddresses(addresses: NodeAddresses): NodeAddresses | undefined {

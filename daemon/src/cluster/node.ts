@@ -26,6 +26,7 @@ import {
   managerMoved,
   movedTo,
   requestInstead,
+  withHeldAddresses,
 } from "./address-changes.ts";
 import {
   hostOf,
@@ -41,6 +42,7 @@ import { findOnThisNode } from "./image-exchange.ts";
 import { leaveGroup, leaveWarning } from "./leave.ts";
 import { Member, type StartMode } from "./member.ts";
 import { MembershipFiles, type MembershipState, type StoredIdentity } from "./membership-files.ts";
+import { isLocal } from "./own-addresses.ts";
 import { clusterBackup } from "./volume-steps.ts";
 
 const DATA_PATH_PORT = 4789;
@@ -102,7 +104,10 @@ export class ClusterNode implements ClusterBackend {
   }
 
   /** Starts an existing membership; retries if that fails. */
-  async #restart(stored: StoredIdentity & { state: MembershipState }, mode: StartMode): Promise<void> {
+  async #restart(found: StoredIdentity & { state: MembershipState }, mode: StartMode): Promise<void> {
+    const addresses = withHeldAddresses(found.state.addresses);
+    const stored = { ...found, state: { ...found.state, addresses } };
+    if (addresses !== found.state.addresses) this.#saveAddresses(stored.state);
     try {
       await this.#startMember({ ...stored, state: (await this.#followed(stored)) ?? stored.state }, mode);
       this.#state = "active";
@@ -142,13 +147,17 @@ export class ClusterNode implements ClusterBackend {
       "this node follows its machine's address",
     );
     const moved = movedTo(state, addresses);
+    this.#saveAddresses(moved);
+    return moved;
+  }
+
+  #saveAddresses(state: MembershipState): void {
     try {
-      this.#files.writeState(moved);
+      this.#files.writeState(state);
     } catch (error) {
       // the next start finds the address again
-      logger.warn({ error: messageOf(error) }, "could not save this node's new address");
+      this.#dependencies.logger.warn({ error: messageOf(error) }, "could not save this node's address");
     }
-    return moved;
   }
 
   #watchAddress(): void {
@@ -175,7 +184,11 @@ export class ClusterNode implements ClusterBackend {
     await this.#restart(stored, mode);
   }
 
-  setAddress({ advertiseAddr, dataPathAddr, remoteAddrs }: AddressRequest): Promise<string> {
+  setAddress({
+    advertiseAddr,
+    dataPathAddr,
+    remoteAddrs,
+  }: AddressRequest): ReturnType<ClusterBackend["setAddress"]> {
     return this.#runTransition(async () => {
       if (this.#state === "locked") throw new CreelError("swarm_locked");
       const stored = this.#member?.storedMembership();
@@ -194,7 +207,8 @@ export class ClusterNode implements ClusterBackend {
       await this.#startAgain({ ...stored, state }, {});
       if (this.#error !== "") throw new CreelError("membership_failed", { message: this.#error });
       await this.#member?.waitConnected(CONNECT_TIMEOUT_MS);
-      return hostOf(addresses.advertise);
+      const addr = hostOf(addresses.advertise);
+      return { addr, isLocal: isLocal(addr) };
     });
   }
 

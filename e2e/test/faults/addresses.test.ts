@@ -1,10 +1,14 @@
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Lab } from "../../../tools/src/lab/lab.ts";
 import { creel } from "../../src/cli.ts";
 import { leaveCluster, nodesReady, replicasAnswer } from "../../src/cluster-setup.ts";
 import { useLab } from "../../src/fixture.ts";
 import { loadTestImages } from "../../src/images.ts";
 import { until } from "../../src/wait.ts";
+
+const STATE_FILE = "swarm/state.json";
 
 describe("a node whose machine gets another address", function () {
   this.timeout(300_000);
@@ -120,6 +124,37 @@ describe("a node whose machine gets another address", function () {
       await boot("node2");
       await statusIs(1, problem);
       await run(`node set-address ${addressOf("node2")}`, "node2");
+      await allIsWell();
+    });
+
+    it("is mended by naming the manager, if both have changed at once", async () => {
+      await fixture.lab.kill("node2");
+      await boot("node1");
+      await boot("node2");
+      const { stderr } = await creel(fixture.lab, "node2").run([
+        "node",
+        "set-address",
+        "--manager",
+        addressOf("node1"),
+      ]);
+      assert.match(stderr, /^Its machine does not have 10\./);
+      await run("node set-address eth0", "node2");
+      await allIsWell();
+    });
+
+    it("is followed by a node that has joined with a release before 0.4.0", async () => {
+      const { lab } = fixture;
+      await lab.kill("node2");
+      const file = join(lab.dir, "node2/data", STATE_FILE);
+      const state = JSON.parse(readFileSync(file, "utf8"));
+      const { listen, advertise, dataPath } = state.addresses;
+      writeFileSync(file, JSON.stringify({ ...state, addresses: { listen, advertise, dataPath } }));
+      await lab.restart("node2");
+      await until(
+        "it has started",
+        async () => (await run("info -f {{.Swarm.LocalNodeState}}", "node2")) === "active",
+      );
+      await boot("node2");
       await allIsWell();
     });
   });

@@ -124,6 +124,17 @@ describe("creel dashboard", function () {
     await page.setViewportSize({ width: 1280, height: 800 });
   });
 
+  it("shows the cluster's name and its risks", async () => {
+    await cli().ok("swarm", "update", "--name", "Küche");
+    assert.match((await cli().fails("swarm", "update", "--name", "a\nb")).stderr, /on one line/);
+    await create("keeps", "--mount", "source=kept,target=/data", "whoami");
+    await view("");
+    await shows("Küche");
+    await shows(/no backups of 1 volume: kept.*creel backup init/);
+    await assertAccessible();
+    await cli().ok("service", "rm", "keeps");
+  });
+
   it("is used by keyboard, and searches logs", async () => {
     await view("");
     await shows("All tasks");

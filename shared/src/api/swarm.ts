@@ -104,8 +104,11 @@ export interface SwarmApi {
   /** Returns the node's id. */
   "POST /swarm/init": { body: Static<typeof SwarmInitSchema>; response: string };
   "POST /swarm/join": { body: Static<typeof SwarmJoinSchema> };
-  /** Gives the node that answers other addresses, or further addresses of managers. What is left out stays. */
-  "POST /creel/address": { body: Static<typeof NodeAddressSchema>; response: { Addr: string } };
+  /** Gives the node that answers other addresses, or further addresses of managers. What is left out stays. `IsLocal`: its machine has `Addr`. */
+  "POST /creel/address": {
+    body: Static<typeof NodeAddressSchema>;
+    response: { Addr: string; IsLocal: boolean };
+  };
   "POST /swarm/leave": { query: { force?: boolean } };
   "POST /swarm/update": {
     query: VersionQuery & {

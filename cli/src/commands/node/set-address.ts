@@ -15,8 +15,8 @@ export function setAddress(command: Command, bind: Bind): void {
     .option("--manager <host:port>", "where a manager is, if none has kept its address")
     .addHelpText("after", "\nRun it on the node itself. Its containers go on.")
     .action(
-      bind(async ({ client, print }: Context, address: string | undefined, o: AddressOptions) => {
-        const { Addr } = await client.call("POST /creel/address", {
+      bind(async ({ client, print, warn }: Context, address: string | undefined, o: AddressOptions) => {
+        const { Addr, IsLocal } = await client.call("POST /creel/address", {
           body: {
             AdvertiseAddr: address ?? "",
             DataPathAddr: o.dataPathAddr ?? "",
@@ -24,6 +24,10 @@ export function setAddress(command: Command, bind: Bind): void {
           },
         });
         print(`This node is connected, at ${Addr}.`);
+        if (!IsLocal)
+          warn(
+            `Its machine does not have ${Addr}. Unless NAT translates it, other nodes cannot reach this one: set another address.`,
+          );
       }),
     );
   examples(command, "creel node set-address eth0", "creel -H ssh://root@b node set-address 10.0.0.12");

@@ -32,6 +32,11 @@ function parseBoolean(text: string): boolean {
   throw new InvalidArgumentError("true or false is needed");
 }
 
+function parseName(text: string): string {
+  if (/^\P{Cc}{1,64}$/u.test(text) && text.trim() !== "") return text;
+  throw new InvalidArgumentError("a name of up to 64 characters on one line is needed");
+}
+
 /** Adds the options for the cluster's settings. */
 export function settingOptions(command: Command): Command {
   return command
@@ -45,7 +50,7 @@ export function settingOptions(command: Command): Command {
       parseBoolean,
     )
     .option("--max-snapshots <n>", "number of old snapshots to keep", parseWholeNumber)
-    .option("--name <name>", "name of the cluster, in alerts and the dashboard")
+    .option("--name <name>", "name of the cluster, in alerts and the dashboard", parseName)
     .option("--snapshot-interval <n>", "number of log entries between two snapshots", parseWholeNumber)
     .option(
       "--spread-after <duration|never>",
