@@ -28,8 +28,8 @@ export function cutOff(lab: Lab, node: string): Repair {
   return () => lab.heal(node);
 }
 
-export function suspendDaemon(lab: Lab, node: string): Repair {
-  const pid = pidOf(lab, node, "creeld");
+export function suspend(lab: Lab, node: string, program: Parameters<typeof pidOf>[2]): Repair {
+  const pid = pidOf(lab, node, program);
   shell(lab, node, `kill -STOP ${pid}`);
   return () => shell(lab, node, `kill -CONT ${pid}`);
 }

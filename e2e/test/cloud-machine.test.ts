@@ -9,6 +9,29 @@ import { loadTestImages } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
 import { until } from "../src/wait.ts";
 
+/** Hides restic and offers a package of it. Another program has each of apt's locks until it sees somebody wait for it. */
+const RESTIC_FROM_APT = `
+  for file in /usr/bin/restic /usr/local/bin/restic; do [ ! -e $file ] || mount --bind /dev/null $file; done
+  mkdir -p /run/repo/package/DEBIAN /run/repo/package/usr/sbin; cd /run/repo
+  printf '#!/bin/sh\\necho from apt\\n' > package/usr/sbin/restic; chmod 755 package/usr/sbin/restic
+  printf 'Package: restic\\nVersion: 99\\nArchitecture: all\\nMaintainer: none\\nDescription: none\\n' > package/DEBIAN/control
+  dpkg-deb --build package restic.deb
+  { cat package/DEBIAN/control; echo "Filename: ./restic.deb"; echo "Size: $(stat -c %s restic.deb)"
+    echo "SHA256: $(sha256sum < restic.deb | cut -c-64)"; } > Packages
+  echo 'deb [trusted=yes] file:/run/repo ./' > /etc/apt/sources.list
+  : > /var/lib/dpkg/status
+  cat > hold.py <<'END'
+import fcntl, os, time
+locks = {"apt-get .*install": open("/var/lib/dpkg/lock-frontend", "w"), "sleep 5": open("/var/lib/apt/lists/lock", "w")}
+for file in locks.values(): fcntl.lockf(file, fcntl.LOCK_EX)
+open("locked", "w")
+for waiter, file in locks.items():
+    while os.system(f"pgrep -f '^{waiter}'"): time.sleep(0.2)
+    time.sleep(1)
+    file.close()
+END
+  setsid python3 hold.py >/dev/null 2>&1 &`;
+
 describe("a new cloud machine", function () {
   this.timeout(300_000);
   const fixture = useLab({ nodes: 2, managers: 1, join: false });
@@ -52,12 +75,14 @@ describe("a new cloud machine", function () {
     assert.equal(stderr, "creel: root@image wants you to log in as admin: use admin@image\n");
   });
 
-  it("becomes a cluster after cloud-init, beside Docker's bridge, while a shared connection is open", async () => {
+  it("becomes a cluster after cloud-init and apt, beside Docker's bridge, while a shared connection is open", async () => {
     hosts.sh(
       "node1",
       `ip link add docker0 type bridge; ip address add 10.0.99.1/24 dev docker0; ip link set docker0 up
       mkdir /run/cloud-init; touch /run/cloud-init/status.json`,
     );
+    hosts.sh("node1", RESTIC_FROM_APT);
+    await until("apt's locks are held", async () => hosts.sh("node1", "ls /run/repo").includes("locked"));
     start("ssh", "-M", "admin@cloud", "sleep 1000");
     await until("the shared connection", async () => existsSync(join(hosts.dir, "shared-admin")));
     const { child, seen } = start(join(root, "bin/creel"), "cluster", "create", "prod", "admin@cloud");
@@ -69,6 +94,7 @@ describe("a new cloud machine", function () {
     await until("it has ended", async () => child.exitCode !== null, 200_000);
     assert.ok(seen.text.includes(`manager at ${fixture.lab.node("node1").address}\n`), seen.text);
     assert.equal(JSON.parse(await hosts.creel.ok("status", "--json")).Name, "prod");
+    assert.equal(hosts.sh("node1", "/usr/sbin/restic"), "from apt", seen.text);
   });
 
   it("warns of host names before it is retired, and an open dashboard turns to another manager", async () => {

@@ -18,8 +18,11 @@ export function removeTreeSync(path: string): void {
   rmSync(path, OPTIONS);
 }
 
-/** Device numbers would not tell: a bind mount has that of its source. */
-function refuseMounts(path: string): void {
+/**
+ * Throws if something is mounted at the path or below. It comes before every program that deletes there, such as rsync: their own checks
+ * go by device numbers, and a bind mount has that of its source.
+ */
+export function refuseMounts(path: string): void {
   if (process.platform !== "linux") return;
   let real: string;
   try {

@@ -176,7 +176,7 @@ export class Machine {
       onRole: requestRole,
     });
     this.#worker = worker;
-    servePaths(server, this.#env);
+    servePaths(server, this.#env, () => worker.connected());
     serveAnnouncements(server, (addrs) => worker.addManagers(addrs));
     const peers = this.#env.rpc.peers(process, () => identity.current());
     // it ends with the process, whose clock stops

@@ -8,10 +8,15 @@ const MTU = 1450;
 const TRY_MS = 3_000;
 
 /** Lets the leader have this machine try its paths to the others, on the simulated network. */
-export function servePaths(server: SimulatedServer, { network, rpc }: Environment): void {
+export function servePaths(
+  server: SimulatedServer,
+  { network, rpc }: Environment,
+  isConnected: () => boolean,
+): void {
   const { machine, clock } = server.process;
   const service: NodePathsServer = {
     clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
+    session: (_, done) => done(null, { connected: isConnected() }),
     try({ request }, done) {
       const unreachable = request.addrs.filter((addr) => !rpc.accepts(machine, addr));
       const overlay = network.machines
@@ -23,10 +28,10 @@ export function servePaths(server: SimulatedServer, { network, rpc }: Environmen
         }));
       const hasFault = unreachable.length > 0 || overlay.some(({ passed }) => passed === 0);
       clock.after(hasFault ? TRY_MS : network.delay(), () =>
-        done(null, { unreachable, overlay, proxyBlocked: [], behindNat: false }),
+        done(null, { unreachable, overlay, encrypted: [], proxyBlocked: [], behindNat: false }),
       );
     },
   };
   const managers = [NodeRole.NODE_ROLE_MANAGER];
-  server.add(NodePathsService, service, { clock: managers, try: managers });
+  server.add(NodePathsService, service, { clock: managers, session: managers, try: managers });
 }

@@ -215,7 +215,7 @@ async function closedPath(cluster: Client, id: string): Promise<string | undefin
       // A node that is down is not this one's fault.
       if (!to || to.Error || to.Unsupported || (from !== own && to !== own)) continue;
       if (!Connects) return `${from.Hostname} does not reach ${to.Addr}/tcp: open this port to all nodes`;
-      if (Overlay?.Passed === 0)
+      if (Overlay?.Passed === 0 && !Overlay.PingsDropped)
         return `${from.Hostname} gets no answer from ${to.DataPath}/udp: open this UDP port on all nodes`;
     }
   return undefined;

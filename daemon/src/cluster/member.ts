@@ -195,7 +195,10 @@ export class Member {
     const { clock } = this.#dependencies;
     const end = clock.now() + ms;
     while (!this.connected) {
-      if (clock.now() > end) throw new CreelError("timeout", { what: "the cluster's leader", ms });
+      if (clock.now() > end) {
+        const what = `the cluster's leader${this.error && ` (${this.error})`}`;
+        throw new CreelError("timeout", { what, ms });
+      }
       await sleep(clock, POLL_MS, this.#stopping.signal);
       if (this.#stopping.signal.aborted)
         throw new CreelError("stopped", { what: "this node's cluster membership" });
@@ -302,7 +305,7 @@ export class Member {
     const meter = new UsageMeter({ engine: engine.containers, proxy, dataRoot, clock, logger });
     meter.serve(this.#server, this.#stopping.signal);
     serveProxy(this.#server, proxy);
-    serveNodePaths(this.#server, engine, addresses.dataPath, clock);
+    serveNodePaths(this.#server, engine, addresses.dataPath, clock, () => this.connected);
     serveAnnouncements(this.#server, (addrs) => worker.addManagers(addrs));
   }
 

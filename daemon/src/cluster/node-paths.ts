@@ -1,4 +1,4 @@
-import { type Clock, toGrpc } from "@creel/shared";
+import { type Clock, messageOf, toGrpc } from "@creel/shared";
 import {
   type NodePathsServer,
   NodePathsService,
@@ -11,23 +11,28 @@ import type { EngineClient } from "@creel/worker";
 import { isLocal } from "./own-addresses.ts";
 
 const CONNECT_TIMEOUT_MS = 3000;
-const ENGINE_TIMEOUT_MS = 10_000;
+/** Shorter than the leader waits for this node, which then learns that the engine is at fault. */
+const ENGINE_TIMEOUT_MS = 6_500;
 
-/** Lets managers have this node try its paths to the others. */
+/** Lets managers have this node try its paths to the others, and ask whether it has a leader. */
 export function serveNodePaths(
   server: NodeServer,
   engine: EngineClient,
   dataPath: string,
   clock: Clock,
+  isConnected: () => boolean,
 ): void {
   async function tryPaths(addrs: string[]): Promise<TryPathsReply> {
-    const [{ paths }, reached, proxies] = await Promise.all([
-      engine.networks.tryPaths({}, { timeoutMs: ENGINE_TIMEOUT_MS }),
+    const [overlays, reached, proxies] = await Promise.all([
+      engine.networks.tryPaths({}, { timeoutMs: ENGINE_TIMEOUT_MS }).then(
+        ({ paths, encrypted }) => ({ overlay: paths, encrypted }),
+        (error: unknown) => ({ overlay: [], encrypted: [], engineError: messageOf(error) }),
+      ),
       Promise.all(addrs.map((addr) => isReachable(addr, CONNECT_TIMEOUT_MS))),
       Promise.all(addrs.map((addr) => tryPort(proxyAddress(addr), CONNECT_TIMEOUT_MS))),
     ]);
     return {
-      overlay: paths,
+      ...overlays,
       unreachable: addrs.filter((_, i) => !reached[i]),
       proxyBlocked: addrs.filter((_, i) => reached[i] && proxies[i] === "blocked"),
       behindNat: !isLocal(dataPath),
@@ -35,6 +40,7 @@ export function serveNodePaths(
   }
   const service: NodePathsServer = {
     clock: (_, done) => done(null, { now: Math.round(clock.now()) }),
+    session: (_, done) => done(null, { connected: isConnected() }),
     try: ({ request }, done) =>
       tryPaths(request.addrs).then(
         (reply) => done(null, reply),
@@ -43,6 +49,7 @@ export function serveNodePaths(
   };
   server.add(NodePathsService, service, {
     clock: [NodeRole.NODE_ROLE_MANAGER],
+    session: [NodeRole.NODE_ROLE_MANAGER],
     try: [NodeRole.NODE_ROLE_MANAGER],
   });
 }

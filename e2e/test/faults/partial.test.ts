@@ -14,7 +14,7 @@ import {
   flapping,
   giveOwnDisk,
   type Repair,
-  suspendDaemon,
+  suspend,
 } from "../../src/partial-faults.ts";
 import { until } from "../../src/wait.ts";
 import { Webhooks } from "../../src/webhooks.ts";
@@ -79,6 +79,14 @@ const ROWS: Row[] = [
     keepsAll: true,
   },
   {
+    name: "a firewall closes 4790/udp on the database's node",
+    managers: 1,
+    begin: (lab) => dropPackets(lab, HOME, "udp dport 4790"),
+    alert: /^node3 is only partly reachable\n.*on encrypted networks: open 4790\/udp/,
+    keepsAll: true,
+    isServed: true,
+  },
+  {
     name: "large packets do not reach the database's node",
     managers: 1,
     begin: (lab) => dropPackets(lab, HOME, "udp dport 4789 meta length > 1300"),
@@ -108,8 +116,20 @@ const ROWS: Row[] = [
   {
     name: "the daemon of the database's node hangs",
     managers: 1,
-    begin: (lab) => suspendDaemon(lab, HOME),
+    begin: (lab) => suspend(lab, HOME, "creeld"),
     alert: /^node3 is down\n/,
+  },
+  {
+    name: "the engine of the database's node hangs",
+    managers: 1,
+    begin: (lab) => suspend(lab, HOME, "engine"),
+    alert: /^node3 is down\n[\s\S]*its creel-engine does not answer/,
+  },
+  {
+    name: "the only manager gets another address than the one that it was given",
+    managers: 1,
+    begin: (lab) => changeAddress(lab, "node1"),
+    alert: /^node1 no longer has its address [\s\S]*creel node set-address/,
   },
   {
     name: "the database's node gets another address than the one that it was given",
@@ -220,7 +240,19 @@ describe("faults that leave the machines running, under a database and its clien
       ...pinned,
       ...sleeps,
     );
-    await cli().ok("service", "create", "-q", "--name", "agent", "--mode", "global", ...sleeps);
+    await cli().ok("network", "create", "-d", "overlay", "--opt", "encrypted", "private");
+    await cli().ok(
+      "service",
+      "create",
+      "-q",
+      "--name",
+      "agent",
+      "--mode",
+      "global",
+      "--network",
+      "private",
+      ...sleeps,
+    );
     await until("the job runs", async () => (await processes(/^\/job\./)).length === 1);
     assert.equal(ledger.home, HOME);
     hooks = await Webhooks.start(lab);

@@ -1,7 +1,7 @@
 import type { WhyCause } from "@creel/shared";
 import { type Symptom, SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
 import { type Node, NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
+import { NODE_TROUBLES, tunnelPort } from "@creel/shared/kinds/node-troubles";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { newCause, nodeName } from "../causes/format.ts";
@@ -15,8 +15,12 @@ const DEFAULT_DATA_PATH_PORT = 4789;
 export function troubleCauses(view: StoreView, node: Node): WhyCause[] {
   const trouble = view.of(NODE_TROUBLES).get(node.id);
   if (!trouble) return [];
+  const isShown = ({ kind }: Symptom): boolean => {
+    if (kind === SymptomKind.SYMPTOM_CUT_OFF) return !isReady(node);
+    return trouble.confirmed || (kind === SymptomKind.SYMPTOM_ENGINE && !isReady(node));
+  };
   return trouble.symptoms
-    .filter(({ kind }) => (kind === SymptomKind.SYMPTOM_CUT_OFF ? !isReady(node) : trouble.confirmed))
+    .filter(isShown)
     .map((symptom) => newCause("half-there", trouble.since, symptomText(view, node, symptom)));
 }
 
@@ -26,9 +30,16 @@ function symptomText(view: StoreView, node: Node, { kind, peerIds }: Symptom): s
   const [firstPeer = node] = peerIds.flatMap((id) => view.node(id) ?? []);
   const clusterPort = (of: Node) => `${nodeAddress(of).split(":").at(-1)}/tcp`;
   const proxyPort = (of: Node) => `${proxyAddress(nodeAddress(of)).split(":").at(-1)}/tcp`;
+  const overlayPort = view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT;
   switch (kind) {
     case SymptomKind.SYMPTOM_OVERLAY:
-      return `containers on ${name} and on ${peers} cannot reach each other: open ${view.cluster().dataPathPort || DEFAULT_DATA_PATH_PORT}/udp between these nodes`;
+      return `containers on ${name} and on ${peers} cannot reach each other: open ${overlayPort}/udp between these nodes`;
+    case SymptomKind.SYMPTOM_ENCRYPTED:
+      return `containers on ${name} and on ${peers} cannot reach each other on encrypted networks: open ${tunnelPort(overlayPort)}/udp between these nodes`;
+    case SymptomKind.SYMPTOM_PINGS:
+      return `a firewall has begun to drop pings between ${name} and ${peers}, so they avoid each other's tasks: accept ICMP on their interfaces ci*`;
+    case SymptomKind.SYMPTOM_ENGINE:
+      return `creeld runs on ${name}, but its creel-engine does not answer: see engine.log in its data root, or kill the engine, and creeld starts another`;
     case SymptomKind.SYMPTOM_LARGE_PACKETS:
       return `large packets are lost between containers on ${name} and on ${peers}: creel doctor --cluster tells the MTU that passes`;
     case SymptomKind.SYMPTOM_CLUSTER_PORT_IN:

@@ -25,11 +25,17 @@ export function pathFaults(view: StoreView, { reports, silent }: Survey, leaderI
     nodeIds.map((nodeId): Fault => ({ kind, nodeId, peerId }));
   // behind NAT, a node need not reach its own address
   const unanswered = silent.filter((id) => id !== leaderId);
+  const tunnels = new Map(reports.map(({ nodeId, encrypted }) => [nodeId, encrypted]));
+  // a node accepts nothing from one that has no container on its encrypted networks
+  const knowing = (nodeId: string, ids: string[]) => ids.filter((id) => tunnels.get(id)?.includes(nodeId));
   return [
     ...from(leaderId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, unanswered),
     ...reports.flatMap(({ nodeId, ...report }) => [
       ...from(nodeId, SymptomKind.SYMPTOM_OVERLAY, report.overlayBlocked),
       ...from(nodeId, SymptomKind.SYMPTOM_LARGE_PACKETS, report.largeLost),
+      ...from(nodeId, SymptomKind.SYMPTOM_PINGS, report.pingsLost),
+      ...from(nodeId, SymptomKind.SYMPTOM_ENCRYPTED, knowing(nodeId, report.encryptedBlocked)),
+      ...(report.lacksEngine ? [{ kind: SymptomKind.SYMPTOM_ENGINE, nodeId }] : []),
       ...from(nodeId, SymptomKind.SYMPTOM_CLUSTER_PORT_IN, report.unconnected),
       ...from(nodeId, SymptomKind.SYMPTOM_PROXY_PORT_IN, hasRoutes ? report.proxyBlocked : []),
     ]),
@@ -51,13 +57,17 @@ export function raftFaults(view: StoreView, raft: RaftStatus, earlierCommit: num
     .map(({ id }) => ({ kind: SymptomKind.SYMPTOM_RAFT, nodeId: id }));
 }
 
-/** Nodes that the leader has lost, with each node that still connects to them. */
+/** Nodes that the leader has lost, with each node that still connects to them; and those that it loses for their engine. */
 export function cutOffNodes(view: StoreView, { reports, silent }: Survey): Fault[] {
-  return reports.flatMap(({ nodeId: peerId, connected }) =>
-    connected
-      .filter((id) => silent.includes(id) || !isReady(view.node(id)))
-      .map((nodeId) => ({ kind: SymptomKind.SYMPTOM_CUT_OFF, nodeId, peerId })),
-  );
+  const lackingEngine = reports.flatMap(({ nodeId, lacksEngine }) => (lacksEngine ? nodeId : []));
+  return [
+    ...lackingEngine.map((nodeId) => ({ kind: SymptomKind.SYMPTOM_ENGINE, nodeId })),
+    ...reports.flatMap(({ nodeId: peerId, connected }) =>
+      connected
+        .filter((id) => (silent.includes(id) || !isReady(view.node(id))) && !lackingEngine.includes(id))
+        .map((nodeId) => ({ kind: SymptomKind.SYMPTOM_CUT_OFF, nodeId, peerId })),
+    ),
+  ];
 }
 
 /**

@@ -25,6 +25,13 @@ export interface Report {
   /** Those from which no packet of the overlay has come back for a while, or only small ones. */
   overlayBlocked: string[];
   largeLost: string[];
+  /** Those whose packets arrive, but which have stopped answering pings. */
+  pingsLost: string[];
+  /** Those with which it shares an encrypted network, and those of them from which nothing has come back there. */
+  encrypted: string[];
+  encryptedBlocked: string[];
+  /** Its engine has not answered, so that nothing is known of overlay networks. */
+  lacksEngine: boolean;
 }
 
 /** The answers of one round. */
@@ -38,6 +45,8 @@ export interface Survey {
 export class Surveyor {
   readonly #peers: NodeConnector;
   readonly #connections = new Map<string, { addr: string; peer: NodeConnection<NodePathsServer> }>();
+  /** These are still asked when they are down, as their answer tells why. */
+  #lackingEngine = new Set<string>();
 
   constructor(peers: NodeConnector) {
     this.#peers = peers;
@@ -46,10 +55,11 @@ export class Surveyor {
   /** Asks all ready nodes. `onReport` gets the reports so far, which need not wait for nodes that do not answer. */
   async survey(view: StoreView, logger: Logger, onReport: (reports: Report[]) => void): Promise<Survey> {
     const nodes = view.nodes().filter((node) => !hasLeft(node) && nodeAddress(node) !== "");
-    for (const id of this.#connections.keys()) if (!isReady(view.node(id))) this.#close(id);
+    const isAsked = (id: string) => isReady(view.node(id)) || this.#lackingEngine.has(id);
+    for (const id of this.#connections.keys()) if (!isAsked(id)) this.#close(id);
     const survey: Survey = { reports: [], silent: [] };
     const ask = async (node: Node, index: number) => {
-      if (!isReady(node)) return;
+      if (!isAsked(node.id)) return;
       const others = [...nodes.slice(index + 1), ...nodes.slice(0, index)];
       const targets = others.filter((other, i) => i < MAX_TARGETS || other.manager);
       let reply: TryPathsReply;
@@ -68,6 +78,7 @@ export class Surveyor {
       onReport(survey.reports);
     };
     await Promise.all(nodes.map(ask));
+    this.#lackingEngine = new Set(survey.reports.flatMap((each) => (each.lacksEngine ? each.nodeId : [])));
     return survey;
   }
 
@@ -91,11 +102,13 @@ export class Surveyor {
   }
 }
 
-function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
+/** What a node's reply says about the paths to `targets`. */
+export function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
   // the best one counts, since a former node at the same address does not answer
   const overlay = new Map(
     reply.overlay.toSorted((a, b) => a.passed - b.passed).map((path) => [path.dataPathAddr, path]),
   );
+  const tunnel = new Map(reply.encrypted.map(({ dataPathAddr, passed }) => [dataPathAddr, passed]));
   const those = (test: (target: Node) => boolean) => targets.filter(test).map((target) => target.id);
   const isUnconnected = (target: Node) => reply.unreachable.includes(nodeAddress(target));
   return {
@@ -105,8 +118,16 @@ function reportOf({ id }: Node, targets: Node[], reply: TryPathsReply): Report {
     proxyBlocked: those((target) => reply.proxyBlocked.includes(nodeAddress(target))),
     overlayBlocked: those(({ dataPathAddr }) => {
       const path = overlay.get(dataPathAddr);
-      return path?.passed === 0 || path?.wasSilent === true;
+      // if only the way there is broken, the other node reports that it hears nothing
+      return path?.passed === 0 ? !path.isHeard : path?.wasSilent === true;
     }),
+    pingsLost: those(({ dataPathAddr }) => {
+      const { passed, isHeard = false, wasSilent = false } = overlay.get(dataPathAddr) ?? {};
+      return passed === 0 && isHeard && wasSilent;
+    }),
+    encrypted: those(({ dataPathAddr }) => tunnel.has(dataPathAddr)),
+    encryptedBlocked: those(({ dataPathAddr }) => tunnel.get(dataPathAddr) === 0),
+    lacksEngine: reply.engineError !== undefined,
     largeLost: those(({ dataPathAddr }) => {
       const { passed = 0, mtu = 0 } = overlay.get(dataPathAddr) ?? {};
       return passed > 0 && passed < mtu;

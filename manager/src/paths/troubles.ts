@@ -76,7 +76,10 @@ function lasts(faults: TimedFault[]): boolean {
 }
 
 function symptomsOf(faults: Fault[]): Symptom[] {
-  return [...Map.groupBy(faults, ({ kind }) => kind)]
+  const byKind = Map.groupBy(faults, ({ kind }) => kind);
+  // a path that is broken one way loses pings too
+  if (byKind.has(SymptomKind.SYMPTOM_OVERLAY)) byKind.delete(SymptomKind.SYMPTOM_PINGS);
+  return [...byKind]
     .map(([kind, all]) => ({ kind, peerIds: [...new Set(all.flatMap(({ peerId }) => peerId ?? []))].sort() }))
     .sort((a, b) => a.kind - b.kind);
 }

@@ -13,6 +13,8 @@ import {
   type TryPathsReply,
 } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Node, NodeState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import type { OverlayPath } from "@creel/shared/gen/engine/v1/network.ts";
+import { tunnelPort } from "@creel/shared/kinds/node-troubles";
 import { proxyAddress } from "@creel/shared/kinds/routes";
 import { hostnameOf } from "@creel/shared/node-name";
 import { connect, type IdentitySource, isReachable } from "@creel/shared/tls";
@@ -38,6 +40,8 @@ export async function tryPaths(
   const port = view.cluster().dataPathPort || 4789;
   const turns = new Semaphore(AT_ONCE);
 
+  const replies = new Map<string, TryPathsReply>();
+
   async function ask(node: Node): Promise<Partial<NodeCheck>> {
     const addr = nodeAddress(node);
     if (!up.includes(node)) return { Error: "it is down" };
@@ -46,14 +50,14 @@ export async function tryPaths(
     const client = connect(NodePathsClient, addr, identity, { nodeId: node.id });
     try {
       const calls = createPromiseClient<NodePathsServer>(client, NodePathsService, addr, TIMEOUT_MS);
-      const others = up.filter((other) => other !== node);
-      const reply = await calls.try({ addrs: others.map(nodeAddress) });
+      const reply = await calls.try({ addrs: up.filter((other) => other !== node).map(nodeAddress) });
+      if (reply.engineError !== undefined) return { Error: reply.engineError };
       const asked = clock.now();
       const { now } = await calls.clock({});
+      replies.set(node.id, reply);
       return {
         BehindNAT: reply.behindNat,
         ClockOffsetMs: Math.round(now - Math.min(Math.max(now, asked), clock.now())),
-        Paths: others.map((other) => pathTo(other, reply)),
       };
     } catch (error) {
       const code = ((error as Error).cause as { code?: unknown } | undefined)?.code;
@@ -74,18 +78,38 @@ export async function tryPaths(
     Paths: [],
     ...(await turns.run(() => ask(node))),
   });
-  return await Promise.all(nodes.map(check));
+  const checks = await Promise.all(nodes.map(check));
+  return checks.map((each) => {
+    const [from, reply] = [view.node(each.ID), replies.get(each.ID)];
+    if (!from || !reply) return each;
+    const others = up.filter(({ id }) => id !== from.id);
+    return { ...each, Paths: others.map((to) => pathCheck([from, reply], [to, replies.get(to.id)], port)) };
+  });
 }
 
-function pathTo(node: Node, { overlay, unreachable, proxyBlocked }: TryPathsReply): PathCheck {
-  // a former node at the same address does not answer
-  const [path] = overlay
-    .filter(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr)
-    .sort((a, b) => b.passed - a.passed);
+/** The path between two nodes, by the replies of both. */
+function pathCheck(
+  [from, { overlay, encrypted, unreachable, proxyBlocked }]: [Node, TryPathsReply],
+  [to, other]: [Node, TryPathsReply | undefined],
+  port: number,
+): PathCheck {
+  const [path, back] = [pathTo(to, overlay), pathTo(from, other?.overlay)];
+  const arePingsDropped = path?.passed === 0 && path.isHeard && back && (back.passed > 0 || back.isHeard);
+  const isTunnelBlocked = pathTo(to, encrypted)?.passed === 0 && pathTo(from, other?.encrypted);
   return {
-    To: node.id,
-    Connects: !unreachable.includes(nodeAddress(node)),
-    ...(proxyBlocked.includes(nodeAddress(node)) && { BlockedProxy: proxyAddress(nodeAddress(node)) }),
-    ...(path && { Overlay: { MTU: path.mtu, Passed: path.passed } }),
+    To: to.id,
+    Connects: !unreachable.includes(nodeAddress(to)),
+    ...(proxyBlocked.includes(nodeAddress(to)) && { BlockedProxy: proxyAddress(nodeAddress(to)) }),
+    ...(path && {
+      Overlay: { MTU: path.mtu, Passed: path.passed, ...(arePingsDropped && { PingsDropped: true }) },
+    }),
+    ...(isTunnelBlocked && { BlockedTunnel: `${to.dataPathAddr}:${tunnelPort(port)}` }),
   };
+}
+
+function pathTo(node: Node, paths: OverlayPath[] = []): OverlayPath | undefined {
+  // a former node at the same address does not answer
+  return paths
+    .filter(({ dataPathAddr }) => dataPathAddr === node.dataPathAddr)
+    .sort((a, b) => b.passed - a.passed)[0];
 }

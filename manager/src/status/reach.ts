@@ -7,9 +7,12 @@ import { hostnameOf } from "@creel/shared/node-name";
 import type { Finding } from "../causes/finding.ts";
 import { shortList } from "../causes/placement.ts";
 import { isDown, isLive, isReady, type StoreView } from "../store/mod.ts";
+import { lostAddressId } from "./addresses.ts";
 import { nodeDownId, nodeSubject } from "./nodes.ts";
 
 const MOST_LOST_ID = "most-nodes";
+/** If the leader has lost its address, its own worker reports that at about the same time. */
+const MOST_LOST_DELAY_MS = 3_000;
 /** A service's problem follows from a node's if it has begun this long before that was found, or after it. */
 const EARLIER_MS = 30_000;
 const LATER_MS = 120_000;
@@ -29,10 +32,12 @@ export function withCommonCauses(view: StoreView, leaderId: string, found: Findi
   const leader = view.node(leaderId);
   if (!leader || lost.length < 2) return findings;
   const ids = new Set(lost.map(({ id }) => nodeDownId(id)));
+  const lostAddress = findings.find(({ ID }) => ID === lostAddressId(leaderId))?.ID;
   for (const finding of findings)
-    if (ids.has(finding.ID) || ids.has(finding.CausedBy ?? "")) finding.CausedBy = MOST_LOST_ID;
+    if (ids.has(finding.ID) || ids.has(finding.CausedBy ?? ""))
+      finding.CausedBy = lostAddress ?? MOST_LOST_ID;
   return [
-    mostLostFinding(leader, lost),
+    { ...mostLostFinding(leader, lost), ...(lostAddress && { CausedBy: lostAddress }) },
     ...findings.filter(({ ID, Severity }) => !ids.has(ID) || Severity !== "pending"),
   ];
 }
@@ -47,7 +52,7 @@ function mostLostFinding(leader: Node, lost: Node[]): Finding {
     Subject: nodeSubject(leader),
     Summary: `${name}, the leader, has lost contact with most nodes`,
     since: minOf(lost.map(({ status }) => status?.since ?? 0)),
-    alertDelay: 0,
+    alertDelay: MOST_LOST_DELAY_MS,
     causes: () => [
       `${shortList(names)} fell silent at once: check the network and firewall of ${name} first`,
       lost.every(isDown)

@@ -7,11 +7,14 @@ import {
   type MembershipServer,
   MembershipService,
 } from "@creel/shared/gen/cluster/v1/ca.ts";
-import { TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { type NodePathsServer, NodePathsService } from "@creel/shared/gen/cluster/v1/control.ts";
+import { type Node, TaskState, TaskStatus } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { hostnameOf } from "@creel/shared/node-name";
 import type { NodeConnector } from "@creel/shared/tls";
 import type { Finding } from "../causes/finding.ts";
 import { nodeName } from "../causes/format.ts";
-import type { Store, StoreView } from "../store/mod.ts";
+import { nodeAddress } from "../grpc/addresses.ts";
+import { hasLeft, type Store, type StoreView } from "../store/mod.ts";
 import type { ClusterUsage } from "../usage/cluster-usage.ts";
 import { clusterSubject } from "./nodes.ts";
 
@@ -42,14 +45,16 @@ export async function silentManagers(
   return silent.flat();
 }
 
-/** Whether another manager has a leader. Then this one is cut off from it, which that leader tells. */
+/** Whether another manager or a worker has a leader. Then this one is cut off from it, which that leader tells. */
 export async function othersHaveLeader(
   view: StoreView,
   selfId: string,
   peers: NodeConnector,
 ): Promise<boolean> {
-  const answers = view.nodes().map(async ({ id, manager }) => {
-    if (!manager || id === selfId) return false;
+  const answers = view.nodes().map(async (node) => {
+    const { id, manager } = node;
+    if (id === selfId) return false;
+    if (!manager) return await hasSession(node, peers);
     const peer = peers.open<MembershipServer>(MembershipService, manager.addr, { nodeId: id }, TIMEOUT_MS);
     try {
       // it is answered only after a read from the leader
@@ -65,12 +70,39 @@ export async function othersHaveLeader(
   return (await Promise.all(answers)).includes(true);
 }
 
+async function hasSession(node: Node, peers: NodeConnector): Promise<boolean> {
+  if (hasLeft(node) || nodeAddress(node) === "") return false;
+  const peer = peers.open<NodePathsServer>(
+    NodePathsService,
+    nodeAddress(node),
+    { nodeId: node.id },
+    TIMEOUT_MS,
+  );
+  try {
+    return (await peer.calls.session({})).connected;
+  } catch {
+    // it is out of reach, or of an earlier release
+    return false;
+  } finally {
+    peer.close();
+  }
+}
+
 /** The problem that there is no leader, with the managers that are missing. */
 export function namingSilent(finding: Finding, view: StoreView, silent: string[]): Finding {
   if (finding.Kind !== "no-leader" || silent.length === 0) return finding;
   const names = silent.map((id) => nodeName(view, id)).sort();
   const line = `${names.join(", ")} ${names.length === 1 ? "does" : "do"} not answer`;
-  return { ...finding, causes: () => finding.causes().toSpliced(1, 0, line) };
+  const others = view.nodes().filter(({ manager, id }) => manager && !silent.includes(id));
+  const [self] = others;
+  // alone, it cannot tell whether they are lost or it is, if they are a majority without it
+  const doubt =
+    self && others.length === 1 && silent.length > 1
+      ? [
+          `if they run, only ${hostnameOf(self)} is cut off, and the cluster goes on without it: check its network first`,
+        ]
+      : [];
+  return { ...finding, causes: () => [...finding.causes().toSpliced(1, 0, line), ...doubt] };
 }
 
 /** The reports that the nodes would have made of tasks which the state has as running, and they do not. */

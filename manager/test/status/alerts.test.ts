@@ -261,6 +261,28 @@ describe("alerts", () => {
     assert.match(sent[0]!.Text, /host-m1 does not answer/);
   });
 
+  it("come from a manager that reaches no other only if no worker has a leader, and then doubt its network", async () => {
+    add("ops");
+    term.abort();
+    const worker = cluster.view.node("w");
+    cluster.setNode("w", worker?.status && { ...worker.status, addr: "10.9.0.4" }, worker?.description);
+    let connected = true;
+    const peers = { open: () => ({ calls: { session: async () => ({ connected }) }, close() {} }) };
+    const alone = new DirectAlerts({
+      replica: { view: () => cluster.view },
+      raftFacts: () => cluster.raftFacts("m3"),
+      peers: peers as unknown as NodeConnector,
+      ...{ callWebhook: call, clock, random: cluster.random, logger },
+    });
+    alone.raftChanged({ leader: 0 });
+    await pass(70);
+    assert.equal(sent.length, 0);
+    connected = false;
+    await pass(30);
+    alone.stop();
+    assert.match(sent[0]?.Text ?? "", /host-m1, host-m2 do not answer[\s\S]*only host-m3 is cut off/);
+  });
+
   it("keep users' text as text, within the limits of each form", () => {
     const causes = ["<!channel> @everyone [a](b) ü\r\nx", "語".repeat(5000)];
     const begun = [AlertProblem.fromPartial({ summary: "wéb\r\nX: y", severity: "critical", causes })];

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
+import { TryPathsReply } from "@creel/shared/gen/cluster/v1/control.ts";
 import { SymptomKind } from "@creel/shared/gen/cluster/v1/node_troubles.ts";
-import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { NodeState, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { write } from "@creel/shared/kind";
 import { NODE_TROUBLES } from "@creel/shared/kinds/node-troubles";
-import type { Fault } from "../../src/paths/faults.ts";
+import { cutOffNodes, type Fault, pathFaults } from "../../src/paths/faults.ts";
+import { reportOf, type Survey } from "../../src/paths/survey.ts";
 import { FaultHistory } from "../../src/paths/troubles.ts";
 import { aNetwork, aServiceSpec, aTaskSpec, putNetwork } from "../support/specs.ts";
 import { Cluster } from "./support.ts";
@@ -22,9 +24,9 @@ describe("nodes that are half there", () => {
   });
 
   /** Rounds of five seconds that all find these faults. */
-  function rounds(count: number, faults: Fault[] = []): void {
+  function rounds(count: number, faults: Fault[] = [], cutOff: Fault[] = []): void {
     for (let round = 0; round < count; round++) {
-      const troubles = history.judge(cluster.view, faults, [], cluster.now, "m1");
+      const troubles = history.judge(cluster.view, faults, cutOff, cluster.now, "m1");
       const before = cluster.view.of(NODE_TROUBLES).list();
       cluster.apply(write(before.map(({ id }) => NODE_TROUBLES.remove(id))));
       cluster.apply(write(troubles.map((trouble) => NODE_TROUBLES.put(trouble))));
@@ -32,6 +34,67 @@ describe("nodes that are half there", () => {
     }
   }
   const causes = () => cluster.status().Problems.flatMap(({ Causes }) => Causes);
+
+  type Reply = Parameters<typeof TryPathsReply.fromPartial>[0];
+  const path = (dataPathAddr: string, passed: number, more = {}) => ({
+    dataPathAddr,
+    mtu: 1450,
+    passed,
+    ...more,
+  });
+
+  /** Rounds in which m2 and w try the path between them. A node's data-path address is its id. */
+  function replies(ofM2: Reply, ofW: Reply): void {
+    const node = (id: string) => ({ ...(cluster.view.node(id) ?? assert.fail(id)), dataPathAddr: id });
+    const reports = [
+      reportOf(node("m2"), [node("w")], TryPathsReply.fromPartial(ofM2)),
+      reportOf(node("w"), [node("m2")], TryPathsReply.fromPartial(ofW)),
+    ];
+    const survey: Survey = { reports, silent: [] };
+    rounds(7, pathFaults(cluster.view, survey, "m1"), cutOffNodes(cluster.view, survey));
+  }
+
+  it("are not those whose firewalls drop pings, unless load balancing avoids them for it", () => {
+    const heard = { isHeard: true };
+    replies({ overlay: [path("w", 0, heard)] }, { overlay: [path("m2", 0, heard)] });
+    assert.deepEqual(causes(), []);
+    const avoided = { overlay: [path("w", 0, { ...heard, wasSilent: true })] };
+    replies(avoided, { overlay: [path("m2", 1450)] });
+    assert.match(causes().join(), /^a firewall has begun to drop pings [^,]*, so [^,]*$/);
+    replies(avoided, { overlay: [path("m2", 0)] });
+    assert.match(causes().join(), /^containers on [^,]*open 4789\/udp[^,]*$/);
+  });
+
+  it("are those that share an encrypted network which passes nothing", () => {
+    replies({ encrypted: [path("w", 0)] }, {});
+    assert.deepEqual(causes(), [], "w has no reason to answer");
+    replies({ encrypted: [path("w", 0)] }, { encrypted: [path("m2", 0)] });
+    assert.match(causes().join(), /on encrypted networks: open 4790\/udp/);
+  });
+
+  it("say so if their engine hangs, and not that their network is at fault", () => {
+    cluster.kill("w");
+    replies({}, { engineError: "timeout" });
+    assert.match(causes().join(), /creeld runs on host-w, but its creel-engine does not answer/);
+    assert.doesNotMatch(causes().join(), /network path/);
+  });
+
+  it("have one cause if the leader has lost its address, and with it most nodes", () => {
+    const { status, description } = cluster.view.node("m1") ?? {};
+    const lostAddress = { address: "10.9.0.1", since: cluster.now, uplink: "", uplinkAddress: "" };
+    cluster.setNode("m1", status, description && { ...description, lostAddress });
+    for (const id of ["m2", "m3", "w"]) {
+      const node = cluster.view.node(id);
+      const lost = { state: NodeState.NODE_STATE_DOWN, lostWithMost: true };
+      cluster.setNode(id, node?.status && { ...node.status, ...lost }, node?.description);
+    }
+    const problems = cluster.status().Problems;
+    assert.ok(problems.some(({ Kind }) => Kind === "leader-cut-off"));
+    assert.deepEqual(
+      problems.flatMap(({ Kind, CausedBy }) => (CausedBy ? [] : Kind)),
+      ["address-lost"],
+    );
+  });
 
   it("are a problem after 20 s, until 30 s after the last fault, also for a new leader", () => {
     rounds(4, OVERLAY_OF_W);

@@ -3,9 +3,15 @@
 use crate::controller::Controller;
 use crate::error::Result;
 use crate::model::{OverlaySpec, Peer};
+use crate::netns::Netns;
 use crate::network::{Devices, Network, Spec};
 use crate::overlay::Underlay;
 use crate::tunnel::{PeerConfig, Peers};
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+/// The tunnel's namespace, the addresses of the other nodes inside and outside, and its MTU.
+type TunnelEnds = (Netns, BTreeMap<Ipv4Addr, Ipv4Addr>, u32);
 
 impl OverlaySpec {
     /// The same network with encryption, if it has none.
@@ -45,6 +51,19 @@ impl Controller {
         self.update_tunnel()?;
         self.rebuild_host_table()?;
         self.save_network(id)
+    }
+
+    /// None if no encrypted network has containers on other nodes.
+    pub(crate) fn tunnel_to_try(&mut self) -> Result<Option<TunnelEnds>> {
+        let Some((netns, mtu)) = self.tunnel.inside()? else {
+            return Ok(None);
+        };
+        let here = self.data_path()?;
+        let encrypted = self.networks.values().filter(|n| n.is_encrypted());
+        let peers = encrypted.flat_map(|n| n.record.peers.values());
+        let others = peers.filter(|peer| peer.key.is_some() && peer.vtep != here);
+        let nodes: BTreeMap<_, _> = others.map(|peer| (peer.vtep, peer.vtep)).collect();
+        Ok((!nodes.is_empty()).then_some((netns, nodes, mtu)))
     }
 
     /// Restarts the process that encrypts, if it has ended.

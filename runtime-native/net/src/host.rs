@@ -16,7 +16,7 @@ use crate::model::{BridgeSpec, DnsConfig, Endpoint, HostConfig, MacvlanSpec, Ove
 use crate::netns::{self, Netns};
 use crate::netns_pool::NetnsPool;
 use crate::network::Spec;
-use crate::node_probe::{self, NodePath};
+use crate::node_probe::{self, NodePath, Way};
 use crate::peer_keys::PublicKey;
 use crate::sandbox::PreparedNetns;
 use std::net::Ipv4Addr;
@@ -200,11 +200,14 @@ impl Host {
     }
 
     /// The programs of the host that listen on ports. Published ports that they no longer have are given to the cluster's
-    /// services. Agents call this every few seconds, so the process that encrypts networks and the routes
-    /// to the ingress network are checked, too.
+    /// services. Agents call this every few seconds, so the process that encrypts networks, and the interface and
+    /// routes to the ingress network are checked, too.
     pub fn listeners(&self) -> Result<Vec<HostListener>> {
         let netns = {
             let mut controller = self.controller();
+            if let Err(error) = controller.restore_ingress_interface() {
+                tracing::warn!(%error, "cannot restore the node's interface on the ingress network");
+            }
             controller.route_ingress();
             controller.revive_tunnel()?;
             if controller.table.ingress_filter().has_listeners() {
@@ -225,14 +228,30 @@ impl Host {
         self.controller().default_mtu = mtu;
     }
 
-    /// Sends packets of several sizes to each other node, over the ingress network. Takes up to three seconds.
+    /// Sends packets of several sizes to each other node over the ingress network, and to those at the other ends of the tunnel
+    /// through it. Takes up to three seconds.
     pub fn try_paths(&self) -> Result<Vec<NodePath>> {
-        let (nodes, mtu) = self.controller().paths_to_try();
-        let mut paths = node_probe::try_paths(&self.netns, &nodes, mtu)?;
+        let mut controller = self.controller();
+        let (nodes, mtu) = controller.paths_to_try();
+        let way = Way::Ingress(controller.ingress_interface()?.map(|link| link.index));
+        let tunnel = controller.tunnel_to_try()?;
+        drop(controller);
+        let (paths, encrypted) = std::thread::scope(|scope| {
+            let encrypted = tunnel.map(|(netns, nodes, mtu)| {
+                scope.spawn(move || node_probe::try_paths(&netns, Way::Tunnel, &nodes, mtu))
+            });
+            let paths = node_probe::try_paths(&self.netns, way, &nodes, mtu);
+            (
+                paths,
+                encrypted.map(|thread| thread.join().expect("does not panic")),
+            )
+        });
+        let mut paths = paths?;
         let controller = self.controller();
         for path in &mut paths {
             path.was_silent = controller.was_silent(path.node);
         }
+        paths.extend(encrypted.transpose()?.unwrap_or_default());
         Ok(paths)
     }
 

@@ -60,6 +60,10 @@ pub struct Link {
     pub mtu: u32,
     /// `bridge`, `veth`, `vxlan`, …; empty for physical devices.
     pub kind: String,
+    /// Whether it has been set up.
+    pub is_up: bool,
+    /// How often it has got or lost its carrier.
+    pub carrier_changes: u32,
 }
 
 /// A netlink socket for the links, addresses and routes of one namespace.
@@ -403,6 +407,8 @@ fn parse(payload: &[u8]) -> Option<Link> {
             .map(Mac),
         mtu: attributes.u32(IFLA_MTU).unwrap_or(0),
         kind,
+        is_up: u32::from_ne_bytes(payload.get(8..12)?.try_into().ok()?) & libc::IFF_UP as u32 != 0,
+        carrier_changes: attributes.u32(libc::IFLA_CARRIER_CHANGES).unwrap_or(0),
     })
 }
 

@@ -6,6 +6,7 @@ use crate::background::BackgroundThread;
 use crate::error::{Context, Result};
 use crate::ingress_routes::PROBE_ADDRESS;
 use crate::netns::Netns;
+use crate::probe_listener::ProbeListener;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
@@ -29,7 +30,7 @@ const ATTEMPTS: usize = 3;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const ECHO_REPLY: u8 = 0;
-const ECHO_REQUEST: u8 = 8;
+pub(crate) const ECHO_REQUEST: u8 = 8;
 const ICMP_FILTER: libc::c_int = 1;
 
 /// Sends requests from `netns` to the addresses that `nodes` returns. Calls `changed` with those that do not answer
@@ -121,24 +122,40 @@ pub struct NodePath {
     pub passed: u32,
     /// The continuous probe has missed its answers in the last seconds.
     pub was_silent: bool,
+    /// It has not answered at once, but its own requests arrive here.
+    pub is_heard: bool,
+    /// This is the path through the tunnel of encrypted networks.
+    pub is_encrypted: bool,
 }
 
-/// Tries the paths to `nodes`: their ingress addresses, each with the data-path address.
+/// What the packets of [`try_paths`] travel on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Way {
+    /// The ingress network, with the index of the node's interface there, if it exists.
+    Ingress(Option<u32>),
+    Tunnel,
+}
+
+/// Tries the paths from `netns` to `nodes`: their addresses on that way, each with the data-path address.
 pub(crate) fn try_paths(
     netns: &Netns,
+    way: Way,
     nodes: &BTreeMap<Ipv4Addr, Ipv4Addr>,
     mtu: u32,
 ) -> Result<Vec<NodePath>> {
-    let socket = netns
-        .run(open_socket)?
-        .context(|| "try the paths to other nodes".into())?;
-    bind(&socket);
+    let what = || "try the paths to other nodes".to_owned();
+    let socket = netns.run(open_socket)?.context(what)?;
+    if way != Way::Tunnel {
+        bind(&socket);
+    }
     let id = new_id();
     let path = |node: &Ipv4Addr| NodePath {
         node: *node,
         mtu,
         passed: 0,
         was_silent: false,
+        is_heard: false,
+        is_encrypted: way == Way::Tunnel,
     };
     let mut paths: BTreeMap<_, _> = nodes
         .iter()
@@ -151,7 +168,15 @@ pub(crate) fn try_paths(
                 .and_modify(|path| path.passed = path.passed.max(size.into()));
         }
     };
-    for _ in 0..ATTEMPTS {
+    let mut listener = None;
+    for attempt in 0..ATTEMPTS {
+        if let Way::Ingress(Some(index)) = way
+            && attempt == 1
+            && paths.values().any(|path| path.passed == 0)
+        {
+            // A kernel may have no packet sockets. Then nobody is heard.
+            listener = netns.run(|| ProbeListener::open_here(index))?.ok();
+        }
         for address in nodes.keys() {
             let sizes = SIZES.into_iter().filter(|size| *size < mtu).chain([mtu]);
             for size in sizes.filter(|size| *size > paths[address].passed) {
@@ -163,6 +188,9 @@ pub(crate) fn try_paths(
         while Instant::now() < end && paths.values().any(|path| path.passed < mtu) {
             std::thread::sleep(Duration::from_millis(5));
             read(&mut paths);
+            for sender in listener.iter_mut().flat_map(ProbeListener::senders) {
+                paths.entry(sender).and_modify(|path| path.is_heard = true);
+            }
         }
     }
     Ok(paths.into_values().collect())

@@ -69,15 +69,15 @@ impl Overlay {
         underlay: Underlay,
     ) -> Result<Self> {
         let opened = netns::is_bound(path).then(|| Self::open(path, spec));
-        if let Some(Ok(overlay)) = opened {
-            return overlay.connect_host(host, host_links);
+        if let Some(Ok(mut overlay)) = opened {
+            return overlay.connect_host(host, host_links).map(|()| overlay);
         }
         if opened.is_some() {
             Self::remove(path, spec, host_links)?;
         }
         let _ = std::fs::remove_file(path);
         let made = Self::create(path, spec, host_links, underlay)
-            .and_then(|made| made.connect_host(host, host_links));
+            .and_then(|mut made| made.connect_host(host, host_links).map(|()| made));
         if made.is_err() {
             let _ = Self::remove(path, spec, host_links);
         }
@@ -159,9 +159,9 @@ impl Overlay {
 
     /// Gives the node an interface on the ingress network. It has no address of that network and takes no part in ARP, because the
     /// node's own addresses may be those of tasks.
-    fn connect_host(mut self, host: &Netns, host_links: &mut Links) -> Result<Self> {
+    fn connect_host(&mut self, host: &Netns, host_links: &mut Links) -> Result<()> {
         if !self.spec.ingress {
-            return Ok(self);
+            return Ok(());
         }
         let address = self.spec.node_address.ok_or_else(|| {
             Error::new(
@@ -184,7 +184,17 @@ impl Overlay {
             &settings.map(|(name, value)| (sysctl::interface_setting(&interface, name), value)),
         )?;
         self.host_side = Some((Links::open(host)?, host_links.index(&interface)?));
-        Ok(self)
+        Ok(())
+    }
+
+    /// Replaces that interface. The locations of other nodes' addresses must be set again.
+    pub(crate) fn reconnect_host(&mut self, host: &Netns, host_links: &mut Links) -> Result<()> {
+        self.links.delete(HOST_SIDE)?;
+        self.connect_host(host, host_links)?;
+        let attached = self.attached.clone();
+        attached
+            .into_iter()
+            .try_for_each(|(address, mac)| self.route_to(address, Some(mac)))
     }
 
     fn add_host_interface(

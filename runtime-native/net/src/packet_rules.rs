@@ -219,7 +219,9 @@ impl Controller {
         }
         self.firewall
             .allow_forwarding(&self.netns, self.table.nft(), &families);
-        Ok(())
+        families
+            .iter()
+            .try_for_each(|rules| forwarding::enable(&self.netns, rules.family))
     }
 
     /// Restores the host's firewall and forwarding, unless a sandbox or an overlay network still needs them.

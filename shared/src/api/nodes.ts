@@ -42,7 +42,14 @@ export interface PathCheck {
   /** The address of its proxy, if a firewall is in front of that. */
   BlockedProxy?: string;
   /** The MTU of the ingress network, and the largest packet that came back (0: none). Undefined: the node does not know the other there. */
-  Overlay?: { MTU: number; Passed: number };
+  Overlay?: {
+    MTU: number;
+    Passed: number;
+    /** Nothing came back, but packets pass in both directions: a firewall drops pings. */
+    PingsDropped?: boolean;
+  };
+  /** The address of its end of encrypted networks, if it shares one with the node and nothing comes back there. */
+  BlockedTunnel?: string;
 }
 
 /** What `POST /creel/paths` reports of a node. */

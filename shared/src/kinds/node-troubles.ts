@@ -5,5 +5,11 @@ export const NODE_TROUBLES = defineKind("node-trouble", NodeTrouble);
 
 /** Whether containers notice it. */
 export function isOnOverlay({ kind }: Pick<Symptom, "kind">): boolean {
-  return kind === SymptomKind.SYMPTOM_OVERLAY || kind === SymptomKind.SYMPTOM_LARGE_PACKETS;
+  const { SYMPTOM_OVERLAY, SYMPTOM_LARGE_PACKETS, SYMPTOM_ENCRYPTED } = SymptomKind;
+  return kind === SYMPTOM_OVERLAY || kind === SYMPTOM_LARGE_PACKETS || kind === SYMPTOM_ENCRYPTED;
+}
+
+/** The UDP port of encrypted networks, as the engine derives it from that of VXLAN. */
+export function tunnelPort(dataPathPort: number): number {
+  return dataPathPort === 65535 ? dataPathPort - 1 : dataPathPort + 1;
 }

@@ -58,7 +58,7 @@ function checkNode({
 function checkPath(
   from: NodeCheck,
   to: NodeCheck,
-  { Connects, BlockedProxy, Overlay }: PathCheck,
+  { Connects, BlockedProxy, BlockedTunnel, Overlay }: PathCheck,
 ): Finding[] {
   const problems: Finding[] = [];
   const add = (status: Finding["status"], found: string, means: string) =>
@@ -66,11 +66,23 @@ function checkPath(
   if (!Connects) add("missing", `no connection to ${to.Addr}/tcp`, "open this port to all nodes");
   if (BlockedProxy)
     add("poor", `no connection to ${BlockedProxy}/tcp`, "routes need it: open this port to all nodes");
+  if (BlockedTunnel)
+    add(
+      "missing",
+      `no answer from ${BlockedTunnel}/udp`,
+      "encrypted networks need it: open this UDP port on both",
+    );
   if (Overlay === undefined)
     add(
       "unknown",
       "overlay networks were not tried",
       "both nodes need the ingress network, and different data-path addresses",
+    );
+  else if (Overlay.PingsDropped)
+    add(
+      "poor",
+      "packets of overlay networks pass, but a firewall drops pings",
+      "without them, a lost node gets connections for longer, and the MTU is not tried: accept ICMP on the interfaces ci* of both",
     );
   else if (Overlay.Passed === 0)
     add(

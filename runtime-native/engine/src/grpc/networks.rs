@@ -60,8 +60,7 @@ impl networks_server::Networks for NetworkService {
     }
 
     async fn try_paths(&self, _: Request<proto::Empty>) -> Reply<proto::OverlayPaths> {
-        let paths = self.0.try_paths().await?;
-        Ok(Response::new(proto::OverlayPaths { paths }))
+        Ok(Response::new(self.0.try_paths().await?))
     }
 
     async fn list_listeners(

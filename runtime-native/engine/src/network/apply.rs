@@ -27,7 +27,7 @@ impl Networks {
     }
 
     /// Tries the paths to the other nodes.
-    pub async fn try_paths(&self) -> Result<Vec<proto::OverlayPath>> {
+    pub async fn try_paths(&self) -> Result<proto::OverlayPaths> {
         let host = self.host.clone();
         let paths = blocking(move || host.try_paths().map_err(net_error)).await?;
         let convert = |path: NodePath| proto::OverlayPath {
@@ -35,8 +35,13 @@ impl Networks {
             mtu: path.mtu,
             passed: path.passed,
             was_silent: Some(path.was_silent),
+            is_heard: Some(path.is_heard),
         };
-        Ok(paths.into_iter().map(convert).collect())
+        let (encrypted, plain): (Vec<_>, Vec<_>) = paths.into_iter().partition(|path| path.is_encrypted);
+        Ok(proto::OverlayPaths {
+            paths: plain.into_iter().map(convert).collect(),
+            encrypted: encrypted.into_iter().map(convert).collect(),
+        })
     }
 
     /// The programs of the host that listen on ports.

@@ -10,7 +10,7 @@ use crate::error::{Error, Kind, Result};
 use crate::firewall::HostFirewall;
 use crate::host_table::HostTable;
 use crate::ingress_routes;
-use crate::link::{Links, Peer as LinkPeer};
+use crate::link::{Link, Links, Peer as LinkPeer};
 use crate::model::{BridgeSpec, Endpoint, HostConfig, MacvlanSpec, OverlaySpec};
 use crate::netns::Netns;
 use crate::network::{Devices, Network, NetworkRecord, Spec, ensure_bridge};
@@ -41,6 +41,8 @@ pub(crate) struct Controller {
     pub(crate) default_mtu: Option<u32>,
     /// The node's IPv4 addresses, when they were last read.
     pub(crate) node_addresses: BTreeSet<IpAddr>,
+    /// The node's interface on the ingress network, when it was last looked at.
+    pub(crate) ingress_link: Option<Link>,
     pub(crate) tunnel: Tunnel,
     pub(crate) networks: BTreeMap<String, Network>,
     pub(crate) sandboxes: BTreeMap<String, Sandbox>,
@@ -65,6 +67,7 @@ impl Controller {
             netns,
             default_mtu: None,
             node_addresses: BTreeSet::new(),
+            ingress_link: None,
             records,
             dns,
             conntrack: ConntrackFlusher::start()?,

@@ -31,6 +31,11 @@ impl Family {
     }
 }
 
+/// Whether forwarding is enabled in the calling thread's namespace.
+pub(crate) fn is_enabled_here(family: Family) -> Result<bool> {
+    Ok(family.read()? != OFF)
+}
+
 /// Whether another program has enabled forwarding in the calling thread's namespace.
 pub(crate) fn is_enabled_by_others_here(family: Family) -> Result<bool> {
     Ok(!matches!(family.read()?.as_str(), OFF | ON_BY_CREEL))

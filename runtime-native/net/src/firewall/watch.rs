@@ -93,6 +93,7 @@ fn wait_for(events: &Socket, stopped: &UnixStream, longest: Duration) -> io::Res
 /// Settings for which the kernel sends no notifications.
 #[derive(PartialEq, Eq)]
 struct PolledState {
+    forwarding: bool,
     forwarding_by_others: bool,
     legacy_filter: Option<[u8; LegacyInfo::LENGTH]>,
 }
@@ -106,6 +107,7 @@ impl PolledState {
     fn of(family: Family) -> Result<Self> {
         let legacy = iptables::has_legacy_filter_here(family).then(|| LegacyInfo::read(family));
         Ok(Self {
+            forwarding: forwarding::is_enabled_here(family)?,
             forwarding_by_others: forwarding::is_enabled_by_others_here(family)?,
             legacy_filter: legacy
                 .transpose()

@@ -119,6 +119,16 @@ impl Tunnel {
         }
     }
 
+    /// The interface's namespace and MTU, while it exists.
+    pub(crate) fn inside(&mut self) -> Result<Option<(Netns, u32)>> {
+        let path = self.netns_path();
+        let Some(interface) = &mut self.interface else {
+            return Ok(None);
+        };
+        let link = interface.links.get(INTERFACE)?;
+        link.map(|link| Ok((Netns::open(&path)?, link.mtu))).transpose()
+    }
+
     /// Forgets the interface, so that [`Tunnel::ensure`] creates it again in the same namespace.
     pub(crate) fn forget_interface(&mut self) {
         self.interface = None;

@@ -1,6 +1,8 @@
 //! Encrypted overlay networks, by the kernel's WireGuard or in user space, whichever this machine has.
 
 use crate::common::*;
+use crate::firewall::soon;
+use crate::paths::{drop_input, path_of};
 use creel_net::netns::Netns;
 use creel_net::{OverlaySpec, PresharedKey, Update};
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
@@ -113,5 +115,22 @@ fn an_overlay_is_encrypted_while_it_is_used_and_survives_restarts() {
     nodes[0].open();
     talk();
     assert_eq!(nodes[0].host().public_key(), Some(key));
+    remove_tasks(&nodes);
+}
+
+#[test]
+fn the_tunnel_is_tried_past_a_firewall_that_drops_pings() {
+    let world = World::new();
+    let nodes = [world.node(1), world.node(2)];
+    let _sandboxes = start_tasks(&nodes, true);
+    set_peer(&nodes, 0, 1);
+    set_peer(&nodes, 1, 1);
+    drop_input(&nodes[1], "ip protocol icmp");
+    soon("full packets pass", || {
+        let path = path_of(&nodes[0]);
+        path.is_encrypted && path.node == nodes[1].address && path.passed == path.mtu
+    });
+    drop_input(&nodes[1], "udp dport 4790");
+    assert_eq!(path_of(&nodes[0]).passed, 0);
     remove_tasks(&nodes);
 }

@@ -11,6 +11,7 @@ mod macvlan;
 mod names;
 mod overlaps;
 mod overlay;
+mod paths;
 mod sctp;
 mod spoofing;
 mod virtual_addresses;

@@ -203,6 +203,14 @@ export interface ControlReply {
   moves: Move[];
 }
 
+export interface SessionStateRequest {
+}
+
+export interface SessionStateReply {
+  /** this node's worker has a session with a leader */
+  connected: boolean;
+}
+
 export interface ClockRequest {
 }
 
@@ -224,6 +232,9 @@ export interface TryPathsReply {
   behindNat: boolean;
   /** of `addrs`: a firewall is in front of the port of their proxy */
   proxyBlocked: string[];
+  encrypted: OverlayPath[];
+  /** why its engine has tried no paths */
+  engineError?: string | undefined;
 }
 
 export interface TaskLogsRequest {
@@ -2694,6 +2705,125 @@ export const ControlReply: MessageFns<ControlReply> = {
   },
 };
 
+function createBaseSessionStateRequest(): SessionStateRequest {
+  return {};
+}
+
+export const SessionStateRequest: MessageFns<SessionStateRequest> = {
+  encode(_: SessionStateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SessionStateRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSessionStateRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(_: any): SessionStateRequest {
+    return {};
+  },
+
+  toJSON(_: SessionStateRequest): unknown {
+    const obj: any = {};
+    return obj;
+  },
+
+  create(base?: DeepPartial<SessionStateRequest>): SessionStateRequest {
+    return SessionStateRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<SessionStateRequest>): SessionStateRequest {
+    const message = createBaseSessionStateRequest();
+    return message;
+  },
+};
+
+function createBaseSessionStateReply(): SessionStateReply {
+  return { connected: false };
+}
+
+export const SessionStateReply: MessageFns<SessionStateReply> = {
+  encode(message: SessionStateReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.connected !== false) {
+      writer.uint32(8).bool(message.connected);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SessionStateReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSessionStateReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.connected = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): SessionStateReply {
+    return { connected: isSet(object.connected) ? globalThis.Boolean(object.connected) : false };
+  },
+
+  toJSON(message: SessionStateReply): unknown {
+    const obj: any = {};
+    if (message.connected !== false) {
+      obj.connected = message.connected;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<SessionStateReply>): SessionStateReply {
+    return SessionStateReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SessionStateReply>): SessionStateReply {
+    const message = createBaseSessionStateReply();
+    message.connected = object.connected ?? false;
+    return message;
+  },
+};
+
 function createBaseClockRequest(): ClockRequest {
   return {};
 }
@@ -2881,7 +3011,7 @@ export const TryPathsRequest: MessageFns<TryPathsRequest> = {
 };
 
 function createBaseTryPathsReply(): TryPathsReply {
-  return { unreachable: [], overlay: [], behindNat: false, proxyBlocked: [] };
+  return { unreachable: [], overlay: [], behindNat: false, proxyBlocked: [], encrypted: [], engineError: undefined };
 }
 
 export const TryPathsReply: MessageFns<TryPathsReply> = {
@@ -2897,6 +3027,12 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     }
     for (const v of message.proxyBlocked) {
       writer.uint32(34).string(v!);
+    }
+    for (const v of message.encrypted) {
+      OverlayPath.encode(v!, writer.uint32(1282).fork()).join();
+    }
+    if (message.engineError !== undefined) {
+      writer.uint32(1290).string(message.engineError);
     }
     return writer;
   },
@@ -2946,6 +3082,22 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
             message.proxyBlocked.push(reader.string());
             continue;
           }
+          case 160: {
+            if (tag !== 1282) {
+              break;
+            }
+
+            message.encrypted.push(OverlayPath.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 161: {
+            if (tag !== 1290) {
+              break;
+            }
+
+            message.engineError = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2974,6 +3126,14 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
         : globalThis.Array.isArray(object?.proxy_blocked)
         ? object.proxy_blocked.map((e: any) => globalThis.String(e))
         : [],
+      encrypted: globalThis.Array.isArray(object?.encrypted)
+        ? object.encrypted.map((e: any) => OverlayPath.fromJSON(e))
+        : [],
+      engineError: isSet(object.engineError)
+        ? globalThis.String(object.engineError)
+        : isSet(object.engine_error)
+        ? globalThis.String(object.engine_error)
+        : undefined,
     };
   },
 
@@ -2991,6 +3151,12 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     if (message.proxyBlocked?.length) {
       obj.proxyBlocked = message.proxyBlocked;
     }
+    if (message.encrypted?.length) {
+      obj.encrypted = message.encrypted.map((e) => OverlayPath.toJSON(e));
+    }
+    if (message.engineError !== undefined) {
+      obj.engineError = message.engineError;
+    }
     return obj;
   },
 
@@ -3003,6 +3169,8 @@ export const TryPathsReply: MessageFns<TryPathsReply> = {
     message.overlay = object.overlay?.map((e) => OverlayPath.fromPartial(e)) || [];
     message.behindNat = object.behindNat ?? false;
     message.proxyBlocked = object.proxyBlocked?.map((e) => e) || [];
+    message.encrypted = object.encrypted?.map((e) => OverlayPath.fromPartial(e)) || [];
+    message.engineError = object.engineError ?? undefined;
     return message;
   },
 };
@@ -3396,12 +3564,24 @@ export const NodePathsService = {
     responseSerialize: (value: TryPathsReply): Buffer => Buffer.from(TryPathsReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): TryPathsReply => TryPathsReply.decode(value),
   },
+  /** For a manager that has no leader: whether the rest of the cluster has one. */
+  session: {
+    path: "/creel.cluster.v1.NodePaths/Session" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SessionStateRequest): Buffer => Buffer.from(SessionStateRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SessionStateRequest => SessionStateRequest.decode(value),
+    responseSerialize: (value: SessionStateReply): Buffer => Buffer.from(SessionStateReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): SessionStateReply => SessionStateReply.decode(value),
+  },
 } as const;
 
 export interface NodePathsServer extends UntypedServiceImplementation {
   clock: handleUnaryCall<ClockRequest, ClockReply>;
   /** Tries the node's paths to the others. Takes up to three seconds. */
   try: handleUnaryCall<TryPathsRequest, TryPathsReply>;
+  /** For a manager that has no leader: whether the rest of the cluster has one. */
+  session: handleUnaryCall<SessionStateRequest, SessionStateReply>;
 }
 
 export interface NodePathsClient extends Client {
@@ -3432,6 +3612,22 @@ export interface NodePathsClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TryPathsReply) => void,
+  ): ClientUnaryCall;
+  /** For a manager that has no leader: whether the rest of the cluster has one. */
+  session(
+    request: SessionStateRequest,
+    callback: (error: ServiceError | null, response: SessionStateReply) => void,
+  ): ClientUnaryCall;
+  session(
+    request: SessionStateRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: SessionStateReply) => void,
+  ): ClientUnaryCall;
+  session(
+    request: SessionStateRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: SessionStateReply) => void,
   ): ClientUnaryCall;
 }
 

@@ -33,6 +33,12 @@ export const SymptomKind = {
   SYMPTOM_FLAPPING: 8,
   /** SYMPTOM_CUT_OFF - it is down for the leader, but answers the peers */
   SYMPTOM_CUT_OFF: 9,
+  /** SYMPTOM_ENCRYPTED - no packet of encrypted networks passes between it and the peers */
+  SYMPTOM_ENCRYPTED: 10,
+  /** SYMPTOM_PINGS - packets pass, but pings do not any more, so that load balancing leaves out the other end */
+  SYMPTOM_PINGS: 11,
+  /** SYMPTOM_ENGINE - its creeld answers, and its engine does not */
+  SYMPTOM_ENGINE: 12,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -49,6 +55,9 @@ export namespace SymptomKind {
   export type SYMPTOM_RAFT = typeof SymptomKind.SYMPTOM_RAFT;
   export type SYMPTOM_FLAPPING = typeof SymptomKind.SYMPTOM_FLAPPING;
   export type SYMPTOM_CUT_OFF = typeof SymptomKind.SYMPTOM_CUT_OFF;
+  export type SYMPTOM_ENCRYPTED = typeof SymptomKind.SYMPTOM_ENCRYPTED;
+  export type SYMPTOM_PINGS = typeof SymptomKind.SYMPTOM_PINGS;
+  export type SYMPTOM_ENGINE = typeof SymptomKind.SYMPTOM_ENGINE;
   export type UNRECOGNIZED = typeof SymptomKind.UNRECOGNIZED;
 }
 
@@ -84,6 +93,15 @@ export function symptomKindFromJSON(object: any): SymptomKind {
     case 9:
     case "SYMPTOM_CUT_OFF":
       return SymptomKind.SYMPTOM_CUT_OFF;
+    case 10:
+    case "SYMPTOM_ENCRYPTED":
+      return SymptomKind.SYMPTOM_ENCRYPTED;
+    case 11:
+    case "SYMPTOM_PINGS":
+      return SymptomKind.SYMPTOM_PINGS;
+    case 12:
+    case "SYMPTOM_ENGINE":
+      return SymptomKind.SYMPTOM_ENGINE;
     case -1:
     case "UNRECOGNIZED":
     default:
@@ -113,6 +131,12 @@ export function symptomKindToJSON(object: SymptomKind): string {
       return "SYMPTOM_FLAPPING";
     case SymptomKind.SYMPTOM_CUT_OFF:
       return "SYMPTOM_CUT_OFF";
+    case SymptomKind.SYMPTOM_ENCRYPTED:
+      return "SYMPTOM_ENCRYPTED";
+    case SymptomKind.SYMPTOM_PINGS:
+      return "SYMPTOM_PINGS";
+    case SymptomKind.SYMPTOM_ENGINE:
+      return "SYMPTOM_ENGINE";
     case SymptomKind.UNRECOGNIZED:
     default:
       return "UNRECOGNIZED";

@@ -145,6 +145,8 @@ export interface DataPath {
 
 export interface OverlayPaths {
   paths: OverlayPath[];
+  /** through the tunnel, to the nodes with containers on its networks */
+  encrypted: OverlayPath[];
 }
 
 /** The way to another node and back. */
@@ -156,7 +158,11 @@ export interface OverlayPath {
   /** the largest of the tried sizes that came back; 0: none */
   passed: number;
   /** in the last seconds, it has left several requests in a row without an answer */
-  wasSilent?: boolean | undefined;
+  wasSilent?:
+    | boolean
+    | undefined;
+  /** it has not answered at once, but its own requests arrive, seen before the host's firewall */
+  isHeard?: boolean | undefined;
 }
 
 /** Where an overlay address lives. `node` peers are the ingress addresses of whole nodes. */
@@ -2253,13 +2259,16 @@ export const DataPath: MessageFns<DataPath> = {
 };
 
 function createBaseOverlayPaths(): OverlayPaths {
-  return { paths: [] };
+  return { paths: [], encrypted: [] };
 }
 
 export const OverlayPaths: MessageFns<OverlayPaths> = {
   encode(message: OverlayPaths, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.paths) {
       OverlayPath.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.encrypted) {
+      OverlayPath.encode(v!, writer.uint32(1282).fork()).join();
     }
     return writer;
   },
@@ -2285,6 +2294,14 @@ export const OverlayPaths: MessageFns<OverlayPaths> = {
             message.paths.push(OverlayPath.decode(reader, reader.uint32()));
             continue;
           }
+          case 160: {
+            if (tag !== 1282) {
+              break;
+            }
+
+            message.encrypted.push(OverlayPath.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2300,6 +2317,9 @@ export const OverlayPaths: MessageFns<OverlayPaths> = {
   fromJSON(object: any): OverlayPaths {
     return {
       paths: globalThis.Array.isArray(object?.paths) ? object.paths.map((e: any) => OverlayPath.fromJSON(e)) : [],
+      encrypted: globalThis.Array.isArray(object?.encrypted)
+        ? object.encrypted.map((e: any) => OverlayPath.fromJSON(e))
+        : [],
     };
   },
 
@@ -2307,6 +2327,9 @@ export const OverlayPaths: MessageFns<OverlayPaths> = {
     const obj: any = {};
     if (message.paths?.length) {
       obj.paths = message.paths.map((e) => OverlayPath.toJSON(e));
+    }
+    if (message.encrypted?.length) {
+      obj.encrypted = message.encrypted.map((e) => OverlayPath.toJSON(e));
     }
     return obj;
   },
@@ -2317,12 +2340,13 @@ export const OverlayPaths: MessageFns<OverlayPaths> = {
   fromPartial(object: DeepPartial<OverlayPaths>): OverlayPaths {
     const message = createBaseOverlayPaths();
     message.paths = object.paths?.map((e) => OverlayPath.fromPartial(e)) || [];
+    message.encrypted = object.encrypted?.map((e) => OverlayPath.fromPartial(e)) || [];
     return message;
   },
 };
 
 function createBaseOverlayPath(): OverlayPath {
-  return { dataPathAddr: "", mtu: 0, passed: 0, wasSilent: undefined };
+  return { dataPathAddr: "", mtu: 0, passed: 0, wasSilent: undefined, isHeard: undefined };
 }
 
 export const OverlayPath: MessageFns<OverlayPath> = {
@@ -2338,6 +2362,9 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     }
     if (message.wasSilent !== undefined) {
       writer.uint32(1280).bool(message.wasSilent);
+    }
+    if (message.isHeard !== undefined) {
+      writer.uint32(1288).bool(message.isHeard);
     }
     return writer;
   },
@@ -2387,6 +2414,14 @@ export const OverlayPath: MessageFns<OverlayPath> = {
             message.wasSilent = reader.bool();
             continue;
           }
+          case 161: {
+            if (tag !== 1288) {
+              break;
+            }
+
+            message.isHeard = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2413,6 +2448,11 @@ export const OverlayPath: MessageFns<OverlayPath> = {
         : isSet(object.was_silent)
         ? globalThis.Boolean(object.was_silent)
         : undefined,
+      isHeard: isSet(object.isHeard)
+        ? globalThis.Boolean(object.isHeard)
+        : isSet(object.is_heard)
+        ? globalThis.Boolean(object.is_heard)
+        : undefined,
     };
   },
 
@@ -2430,6 +2470,9 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     if (message.wasSilent !== undefined) {
       obj.wasSilent = message.wasSilent;
     }
+    if (message.isHeard !== undefined) {
+      obj.isHeard = message.isHeard;
+    }
     return obj;
   },
 
@@ -2442,6 +2485,7 @@ export const OverlayPath: MessageFns<OverlayPath> = {
     message.mtu = object.mtu ?? 0;
     message.passed = object.passed ?? 0;
     message.wasSilent = object.wasSilent ?? undefined;
+    message.isHeard = object.isHeard ?? undefined;
     return message;
   },
 };
