@@ -123,7 +123,7 @@ const ROWS: Row[] = [
     name: "the engine of the database's node hangs",
     managers: 1,
     begin: (lab) => suspend(lab, HOME, "engine"),
-    alert: /^node3 is down\n[\s\S]*its creel-engine does not answer/,
+    alert: /^node3 is (down|only partly reachable)\n[\s\S]*its creel-engine does not answer/,
   },
   {
     name: "the only manager gets another address than the one that it was given",

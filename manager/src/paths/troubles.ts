@@ -22,6 +22,8 @@ interface TimedFault extends Fault {
 export class FaultHistory {
   #faults: TimedFault[] = [];
   readonly #downs = new Map<string, Millis[]>();
+  /** Since when no round has been without a failed connection of the node. */
+  #unconnectedSince = new Map<string, Millis>();
   #firstRoundAt: Millis | undefined;
 
   wentDown(nodeId: string, at: Millis): void {
@@ -42,13 +44,17 @@ export class FaultHistory {
     this.#faults = [...this.#faults, ...found.map((fault) => ({ ...fault, at }))].filter(counts);
     const blamed = blame(this.#faults, (id) => (stored.get(id)?.confirmed ? 1 : id === leaderId ? -1 : 0));
     for (const id of this.#downs.keys()) if (!view.node(id) || hasLostAddress(id)) this.#downs.delete(id);
+    this.#noteUnconnected(blamed, at);
     const isNewLeader = at - this.#firstRoundAt < CALM_MS;
     return view.nodes().flatMap((node): NodeTrouble[] => {
       const known = stored.get(node.id);
       const faults = blamed.get(node.id) ?? [];
       const recent = faults.filter((fault) => at - fault.at < CALM_MS);
       const flaps = this.#flaps(node.id, at);
-      const confirmed = flaps.length > 0 || (recent.length > 0 && (known?.confirmed || lasts(faults)));
+      // it may be about to be lost altogether, which an earlier stray fault must not turn into being half there
+      const mayBeLost = at - (this.#unconnectedSince.get(node.id) ?? -Infinity) < MIN_SPAN_MS;
+      const isLasting = known?.confirmed || (lasts(faults) && !mayBeLost);
+      const confirmed = flaps.length > 0 || (recent.length > 0 && isLasting);
       if (!confirmed && known?.confirmed && isNewLeader && isReady(node)) return [known];
       // the next fault is judged by itself
       if (!confirmed && known?.confirmed)
@@ -60,6 +66,14 @@ export class FaultHistory {
       const since = known?.since ?? minOf([at, ...[...faults, ...flaps].map((fault) => fault.at)]);
       return symptoms.length > 0 ? [{ id: node.id, meta: undefined, since, confirmed, symptoms }] : [];
     });
+  }
+
+  #noteUnconnected(blamed: Map<string, TimedFault[]>, at: Millis): void {
+    const { SYMPTOM_CLUSTER_PORT_IN, SYMPTOM_CLUSTER_PORT_OUT } = SymptomKind;
+    const isNow = (fault: TimedFault) =>
+      fault.at === at && (fault.kind === SYMPTOM_CLUSTER_PORT_IN || fault.kind === SYMPTOM_CLUSTER_PORT_OUT);
+    const ids = [...blamed].flatMap(([id, faults]) => (faults.some(isNow) ? id : []));
+    this.#unconnectedSince = new Map(ids.map((id) => [id, this.#unconnectedSince.get(id) ?? at]));
   }
 
   #flaps(nodeId: string, now: Millis): TimedFault[] {

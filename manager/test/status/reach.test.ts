@@ -109,6 +109,24 @@ describe("nodes that are half there", () => {
     assert.deepEqual(cluster.problems(), []);
   });
 
+  it("are not those that are being lost, whatever stray fault came before", () => {
+    const unconnected = paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1", "m2"], ["w"]);
+    rounds(1, OVERLAY_OF_W);
+    rounds(3);
+    rounds(4, [...unconnected, ...OVERLAY_OF_W]);
+    assert.deepEqual(cluster.problems(), []);
+    rounds(1, unconnected);
+    assert.match(causes().join(), /open 2377\/tcp/);
+  });
+
+  it("include those whose connections fail in every other round", () => {
+    for (let i = 0; i < 3; i++) {
+      rounds(1, paths(SymptomKind.SYMPTOM_CLUSTER_PORT_IN, ["m1", "m2"], ["w"]));
+      rounds(1);
+    }
+    assert.match(causes().join(), /open 2377\/tcp/);
+  });
+
   it("are judged afresh after their trouble has ended", () => {
     rounds(6, OVERLAY_OF_W);
     rounds(6);
