@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { Duplex } from "node:stream";
 import { CreelError } from "@creel/shared";
 import type { Copy } from "@creel/shared/gen/cluster/v1/volumes.ts";
+import { refuseMounts } from "@creel/shared/remove-tree";
 import { connectForTransfer } from "@creel/shared/tls";
 import { failure, type StepContext } from "./environment.ts";
 import { flush, lastLines, outputOf, requireProgram, runProgram } from "./programs.ts";
@@ -68,6 +69,7 @@ export function copy(outer: StepContext, request: Copy): Promise<void> {
 }
 
 async function rsync(context: StepContext, request: Copy, options: string[], to: string) {
+  refuseMounts(to);
   const { fromAddr: addr, fromNodeId, volume, offered } = request;
   const socket = await connectForTransfer(addr, context.identity, fromNodeId);
   try {

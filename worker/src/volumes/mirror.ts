@@ -7,7 +7,7 @@ import { readFile, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { CreelError } from "@creel/shared";
-import { removeTree } from "@creel/shared/remove-tree";
+import { refuseMounts, removeTree } from "@creel/shared/remove-tree";
 import { failure, type StepContext } from "./environment.ts";
 import { OWN_ENTRIES } from "./mount-points.ts";
 import { changedAfter, FILE_TIME_LAG_MS, flush, lastLines, outputOf, runProgram } from "./programs.ts";
@@ -74,6 +74,7 @@ export class Mirror {
 
   /** Copies while the source changes, until little is left. Throws if the disk has no room for that. */
   async fill(context: Context): Promise<void> {
+    refuseMounts(this.path);
     this.#progress = await this.#stored();
     await rm(join(this.dir, "progress"), { force: true });
     if (!this.#progress) await this.#begin(context);
@@ -103,6 +104,7 @@ export class Mirror {
 
   /** Copies the rest, while nothing writes to the source. */
   async finish(context: Context): Promise<void> {
+    refuseMounts(this.path);
     if (!this.#progress || !this.#isFolder()) {
       await removeTree(this.path);
       await outputOf(context, ["cp", "-aT", "--reflink=auto", this.#source, this.path]);
