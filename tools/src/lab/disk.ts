@@ -11,7 +11,7 @@ export interface Disk {
 export function mountDisk(dir: string, { kind, megabytes }: Disk): () => void {
   const image = `${dir}.${kind}`;
   const file = openSync(image, "w");
-  ftruncateSync(file, megabytes << 20);
+  ftruncateSync(file, megabytes * 2 ** 20);
   closeSync(file);
   try {
     execFileSync(`mkfs.${kind}`, ["-q", image]);
