@@ -1,4 +1,4 @@
-import { CreelError } from "@creel/shared";
+import { CreelError, invalid } from "@creel/shared";
 import type { PlannedRequest } from "@creel/shared/api/plan";
 import Fastify, { type FastifyInstance } from "fastify";
 import type { Caller } from "./access.ts";
@@ -40,6 +40,7 @@ export class PlanningApi {
 
   /** Rejects with the route's error. */
   async send({ Method, Path, Query, Body }: PlannedRequest): Promise<void> {
+    if (!Path.startsWith("/")) throw invalid("the Path of a request must begin with a slash");
     const { statusCode } = await this.#app.inject({
       method: Method.toUpperCase() as "POST",
       url: Path,

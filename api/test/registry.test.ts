@@ -29,7 +29,8 @@ describe("registry credentials of a request", () => {
 
   it("are optional", () => {
     const empty = ["{}", "null", '{"serveraddress":"x"}'].map((json) => Buffer.from(json).toString("base64"));
-    for (const header of [undefined, "", ...empty]) assert.equal(readRegistryAuth(header), undefined);
+    for (const header of [undefined, "", "X", "123", "{}", "!!", "//4=", ...empty])
+      assert.equal(readRegistryAuth(header), undefined);
   });
 
   it("may be a token, or user and password in one field as in Docker's configuration file", () => {
@@ -55,8 +56,8 @@ describe("registry credentials of a request", () => {
           !error.message.includes(secret),
         text,
       );
-    assert.throws(() => readRegistryAuth("!!"), { message: /not base64/ });
-    assert.throws(() => readRegistryAuth(Buffer.from([0xff, 0xfe]).toString("base64")), {
+    assert.throws(() => readRegistryAuth('{"username":"me"}'), { message: /not base64/ });
+    assert.throws(() => readRegistryAuth(Buffer.from([0x7b, 0xff, 0xfe]).toString("base64")), {
       message: /not JSON/,
     });
   });

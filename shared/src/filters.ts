@@ -1,3 +1,5 @@
+import { splitReference } from "./image-reference.ts";
+
 /** Docker's filters: for each key the accepted values. */
 export type Filters = Map<string, string[]>;
 
@@ -88,11 +90,16 @@ export function eventMatches(filters: Filters, event: FilteredEvent): boolean {
           isObject(key) ||
           (key === "image" &&
             event.type === "container" &&
-            anyOf(filters, key, (value) => attributes.image === value)),
+            anyOf(filters, key, (value) => isImageName(value, attributes.image))),
       ))
   );
 }
 
 function matchesImage(value: string, event: FilteredEvent): boolean {
-  return event.attributes.name === `${value}:latest` || event.id === `sha256:${value}`;
+  return isImageName(value, event.attributes.name) || event.id === `sha256:${value}`;
+}
+
+/** A name without a tag stands for all tags. */
+function isImageName(value: string, name: string | undefined): boolean {
+  return name !== undefined && [name, splitReference(name).repository].includes(value);
 }

@@ -60,7 +60,8 @@ export function containerLifecycleHandlers(rest: RestTable, context: ApiContext)
     const update = await containers
       .update({
         id: request.params.id,
-        resources: toResources(resources),
+        // for the engine, 0 changes nothing
+        resources: toResources({ ...resources, ...(resources.PidsLimit === 0 && { PidsLimit: -1 }) }),
         restart: policy?.Name ? toRestartPolicy(policy) : undefined,
       })
       .catch((error: unknown) => {

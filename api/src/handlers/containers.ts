@@ -1,6 +1,7 @@
 import { CreelError, invalid, isCreelError } from "@creel/shared";
 import { CreateContainerSchema } from "@creel/shared/api/container-config";
 import type { Container, Mount } from "@creel/shared/gen/engine/v1/container.ts";
+import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { FastifyReply } from "fastify";
 import { callerOf } from "../access.ts";
 import type { ApiContext } from "../context.ts";
@@ -39,7 +40,10 @@ export function containerHandlers(rest: RestTable, context: ApiContext): void {
     const all = wantsAll(filters) || flag(query, "all") || limit > 0;
     const relative = filters.has("before") || filters.has("since");
     const listed = (await containers.list({ all: all || relative, labels: {} })).containers;
-    const test = containerTest(filters, listed);
+    const images = filters.has("ancestor")
+      ? (await context.engine.images.list(ListImagesRequest.fromPartial({ all: true }))).images
+      : [];
+    const test = containerTest(filters, listed, images);
     const found = listed
       .filter((container) => (all || isLive(container)) && test(container))
       .sort((a, b) => (isLater(b.createdNanos, a.createdNanos) ? 1 : -1));

@@ -132,6 +132,8 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
         message: `a ${body.Driver} network cannot span the cluster; use --driver overlay`,
       });
     }
+    if (!isOverlay && body.Name === "default")
+      throw invalid("no container could use this network, as --network default means the default network");
     if (!isOverlay && body.Ingress) throw invalid("an ingress network must be an overlay network");
     if ((await allNetworks(context, body.Name ?? "")).some(({ Name }) => Name === body.Name)) {
       throw new CreelError("network_name_taken", { name: body.Name ?? "" });
@@ -193,7 +195,11 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("POST /networks/:id/disconnect", "admin:network", async (request, reply) => {
     const body = readConnect(request.body);
-    const { Id } = await findNetwork(context, request.params.id);
+    const { Id } = await findNetwork(context, request.params.id).catch((error: unknown) => {
+      // a stopped container can leave a network that was removed
+      if (body.Force && isCreelError(error, "no_such_network")) return { Id: request.params.id };
+      throw error;
+    });
     await engine.networks.disconnect({
       network: Id,
       containerId: body.Container ?? "",

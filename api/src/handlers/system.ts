@@ -79,7 +79,9 @@ export function systemHandlers(rest: RestTable, context: ApiContext): void {
     const signal = disconnectSignal(reply.raw);
     const response = openStream(reply, "application/json");
     const tasks = filters.has(TASK) || (filters.get("type")?.includes(TASK) ?? false);
-    for await (const event of context.events.read(since, until, tasks, signal)) {
+    // with either time, all that is kept comes first
+    const from = since === "0" && text(query, "since") + text(query, "until") !== "" ? "1" : since;
+    for await (const event of context.events.read(from, until, tasks, signal)) {
       if (eventMatches(filters, event) && !(await writeLine(response, toEvent(event)))) break;
     }
     response.end();

@@ -90,6 +90,13 @@ const CHANGES: Change[] = [
     },
   },
   {
+    before: "1.44",
+    route: "GET /system/df",
+    response({ Images }: DiskUsage) {
+      for (const image of Images ?? []) Object.assign(image, { VirtualSize: image.Size });
+    },
+  },
+  {
     before: "1.43",
     route: "GET /images/json",
     response(images: ImageEntry[]) {

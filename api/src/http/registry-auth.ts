@@ -23,7 +23,15 @@ const AuthSchema = Type.Object({
  * no credentials. Errors never include the header's value.
  */
 export function readRegistryAuth(header: string | string[] | undefined): RegistryAuth | undefined {
-  return toRegistryAuth(readHeader("X-Registry-Auth", header) ?? null);
+  return isFiller(String(header ?? "")) ? undefined : toRegistryAuth(readHeader("X-Registry-Auth", header));
+}
+
+/** dockerd needs the header for a push, and takes anything: clients without credentials send `X`, `123` or `{}`. */
+function isFiller(header: string): boolean {
+  return (
+    header === "{}" ||
+    (!header.startsWith("{") && !/^\s*["[{]/.test(Buffer.from(header, "base64").toString()))
+  );
 }
 
 /** Parses an `X-Registry-Config` header: credentials by registry. The keys are those of {@link registryKey}. */

@@ -1,6 +1,7 @@
 import { CreelError, invalid } from "@creel/shared";
 import { anyOf, type Filters, labelsMatch } from "@creel/shared/filters";
 import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
+import type { Image } from "@creel/shared/gen/engine/v1/engine.ts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { booleanFilter, nameMatches } from "../http/filters.ts";
 import { exposedPortsOf } from "./container-config.ts";
@@ -44,8 +45,14 @@ export function wantsAll(filters: Filters): boolean {
   return filters.has("status") || filters.has("exited");
 }
 
-/** Returns a predicate for the filters; `before` and `since` refer to containers in `all`. */
-export function containerTest(filters: Filters, all: Container[]): (container: Container) => boolean {
+/** Returns a predicate for the filters; `before` and `since` refer to containers in `all`, and `ancestor` to `images`. */
+export function containerTest(
+  filters: Filters,
+  all: Container[],
+  images: Image[],
+): (container: Container) => boolean {
+  const ancestors = images.filter((image) => filters.get("ancestor")?.some((name) => isNamed(image, name)));
+  const descendants = images.filter((image) => ancestors.some((ancestor) => descendsFrom(image, ancestor)));
   const createdNanosOf = (key: string) => {
     const wanted = filters.get(key)?.[0];
     if (wanted === undefined) return undefined;
@@ -67,7 +74,11 @@ export function containerTest(filters: Filters, all: Container[]): (container: C
       anyOf(filters, "status", (status) => state.status === status) &&
       anyOf(filters, "exited", (code) => state.status === "exited" && state.exitCode === Number(code)) &&
       anyOf(filters, "health", (wanted) => health === wanted) &&
-      anyOf(filters, "ancestor", (image) => hasImage(container, image)) &&
+      anyOf(
+        filters,
+        "ancestor",
+        (image) => hasImage(container, image) || descendants.some(({ id }) => id === container.imageId),
+      ) &&
       anyOf(filters, "network", (network) =>
         [
           ...container.endpoints.flatMap((end) => [
@@ -115,6 +126,25 @@ function hasImage(container: Container, image: string): boolean {
   if (name === image || name === `${image}:latest` || `${name}:latest` === image) return true;
   return (
     /^[0-9a-f]{4,64}$/.test(image.replace(/^sha256:/, "")) && id.startsWith(image.replace(/^sha256:/, ""))
+  );
+}
+
+function isNamed({ id, repoTags, repoDigests }: Image, name: string): boolean {
+  const hex = /^(?:sha256:)?([0-9a-f]{12,64})$/.exec(name)?.[1];
+  const names = [...repoTags, ...repoDigests];
+  return hex ? id.startsWith(`sha256:${hex}`) : names.includes(name) || names.includes(`${name}:latest`);
+}
+
+/** An image that is made from another begins with its layers and its history, and has more of that. */
+function descendsFrom(image: Image, ancestor: Image): boolean {
+  const steps = ({ history }: Image) => history.map((step) => `${step.createdNanos} ${step.createdBy}`);
+  const begins = (all: string[], start: string[]) => start.every((each, i) => all[i] === each);
+  if (image === ancestor || image.parent === ancestor.id) return true;
+  return (
+    ancestor.diffIds.length > 0 &&
+    image.history.length > ancestor.history.length &&
+    begins(image.diffIds, ancestor.diffIds) &&
+    begins(steps(image), steps(ancestor))
   );
 }
 

@@ -156,13 +156,12 @@ function mountsOf(body: CreateContainer, host: HostConfig, inherited: Mount[]): 
     if (targets.has(target)) throw invalid(`Duplicate mount point: ${target}`);
     targets.add(target);
   }
-  const overridable = [
-    ...inherited,
-    ...Object.keys(body.Volumes ?? {}).map((target) =>
-      withDriver(fromMount({ Type: "volume", Target: target })),
-    ),
-  ];
-  return [...mounts, ...overridable.filter(({ target }) => !targets.has(target))];
+  const anonymous = Object.keys(body.Volumes ?? {}).map((target) =>
+    withDriver(fromMount({ Type: "volume", Target: target })),
+  );
+  // the last container that has a target gives it, and only then is a new volume made
+  const overridable = new Map([...anonymous, ...inherited].map((mount) => [mount.target, mount]));
+  return [...mounts, ...[...overridable.values()].filter(({ target }) => !targets.has(target))];
 }
 
 function securityOptions(options: string[]) {

@@ -104,9 +104,6 @@ type IpamConfig = Pick<
 /** Rejects unsupported options of POST /networks/create, and returns its IPAM configuration. */
 function ipamConfig(body: NetworkCreate): IpamConfig {
   const unsupported = (message: string) => new CreelError("unsupported", { message });
-  if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(body.Name ?? "")) {
-    throw new CreelError("invalid_name", { name: body.Name || '""' });
-  }
   if (body.ConfigOnly || body.ConfigFrom?.Network)
     throw unsupported("config-only networks are not supported");
   const ipamOptions = body.IPAM?.Options ?? {};
@@ -134,6 +131,11 @@ function ipamConfig(body: NetworkCreate): IpamConfig {
   };
 }
 
+function checkedName({ Name }: NetworkCreate, valid: RegExp): string {
+  if (!Name || !valid.test(Name)) throw new CreelError("invalid_name", { name: Name || '""' });
+  return Name;
+}
+
 function ipamPlugin({ IPAM }: NetworkCreate): string | undefined {
   return IPAM?.Driver && IPAM.Driver !== "default" ? IPAM.Driver : undefined;
 }
@@ -141,7 +143,7 @@ function ipamPlugin({ IPAM }: NetworkCreate): string | undefined {
 /** Converts the body of POST /networks/create to a network of this node. */
 export function fromLocalCreate(body: NetworkCreate): LocalNetwork {
   return LocalNetwork.fromPartial({
-    name: body.Name ?? "",
+    name: checkedName(body, /^[a-zA-Z0-9]([\w. -]*[\w.-])?$/),
     driver: body.Driver || "bridge",
     ...ipamConfig(body),
     ipamDriver: ipamPlugin(body),
@@ -167,7 +169,7 @@ export function fromOverlayCreate(body: NetworkCreate): NetworkSpec {
       message: `the IPv6 subnet ${addresses.subnet6} of an overlay network can have only a gateway: give the range and the auxiliary addresses in IPv4, and they apply to both`,
     });
   return NetworkSpec.fromPartial({
-    name: body.Name ?? "",
+    name: checkedName(body, /^[a-zA-Z0-9][\w.-]*$/),
     driver: "overlay",
     labels: body.Labels ?? {},
     options: body.Options ?? {},

@@ -206,5 +206,7 @@ ${more}networks: { inner: { driver: overlay } }
     const rest = fixture.lab.rest("node1");
     const body = { Requests: [{ Method: "POST", Path: "/containers/create" }] };
     await assert.rejects(rest.post("/creel/plan", body), /POST \/containers\/create cannot be planned/);
+    const empty = { Requests: [{ Method: "POST", Path: "" }] };
+    await assert.rejects(rest.post("/creel/plan", empty), /must begin with a slash/);
   });
 });

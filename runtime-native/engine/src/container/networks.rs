@@ -91,7 +91,12 @@ impl Containers {
 
     /// Disconnects a container from a network.
     pub async fn disconnect(&self, request: DisconnectRequest) -> Result<()> {
-        let entry = self.networks.find(&request.network)?;
+        let entry = match self.networks.find(&request.network) {
+            Err(error) if error.code == ErrorCode::NoSuchNetwork && request.force => {
+                return self.forget_network(&request).await?.then_some(()).ok_or(error);
+            }
+            other => other?,
+        };
         let record = &entry.record;
         let container = match self.index.find(&request.container_id) {
             Err(error) if error.code == ErrorCode::NoSuchContainer && request.force => return Ok(()),
@@ -132,6 +137,20 @@ impl Containers {
             [("container".to_owned(), container.id.clone())],
         );
         Ok(())
+    }
+
+    /// Takes a removed network from a stopped container. False if it has none of this name.
+    async fn forget_network(&self, request: &DisconnectRequest) -> Result<bool> {
+        let container = self.index.find(&request.container_id)?;
+        let _operation = container.operation.lock().await;
+        let same = |n: &NetworkAttachment| n.network == request.network || n.network_id == request.network;
+        if container.status().has_process() || !container.state().networks.iter().any(same) {
+            return Ok(false);
+        }
+        container.update(|state| state.networks.retain(|n| !same(n)))?;
+        let dir = container.dir.clone();
+        blocking(move || dir.sync_state()).await?;
+        Ok(true)
     }
 
     /// After a running container was connected or disconnected: gives it the gateway bridge if it has no other way out,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use creel_image::{DiskUsage, ImageFilter, ImageUse, Policy, RemoveOptions, Removed};
+use creel_image::{DiskUsage, ImageFilter, ImageUse, Policy, Reference, RemoveOptions, Removed};
 use creel_storage::Digest;
 
 use super::{describe, image_error};
@@ -64,7 +64,8 @@ impl Images {
     pub fn tag(&self, source: &str, target: &str) -> Result<String> {
         self.store.tag(source, target).map_err(image_error)?;
         let id = self.find(source)?.id.to_string();
-        self.emit("tag", &id, target);
+        let name = Reference::parse(target).map_err(image_error)?.with_default_tag();
+        self.emit("tag", &id, &name.familiar());
         Ok(id)
     }
 
@@ -163,10 +164,12 @@ impl Images {
         self.users.user(id.as_str())
     }
 
-    /// Emits an event about an image.
+    /// Emits an event about an image, with its labels unless it is gone.
     pub(crate) fn emit(&self, action: &str, id: &str, name: &str) {
-        self.events
-            .emit("image", action, id, [("name".to_owned(), name.to_owned())]);
+        let labels = self.find(id).map(|image| image.config.config.labels.clone());
+        let attributes = labels.into_iter().flatten();
+        let name = ("name".to_owned(), name.to_owned());
+        self.events.emit("image", action, id, attributes.chain([name]));
     }
 }
 

@@ -26,9 +26,9 @@ impl Networks {
 
     /// The same without an event.
     pub(super) async fn add(&self, mut wanted: Network) -> Result<Network> {
-        if wanted.name.is_empty() || wanted.name.contains(['/', ' ']) {
+        if wanted.name.trim().is_empty() || wanted.name.contains('/') {
             let text = format!(
-                "invalid name {:?}: network names cannot contain slashes or blanks",
+                "invalid name {:?}: network names cannot be blank or contain slashes",
                 wanted.name
             );
             return Err(EngineError::new(ErrorCode::InvalidName, text));

@@ -21,9 +21,9 @@ export function parseCopyPath(text: string): CopyPath {
   return { container, path: absolutePath(path) };
 }
 
-/** Whether a path stands for a folder's content instead of the folder: `dir/.` */
+/** Whether a path stands for a folder's content instead of the folder: `dir/.` or `dir/./` */
 export function isContent(path: string): boolean {
-  return path === "." || path.endsWith("/.");
+  return /(^|\/)\.\/?$/.test(path);
 }
 
 /** What exists at a path in a container. */

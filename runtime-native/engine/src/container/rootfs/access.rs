@@ -16,6 +16,7 @@ use crate::container::Container;
 use crate::container::Containers;
 use crate::container::mounts;
 use crate::container::record::Status;
+use crate::container::spec::runtime_spec::etc_mounts;
 use crate::error::storage_error;
 use crate::error::{EngineError, Result};
 
@@ -23,12 +24,20 @@ use crate::error::{EngineError, Result};
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
+/// What is done with a container's files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Read,
+    Write,
+}
+
 impl Containers {
     /// Runs `work` on a container's root as its processes see it. If none runs, the volumes are mounted for this, and the
     /// container cannot be started until `work` is done. Blocks.
     pub(crate) fn with_container_root<T: Send>(
         &self,
         container: &Container,
+        purpose: Purpose,
         work: impl FnOnce(&OwnedFd, Option<&IdMap>) -> Result<T> + Send,
     ) -> Result<T> {
         if let Some(root) = self.running_root(container)? {
@@ -44,8 +53,18 @@ impl Containers {
         let acquired = runtime.block_on(self.volumes.acquire(&definition.mounts, &container.id));
         let done = acquired.and_then(|()| {
             let subpaths = self.pin_sources(container)?;
-            let mounts = mounts::mount_inputs(&definition, &self.volumes, &subpaths)?;
+            let mut mounts = mounts::mount_inputs(&definition, &self.volumes, &subpaths)?;
+            // As of the last run. An archive could not replace them while they are mounted.
+            if purpose == Purpose::Read {
+                let etc = etc_mounts(&definition, &container.dir, &container.dir);
+                mounts.extend(etc.into_iter().filter(|mount| mount.source.exists()));
+            }
             self.with_rootfs_locked(container, |rootfs| {
+                let working_dir = Path::new(&definition.merged.working_dir);
+                if container.status() == Status::Created && working_dir.has_root() {
+                    // The start does the same, and reports a failure.
+                    let _ = create_dir_all(rootfs, working_dir, 0o755);
+                }
                 // The mounts belong to this thread and disappear with it.
                 std::thread::scope(|scope| {
                     let thread = scope.spawn(|| work(&stopped_root(rootfs, &mounts)?, None));

@@ -17,6 +17,7 @@ use creel_runtime::user_namespace::{IdMap, as_root_of};
 use creel_storage::{Owners, Placement, of_the_kernel, place, write_archive};
 use rustix::fs::{AtFlags, FileType, Stat};
 
+use super::access::Purpose;
 use crate::blocking::blocking;
 use crate::container::Container;
 use crate::container::Containers;
@@ -45,7 +46,7 @@ impl Containers {
         let container = self.index.find(&request.id)?;
         let containers = self.clone();
         blocking(move || {
-            containers.with_container_root(&container, |root, _| {
+            containers.with_container_root(&container, Purpose::Read, |root, _| {
                 let found = find(root, &request)?;
                 describe(&found, &request.path)
             })
@@ -57,7 +58,7 @@ impl Containers {
     pub fn read_archive(self: &Arc<Self>, request: PathRef) -> Result<ProgressStream> {
         let container = self.index.find(&request.id)?;
         self.stream_sockets.transfer(self, move |containers, stream, _| {
-            containers.with_container_root(&container, |root, ids| {
+            containers.with_container_root(&container, Purpose::Read, |root, ids| {
                 let found = find(root, &request)?;
                 send(stream, |out| {
                     write_archive(
@@ -79,7 +80,7 @@ impl Containers {
         let container = self.index.find(&request.id)?;
         self.stream_sockets.transfer(self, move |containers, stream, _| {
             set_timeouts(&stream)?;
-            containers.with_container_root(&container, |root, ids| {
+            containers.with_container_root(&container, Purpose::Write, |root, ids| {
                 let mut placement = placement(root, &container, &request)?;
                 placement.owners = ids
                     .cloned()
@@ -160,18 +161,15 @@ fn find(root: &OwnedFd, request: &PathRef) -> Result<Found> {
     };
     let below = clean(path)?;
     let through = path.ends_with('/') || path.ends_with("/.") || path == ".";
+    let is_content = path.trim_end_matches('/').rsplit('/').next() == Some(".");
     let (directory, name, called) = match below.file_name() {
         None => (
             inside(root, &below, libc::O_DIRECTORY),
             OsStr::new("."),
-            Path::new("/"),
+            Path::new(if is_content { "." } else { "/" }),
         ),
         Some(name) if through => {
-            let called = if path.ends_with('.') {
-                OsStr::new(".")
-            } else {
-                name
-            };
+            let called = if is_content { OsStr::new(".") } else { name };
             let directory = inside(root, &below, libc::O_DIRECTORY);
             (directory, OsStr::new("."), Path::new(called))
         }

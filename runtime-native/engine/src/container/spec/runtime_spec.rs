@@ -215,7 +215,7 @@ fn bind(source: &Path, destination: &str, options: &[&str]) -> MountInput {
 }
 
 /// Mounts the engine's /etc files, except where the request mounts something itself.
-fn etc_mounts(definition: &Definition, etc: &ContainerDir, own: &ContainerDir) -> Vec<MountInput> {
+pub(crate) fn etc_mounts(definition: &Definition, etc: &ContainerDir, own: &ContainerDir) -> Vec<MountInput> {
     let files = [
         ("/etc/hosts", etc.file("hosts")),
         ("/etc/resolv.conf", etc.file("resolv.conf")),
