@@ -94,7 +94,9 @@ describe("an update that only leads a route to another port", () => {
       site.web.updateStatus!.message,
       /^update rolled back as a task cannot be reached: it listens on port 80/,
     );
-    site.run(2_000);
+    site.run(3_000);
+    assert.equal(site.web.updateStatus!.state, "rollback_started");
+    site.run(1_000);
     assert.equal(site.web.updateStatus!.state, "rollback_completed");
   });
 

@@ -36,8 +36,7 @@ import {
 } from "./slot-state.ts";
 import { findUnaffectedTasks } from "./unaffected-tasks.ts";
 
-/** A rollback after a failure lasts at least so long: Docker's client tells of it only if it sees it under way. */
-const VISIBLE_MS = 2_000;
+const VISIBLE_MS = { least: 2_000, usual: 4_500 };
 
 /** Replaces tasks of older spec versions, a few slots at a time. Pauses or rolls back if new tasks fail. */
 export const updater: Loop = (view, changed, context) => {
@@ -167,7 +166,7 @@ function finish(
   const until = maxOf(
     slots.map((s) => busyUntil(s, watch)),
     Math.max(
-      failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + VISIBLE_MS : 0,
+      failed ? Math.max(failed.updatedAt, service.meta?.updatedAt ?? 0) + visibleFor(service) : 0,
       trialUntil(view, service),
     ),
   );
@@ -184,6 +183,15 @@ function finish(
       }),
     ],
   };
+}
+
+/**
+ * How long a rollback after a failure lasts at least: Docker's client tells of it only if it sees it under way. The client ends after
+ * the update's `monitor`, or 5 s, and by then the rollback should be over.
+ */
+function visibleFor({ spec }: Service): Millis {
+  const { least, usual } = VISIBLE_MS;
+  return Math.max(least, Math.min(spec?.update?.monitor || usual, usual));
 }
 
 function pauseOrRollBack(
