@@ -174,7 +174,7 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const [view, stack] = [await currentView(), text(query, "stack")];
     const found = stack === "" ? view.of(DEPLOYMENTS).list() : deploymentsOf(view, stack);
     return found
-      .sort((a, b) => b.meta!.createdAt - a.meta!.createdAt || b.number - a.number)
+      .sort((a, b) => b.meta.createdAt - a.meta.createdAt || b.number - a.number)
       .map((each) => toDeployment(each, view));
   });
 }

@@ -3,6 +3,7 @@ import type * as Api from "@creel/shared/api/containers";
 import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
 import { isAddress } from "./addresses.ts";
 import { CONFIG_ANNOTATION } from "./container-spec.ts";
+import { asKeys } from "./empty.ts";
 import { toDockerMount } from "./mounts.ts";
 import { isPort } from "./ports.ts";
 import { fromDevice, fromHealthcheck, fromUlimit } from "./resources.ts";
@@ -12,9 +13,6 @@ export function originalBody(spec: ContainerSpec): CreateContainer {
   const body = spec.annotations[CONFIG_ANNOTATION];
   return body === undefined ? {} : (JSON.parse(body) as CreateContainer);
 }
-
-const flags = (names: string[]) =>
-  names.length === 0 ? undefined : Object.fromEntries(names.map((name) => [name, {}]));
 
 /** The ports that the container or its image exposes, as `80/tcp`. */
 export function exposedPortsOf({ mergedExposedPorts, spec }: Container): string[] {
@@ -39,7 +37,7 @@ export function toConfig(container: Container): Api.Container["Config"] {
     OnBuild: null,
     ...withoutNulls(requested),
     Volumes: volumesOf(container, requested.Volumes),
-    ExposedPorts: flags(ports),
+    ExposedPorts: asKeys(ports),
     Hostname: container.hostname || spec.hostname,
     Domainname: spec.domainname,
     User: container.mergedUser || spec.user,
@@ -171,7 +169,7 @@ function volumesOf(
 ): CreateContainer["Volumes"] {
   const own = new Set(spec.mounts.map(({ target }) => target));
   const image = mounts.filter(({ type, target }) => type === "volume" && !own.has(target));
-  const volumes = { ...requested, ...flags(image.map(({ target }) => target)) };
+  const volumes = { ...requested, ...asKeys(image.map(({ target }) => target)) };
   return Object.keys(volumes).length > 0 ? volumes : null;
 }
 

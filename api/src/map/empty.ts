@@ -17,3 +17,7 @@ export function unlessEmpty<T extends object>(section: T): T | undefined {
     !value || (typeof value === "object" && Object.keys(value as object).length === 0);
   return Object.values(section).every(isEmpty) ? undefined : section;
 }
+
+/** A set as Docker writes it: the keys of an object. */
+export const asKeys = (names: string[]) =>
+  names.length === 0 ? undefined : Object.fromEntries(names.map((name) => [name, {}]));

@@ -2,11 +2,10 @@ import type * as Api from "@creel/shared/api/images";
 import type { Image, ImageConfig } from "@creel/shared/gen/engine/v1/engine.ts";
 import { EPOCH, fromNanos, nanosToSeconds } from "../http/time.ts";
 import type { AtLeast } from "./at-least.ts";
+import { asKeys } from "./empty.ts";
 import { toGraphDriver } from "./graph-driver.ts";
 import { fromHealthcheck } from "./resources.ts";
 
-const flags = (names: string[]) =>
-  names.length === 0 ? undefined : Object.fromEntries(names.map((name) => [name, {}]));
 const listOrNull = (list: string[]) => (list.length > 0 ? list : null);
 
 /** The response to GET /images/{name}/json. */
@@ -69,7 +68,7 @@ function toImageConfig(config: ImageConfig | undefined): Api.Image["Config"] {
     AttachStdin: false,
     AttachStdout: false,
     AttachStderr: false,
-    ExposedPorts: flags(config?.exposedPorts ?? []),
+    ExposedPorts: asKeys(config?.exposedPorts ?? []),
     Tty: false,
     OpenStdin: false,
     StdinOnce: false,
@@ -77,7 +76,7 @@ function toImageConfig(config: ImageConfig | undefined): Api.Image["Config"] {
     Cmd: listOrNull(config?.cmd ?? []),
     Healthcheck: fromHealthcheck(config?.healthcheck),
     Image: "",
-    Volumes: flags(config?.volumes ?? []) ?? null,
+    Volumes: asKeys(config?.volumes ?? []) ?? null,
     WorkingDir: config?.workingDir ?? "",
     Entrypoint: listOrNull(config?.entrypoint ?? []),
     OnBuild: listOrNull(config?.onBuild ?? []),

@@ -37,7 +37,7 @@ export function toTask(task: Task, networkOf: (id: string) => Network | undefine
     CreatedAt: fromMillis(task.meta?.createdAt ?? 0),
     UpdatedAt: fromMillis(task.meta?.updatedAt ?? 0),
     Labels: {},
-    Spec: toTemplate(task.spec!, false),
+    Spec: toTemplate(task.spec, false),
     ServiceID: task.serviceId,
     Slot: task.slot || undefined,
     NodeID: task.nodeId || undefined,

@@ -17,7 +17,7 @@ export async function checkChange(
     case "deploy":
       return await checkDeployment(scope, images, kind.value);
     case "storeStackValue":
-      return checkStack(scope, kind.value.id.split("/")[0]!);
+      return checkStack(scope, kind.value.id.split("/")[0]);
     case "forgetStack":
       return checkStack(scope, kind.value);
     case "createService":

@@ -93,11 +93,10 @@ async function checkStackService(
 /** A deployment finds secrets and configs by their names, whatever ids the request has. */
 function withoutIds(spec: ServiceSpec): ServiceSpec {
   const container = spec.task.container;
-  const [secrets, configs] = [container.secrets, container.configs].map((all) =>
-    all.map((each) => ({ ...each, id: "" })),
-  );
+  const blank = <T>(all: T[]) => all.map((each) => ({ ...each, id: "" }));
+  const [secrets, configs] = [blank(container.secrets), blank(container.configs)];
   return {
     ...spec,
-    task: { ...spec.task, container: { ...container, secrets: secrets!, configs: configs! } },
+    task: { ...spec.task, container: { ...container, secrets: secrets, configs: configs } },
   };
 }

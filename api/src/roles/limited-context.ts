@@ -163,7 +163,7 @@ function checkEnter(scope: Scope, taskId: string): void {
       what: "a deployer's access to a task",
       nodes: node.description!.hostname,
     });
-  const granted = unlistedInTask(scope, task.spec!);
+  const granted = unlistedInTask(scope, task.spec);
   if (granted.length > 0)
     throw scope.refuse(`enter the service ${task.serviceName}: an admin has given it ${granted.join(", ")}`);
 }

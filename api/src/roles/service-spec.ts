@@ -40,7 +40,7 @@ const OPTIONS = byOption<true | ((value: string) => string[])>(
 );
 
 /** The limits that a deployer's containers may have. */
-export const RESOURCES: Allowed<Resources> = {
+export const RESOURCES = {
   nanoCpus: true,
   cpuShares: true,
   cpuQuota: true,
@@ -54,7 +54,7 @@ export const RESOURCES: Allowed<Resources> = {
   pidsLimit: true,
   blkioWeight: true,
   ulimits: (ulimits) => only("the ulimit", ULIMITS)(ulimits.map(({ name }) => name)),
-};
+} satisfies Allowed<Resources>;
 
 /**
  * Names all in a service's spec that a deployer may not ask for. Ports and labels that `existing` has may stay: they give its
@@ -160,7 +160,7 @@ function inContainer(scope: Scope, container: ContainerSpec): string[] {
       names
         .filter((name) => !CAPABILITIES.test(name) && !scope.granted.capability(name))
         .map((name) => `the capability ${name}${scope.granted.hint("capability", capabilityName(name))}`),
-    ulimits: RESOURCES.ulimits!,
+    ulimits: RESOURCES.ulimits,
     // a container has a network of its own
     sysctls: (sysctls) => only("the sysctl", /^net\.[\w.-]+$/)(Object.keys(sysctls).map(withoutParents)),
     oomScoreAdj: (score) => (score < 0 ? ["a negative OOM score"] : []),
@@ -173,15 +173,15 @@ function inRunOptions(scope: Scope, options: RunOptions): string[] {
     const spec = scope.view.serviceByName(name)?.spec;
     if (!spec) return scope.ownsName(name) ? [] : [`the namespaces of ${name}`];
     const container = {
-      ...spec.task!.container!,
-      runOptions: withoutJoins(spec.task!.container!.runOptions),
+      ...spec.task.container,
+      runOptions: withoutJoins(spec.task.container.runOptions),
     };
     const isPlain = (each: ServiceSpec, task: TaskSpec) =>
       scope.owns(each) && unlistedInTask(scope, task).length === 0;
-    const next = joinedServices(spec.task!.container).map((other) => scope.view.serviceByName(other)?.spec);
+    const next = joinedServices(spec.task.container).map((other) => scope.view.serviceByName(other)?.spec);
     const isEnd = (other: ServiceSpec | undefined) =>
-      !other || (joinedServices(other.task!.container).length === 0 && isPlain(other, other.task!));
-    return isPlain(spec, { ...spec.task!, container }) && next.every(isEnd)
+      !other || (joinedServices(other.task.container).length === 0 && isPlain(other, other.task));
+    return isPlain(spec, { ...spec.task, container }) && next.every(isEnd)
       ? []
       : [`the namespaces of ${name}`];
   };

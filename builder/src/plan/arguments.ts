@@ -32,7 +32,7 @@ export function proxyEnvironment(buildArgs: Record<string, string>): string[] {
   const values = new Map<string, string>();
   for (const name of Object.keys(buildArgs).sort()) {
     const upper = name.toUpperCase();
-    if (PROXIES.includes(upper) && buildArgs[name] !== "") values.set(upper, buildArgs[name]!);
+    if (PROXIES.includes(upper) && buildArgs[name]) values.set(upper, buildArgs[name]);
   }
   return [...values].flatMap(([name, value]) => [`${name}=${value}`, `${name.toLowerCase()}=${value}`]);
 }

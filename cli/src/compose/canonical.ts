@@ -1,3 +1,5 @@
+import { isObject } from "@creel/shared/objects";
+
 /** Fields for which zero differs from absent. */
 const MEANINGFUL = new Set([
   "Replicated.Replicas",
@@ -54,7 +56,7 @@ function compare(a: unknown, b: unknown, path: string, found: string[]): void {
   if (JSON.stringify(a) === JSON.stringify(b)) return;
   const [left, right] = [a ?? {}, b ?? {}];
   const keys =
-    isPlain(left) && isPlain(right) ? [...new Set([...Object.keys(left), ...Object.keys(right)])] : [];
+    isObject(left) && isObject(right) ? [...new Set([...Object.keys(left), ...Object.keys(right)])] : [];
   if (keys.length === 0 || path.split(".").length === 3) return void found.push(path);
   for (const key of keys)
     compare((left as Plain)[key], (right as Plain)[key], path === "" ? key : `${path}.${key}`, found);
@@ -67,7 +69,7 @@ function canonical(value: unknown, parent = "", key = ""): unknown {
     if (SETS.has(key)) items.sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
     return items.length > 0 ? items : undefined;
   }
-  if (isPlain(value)) {
+  if (isObject(value)) {
     const entries = Object.keys(value)
       .sort()
       .map((name): [string, unknown] => [name, canonical(value[name], key, name)])
@@ -79,6 +81,3 @@ function canonical(value: unknown, parent = "", key = ""): unknown {
   const isEmpty = value === "" || value === false || value === 0;
   return isEmpty && !MEANINGFUL.has(path) ? undefined : value;
 }
-
-const isPlain = (value: unknown): value is Plain =>
-  typeof value === "object" && value !== null && !Array.isArray(value);

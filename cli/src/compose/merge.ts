@@ -1,3 +1,4 @@
+import { isObject } from "@creel/shared/objects";
 import type { FileUse, Model, Mount, Port, Service } from "./model.ts";
 
 type Plain = Record<string, unknown>;
@@ -44,7 +45,7 @@ function mergeObjects(base: Plain, over: Plain): Plain {
 
 function mergeValues(key: string, base: unknown, over: unknown): unknown {
   if (Array.isArray(base) && Array.isArray(over)) return mergeLists(key, base, over);
-  if (!isPlain(base) || !isPlain(over)) return over;
+  if (!isObject(base) || !isObject(over)) return over;
   // options belong to a driver, so they are not merged with those of another one
   if (key === "logging" && base.driver && over.driver && base.driver !== over.driver) return over;
   return mergeObjects(base, over);
@@ -56,13 +57,10 @@ function mergeLists(key: string, base: unknown[], over: unknown[]): unknown[] {
   const found = new Map(base.map((entry) => [nameOf(entry), entry]));
   for (const entry of over) {
     const before = found.get(nameOf(entry));
-    found.set(nameOf(entry), isPlain(before) && isPlain(entry) ? { ...before, ...entry } : entry);
+    found.set(nameOf(entry), isObject(before) && isObject(entry) ? { ...before, ...entry } : entry);
   }
   return [...found.values()];
 }
-
-const isPlain = (value: unknown): value is Plain =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Removes the value at a path of keys. */
 export function withoutPath(model: Partial<Model>, path: string[]): Partial<Model> {
@@ -73,5 +71,5 @@ function remove(from: Plain, [key, ...rest]: string[]): Plain {
   if (key === undefined || !Object.hasOwn(from, key)) return from;
   const { [key]: found, ...others } = from;
   if (rest.length === 0) return others;
-  return isPlain(found) ? { ...from, [key]: remove(found, rest) } : from;
+  return isObject(found) ? { ...from, [key]: remove(found, rest) } : from;
 }

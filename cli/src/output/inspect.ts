@@ -1,5 +1,6 @@
 import { invalid } from "@creel/shared/errors";
 import type { Command } from "commander";
+import type { Bind } from "../command.ts";
 import type { Context } from "../context.ts";
 import { Exit } from "../error.ts";
 import { pretty } from "./pretty.ts";
@@ -43,4 +44,18 @@ export async function inspectEach(
   else print(o.format === "json" ? json(found) : JSON.stringify(found, undefined, 4));
   for (const error of errors) warn(`Error: ${error}`);
   if (errors.length > 0) throw new Exit(1);
+}
+
+/** Defines a command that shows what `find` gives for each argument. */
+export function defineInspect(
+  command: Command,
+  bind: Bind,
+  argument: string,
+  find: (context: Context, name: string) => Promise<unknown>,
+): void {
+  inspectOptions(command.argument(argument)).action(
+    bind((context: Context, names: string[], o: InspectOptions) =>
+      inspectEach(context, names, o, (name) => find(context, name)),
+    ),
+  );
 }

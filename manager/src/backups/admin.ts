@@ -69,7 +69,7 @@ export class VolumeAdmin {
     const [user] = recordedHoldings(view, name).find((each) => each.nodeId === nodeId)?.services ?? [];
     if (user)
       throw new CreelError("volume_in_use", {
-        message: `volume ${name} has the data of service ${user.spec!.name}`,
+        message: `volume ${name} has the data of service ${user.spec.name}`,
       });
     await doStep(this.#parts.peers, node, { kind: { $case: "removeVolume", value: name } });
   }
@@ -160,7 +160,7 @@ export class VolumeAdmin {
     requireWriting(before);
     requireFeatures([MOMENTS], before.nodes());
     const old = requireConfig(before);
-    const repository = { ...old.repository!, password: nodesPassword(password), keyId: "" };
+    const repository = { ...old.repository, password: nodesPassword(password), keyId: "" };
     checkRepository(repository);
     const open = async (as: Repository, userPassword = "", formerPassword = "") =>
       (
@@ -169,8 +169,8 @@ export class VolumeAdmin {
           value: { userPassword, formerPassword },
         })
       ).message;
-    repository.keyId = await open(repository, password, old.repository!.password);
-    const formerIds = password === old.password ? [] : [old.repository!.keyId];
+    repository.keyId = await open(repository, password, old.repository.password);
+    const formerIds = password === old.password ? [] : [old.repository.keyId];
     try {
       if (formerIds.length > 0)
         formerIds.push(await open({ ...repository, password: old.password, keyId: "" }));
@@ -257,7 +257,7 @@ export class VolumeAdmin {
       await this.#inRepository(
         view,
         this.#parts.identity.current().nodeId,
-        requireConfig(view).repository!,
+        requireConfig(view).repository,
         kind,
       )
     ).snapshots;

@@ -144,7 +144,7 @@ function place(
 ): BackupPlace {
   return {
     ...{ Name, Kind, Node: "", PerNode: false },
-    Services: services.map(({ spec }) => spec!.name).sort(),
+    Services: services.map(({ spec }) => spec.name).sort(),
     NotBackedUp: reason?.text ?? "",
     Gap: reason?.isChosen === false,
   };

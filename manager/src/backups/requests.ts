@@ -1,5 +1,5 @@
 // Checks requests for backups, restores and moves, and makes their operations.
-import { CreelError, type Millis } from "@creel/shared";
+import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import { Operation } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { ABSENT } from "@creel/shared/kind";
@@ -75,7 +75,10 @@ export function moveOf(
   requireIdle(view, name);
   const holding = isFolder(name) ? undefined : oneOf(holdingsNamed(view, name), name, nodes.from);
   if (!holding) throw new CreelError("no_such_volume", { name });
-  const all = [holding, ...companionsOf(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId)];
+  const all: NonEmpty<typeof holding> = [
+    holding,
+    ...companionsOf(view, holding).filter(({ nodeId }) => nodeId === holding.nodeId),
+  ];
   for (const each of all) {
     requireIdle(view, each.name);
     if (isPerNodeHolding(each))

@@ -1,5 +1,5 @@
 // Which nodes can get a volume.
-import { CreelError, type Millis } from "@creel/shared";
+import { CreelError, type Millis, type NonEmpty } from "@creel/shared";
 import { levelOf } from "@creel/shared/features";
 import type { Node, Service } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
@@ -30,7 +30,7 @@ export function requireSteps(node: Node): void {
 }
 
 /** Throws unless the node can get these volumes, and run their services. */
-export function requireTarget(view: StoreView, nodeId: string, volumes: Needs[], now: Millis): void {
+export function requireTarget(view: StoreView, nodeId: string, volumes: NonEmpty<Needs>, now: Millis): void {
   const node = view.node(nodeId);
   if (!node) throw new CreelError("no_such_node", { id: nodeId });
   const message = obstacle(view, node, volumes, now);
@@ -38,11 +38,11 @@ export function requireTarget(view: StoreView, nodeId: string, volumes: Needs[],
 }
 
 /** Of the other nodes that can get these volumes, the one with the least to do. */
-export function chooseTarget(view: StoreView, volumes: Needs[], now: Millis): string {
+export function chooseTarget(view: StoreView, volumes: NonEmpty<Needs>, now: Millis): string {
   const arriving = operationsIn(view).filter(isActive);
   const load = ({ id }: Node) =>
     view.recordsOnNode(id).filter(isLive).length + arriving.filter(({ toNodeId }) => toNodeId === id).length;
-  const nodes = view.nodes().filter((node) => acceptsTasks(node) && node.id !== volumes[0]!.nodeId);
+  const nodes = view.nodes().filter((node) => acceptsTasks(node) && node.id !== volumes[0].nodeId);
   const obstacles: string[] = [];
   for (const node of nodes.sort((a, b) => load(a) - load(b))) {
     const text = obstacle(view, node, volumes, now);
@@ -50,10 +50,10 @@ export function chooseTarget(view: StoreView, volumes: Needs[], now: Millis): st
     obstacles.push(text);
   }
   const cause = obstacles.slice(0, 3).join("; ") || "no other node is active";
-  throw new CreelError("conflict", { message: `no node can get volume ${volumes[0]!.name}: ${cause}` });
+  throw new CreelError("conflict", { message: `no node can get volume ${volumes[0].name}: ${cause}` });
 }
 
-function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): string | undefined {
+function obstacle(view: StoreView, node: Node, volumes: NonEmpty<Needs>, now: Millis): string | undefined {
   const name = hostnameOf(node);
   if (!isReady(node)) return `${name} is down`;
   if (!doesSteps(node)) return `${name} needs a newer release of Creel`;
@@ -71,7 +71,7 @@ function obstacle(view: StoreView, node: Node, volumes: Needs[], now: Millis): s
   for (const { id, spec, ports } of services) {
     const joined = joinedServices(spec.task?.container).find((other) => staysAway(view.serviceByName(other)));
     // of a node that is gone, the other service moves by itself
-    if (joined && isReady(view.node(volumes[0]!.nodeId)))
+    if (joined && isReady(view.node(volumes[0].nodeId)))
       return `service ${spec.name} has to run beside ${joined}, which is not on ${name}`;
     if (!acceptsTasks(node))
       return `${name} is drained or paused, so service ${spec.name} could not run there`;

@@ -103,10 +103,10 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   if (ofFolders.length > 0) return { actions: ofFolders };
   if (rest.length === 0) return enter(operation, Phase.PHASE_STARTING, now);
   const isReported = ({ name, toCreatedAt }: OperationVolume) =>
-    createdOn(node!, name) === toCreatedAt || hasUnreportedVolumes(node!);
+    node && (createdOn(node, name) === toCreatedAt || hasUnreportedVolumes(node));
   // the volumes of one operation stay together
-  const hasBegun = node !== undefined && rest.length < volumes.length;
-  if (!hasBegun && (isDown(node) || !rest.every(isReported))) {
+  const hasBegun = rest.length < volumes.length;
+  if (!node || (!hasBegun && (isDown(node) || !rest.every(isReported)))) {
     const end = operation.phaseSince + PHASE_TIMEOUT_MS;
     if (!isDown(node) && now < end) return { wakeAt: end };
     return fail(operation, `${nodeName(view, operation.toNodeId)} is down; the data is where it was`, now);
@@ -115,8 +115,8 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
     const replaced = replacedCopies(operation, copiesOf(name));
     const users = Object.fromEntries(replaced.flatMap((copy) => Object.entries(copy.users)));
     const copy = {
-      ...newCopy(node!),
-      engineId: node!.description?.engineId ?? "",
+      ...newCopy(node),
+      engineId: node.description?.engineId ?? "",
       createdAt,
       settled: true,
       users,

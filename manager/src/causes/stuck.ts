@@ -48,7 +48,7 @@ export function stuckCause(
   let cause: VerdictCause | undefined = port === "" ? undefined : { code: "port-taken", text: port };
   const maxRejections = () => {
     if (isPerNode(service)) return MAX_REJECTIONS;
-    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec!.task!, node));
+    const suitable = view.nodes().filter((node) => acceptsTasks(node) && fitsSpec(service.spec.task, node));
     return Math.max(MAX_REJECTIONS, suitable.length);
   };
   // what has ended with an earlier spec, or in an earlier run, says nothing about this one

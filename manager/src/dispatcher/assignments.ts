@@ -143,7 +143,7 @@ export class AssignmentTracker {
 
   #diffNetworks(networks: Map<string, AssignedNetwork>, message: Assignments): void {
     for (const [id, assigned] of networks) {
-      const text = `${assigned.network!.meta?.version} ${assigned.nodeAddress}`;
+      const text = `${assigned.network.meta?.version} ${assigned.nodeAddress}`;
       if (this.#networks.get(id) === text) continue;
       this.#networks.set(id, text);
       message.setNetworks.push(assigned);

@@ -97,7 +97,7 @@ export class Membership {
     this.rejoining.add(nodeId);
     try {
       // A manager that joins again has lost its log, so its old member must not vote any more.
-      if (isMember(raft, node.manager?.raftId ?? 0)) await raft.remove(node.manager!.raftId);
+      if (node.manager && isMember(raft, node.manager.raftId)) await raft.remove(node.manager.raftId);
       await raft.addLearner({ id, address });
       await this.#update(nodeId, (current) => ({ ...current, manager: { raftId: id, addr: address } }));
     } finally {

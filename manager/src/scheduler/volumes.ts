@@ -1,4 +1,4 @@
-import { type Millis, minOf } from "@creel/shared";
+import { isNonEmpty, type Millis, minOf } from "@creel/shared";
 import { type Node, Service, type VolumeCopy } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { contentOf, currentDeployment } from "@creel/shared/kinds/deployment";
 import { joinedServices } from "@creel/shared/stack";
@@ -247,12 +247,12 @@ function isOnlyOfGlobals({ users }: VolumeCopy): boolean {
 function describe(view: StoreView, name: string, copies: VolumeCopy[]): DataNodes {
   const present = copies.filter((copy) => stateOf(view, name, copy) === "present");
   const ids = new Set(present.map(({ nodeId }) => nodeId));
-  if (present.length === 0) {
+  if (!isNonEmpty(present)) {
     const offer = restoreOffer(view, name, copies[0]!);
     return { ids, text: `${missingText(view, name, copies[0]!)}${offer && `; or ${offer}`}` };
   }
   const otherwise =
-    restoreOffer(view, name, present[0]!) ||
+    restoreOffer(view, name, present[0]) ||
     "remove it with docker node rm --force to start with an empty volume";
   const remedy = present.every(({ nodeId }) => isDown(view.node(nodeId)))
     ? `, which is down: start it, or ${otherwise}`

@@ -94,13 +94,11 @@ export class RoutingTable {
         put(`challenge/${host}`, [answer], () => ({ $case: "challenge", value: { token, answer } }));
     }
     if (served.size > 0) {
-      const [httpPort, httpsPort] = [HTTP_PORT, HTTPS_PORT].map((port) =>
-        publisherOf(view, port) ? 0 : port,
-      );
+      const ifFree = (port: number) => (publisherOf(view, port) ? 0 : port);
       const { trustedProxies } = httpSettings(view);
       put("settings", [], () => ({
         $case: "settings",
-        value: { httpPort: httpPort!, httpsPort: httpsPort!, trustedProxies },
+        value: { httpPort: ifFree(HTTP_PORT), httpsPort: ifFree(HTTPS_PORT), trustedProxies },
       }));
       put("probe", [view.cluster().id], () => ({ $case: "challenge", value: probeOf(view.cluster().id) }));
       for (const node of view.nodes()) {

@@ -93,7 +93,7 @@ export function deploy(request: Deploy, { view }: RequestContext): Proposal {
   if (isSame && last.state === "completed" && changes.length === 0) {
     const renewed = [
       STACK_VALUES.put(stored),
-      DEPLOYMENTS.put({ ...last, content: stored.id }, last.meta!.version),
+      DEPLOYMENTS.put({ ...last, content: stored.id }, last.meta.version),
     ];
     return {
       actions: last.content === stored.id || !request.content ? [] : [write(renewed)],

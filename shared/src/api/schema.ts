@@ -1,3 +1,5 @@
+import { isObject } from "../objects.ts";
+
 /** An invalid value. */
 export class Wrong {
   /** What the value must be. */
@@ -45,8 +47,6 @@ interface ObjectSchema<F extends Fields> extends Schema<Flat<ObjectOf<F>>> {
 
 const within = (step: string, { text, place, unsupported }: Wrong): Wrong =>
   new Wrong(text, place === "" ? step : `${step}.${place}`, unsupported);
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
 const only = <T>(text: string, test: (value: unknown) => boolean): Schema<T> => ({
   read: (value) => (test(value) ? (value as T) : new Wrong(text)),
 });

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { Deployment, StackContent, StackValue } from "../gen/creel/cluster/v1/stacks.ts";
-import { defineKind, type Kind, type Objects, type Stored } from "../kind.ts";
+import { defineKind, type Kind, type Objects, type Stored, type WithMeta } from "../kind.ts";
 
 /** The deployments of stacks: the last ten of each. */
 export const DEPLOYMENTS = defineKind("deployment", Deployment);
@@ -12,7 +12,7 @@ interface View {
 }
 
 /** A stack's deployments, oldest first. */
-export function deploymentsOf(view: View, stack: string | undefined): Deployment[] {
+export function deploymentsOf(view: View, stack: string | undefined): WithMeta<Deployment>[] {
   const all = view.of(DEPLOYMENTS).list();
   return all.filter((each) => each.stack === stack).sort((a, b) => a.number - b.number);
 }

@@ -142,7 +142,7 @@ class PipeReader {
   #operand(): Term {
     const term = this.#term();
     const path: string[] = [];
-    while (this.peek()?.kind === "field" && this.peek()!.glued)
+    while (this.peek()?.kind === "field" && this.peek()?.glued)
       path.push(this.#tokens[this.#at++]!.text.slice(1));
     if (path.length === 0) return term;
     return term.kind === "fields"

@@ -33,7 +33,7 @@ function folderOf(specifier: string, from: string): string | undefined {
 export function checkImports(files: Source[]): string[] {
   const complaints: string[] = [];
   for (const { path, text } of files) {
-    const folder = path.split("/")[0]!;
+    const folder = path.split("/")[0];
     const allowed = TABLE[folder];
     if (!/\.tsx?$/.test(path) || allowed === undefined) continue;
     for (const match of text.matchAll(

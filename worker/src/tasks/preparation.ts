@@ -72,7 +72,7 @@ export class Preparation {
     );
     const sent = withSentFiles(this.#run.task(), spec, secretsAndConfigs);
     if (sent && !files) throw new CreelError("unsupported", { message: "this node cannot write sent files" });
-    if (sent) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files!.copy(sent)))];
+    if (sent && files) spec.mounts = [...spec.mounts, ...(await calls.retry(() => files.copy(sent)))];
     await this.#env.networksReady?.(spec.networks.map(({ network }) => network));
     return await calls.retry(async () => {
       try {

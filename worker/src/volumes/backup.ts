@@ -197,6 +197,6 @@ async function withoutMirrors(context: StepContext, moment: Moment, sources: Sou
   return pause;
 }
 
-const labelled = ({ request }: Source, method: string) => ({ ...request.as!, method });
+const labelled = ({ request }: Source, method: string) => ({ ...request.as, method });
 const methodOf = ({ paused }: { paused: boolean }): string => (paused ? "pause" : "idle");
 const maxPauseOf = ([first]: Source[]): number => first?.request.maxPause ?? 0;

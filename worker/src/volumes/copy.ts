@@ -34,7 +34,7 @@ const CUT_OFF = [5, 10, 12, 30, 35];
 /** One pass from another node's volume into the operation's scratch volume, which is on disk afterwards. */
 export function copy(outer: StepContext, request: Copy): Promise<void> {
   return withinRoom(outer, async (context) => {
-    const { bytes, changed, allChanged, labels } = request.offered!;
+    const { bytes, changed, allChanged, labels } = request.offered;
     requireProgram("rsync");
     const { mountpoint } = await scratchFor(context, request.volume, { labels, empty: request.first });
     if (request.first) {
@@ -81,12 +81,12 @@ async function rsync(context: StepContext, request: Copy, options: string[], to:
           const channel = child.stdio[3] as Duplex;
           channel.on("error", () => {});
           socket.once("close", () => channel.end());
-          socket.write(offered!.ticket);
+          socket.write(offered.ticket);
           socket.pipe(channel).pipe(socket);
           socket.on("data", () => {
-            if (!request.first || offered!.bytes === 0) return;
+            if (!request.first || offered.bytes === 0) return;
             context.progress(
-              `copying ${volume}: ${Math.min(99, Math.floor((100 * socket.bytesRead) / offered!.bytes))} %`,
+              `copying ${volume}: ${Math.min(99, Math.floor((100 * socket.bytesRead) / offered.bytes))} %`,
             );
           });
         },

@@ -1,6 +1,6 @@
 import { mkdirSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
-import { CreelError, messageOf, Semaphore, toGrpc } from "@creel/shared";
+import { CreelError, dropOldest, invalid, messageOf, Semaphore, toGrpc } from "@creel/shared";
 import { NodeRole } from "@creel/shared/gen/cluster/v1/objects.ts";
 import {
   type NodeVolumesServer,
@@ -113,7 +113,7 @@ class Steps {
     const ended = result.catch(() => {}).finally(() => this.#running.delete(abort));
     this.#running.set(abort, ended);
     if (operationId !== "") this.#latest.set(operationId, { version, abort, ended });
-    if (this.#latest.size > MAX_REMEMBERED) this.#latest.delete(this.#latest.keys().next().value!);
+    dropOldest(this.#latest, MAX_REMEMBERED);
     return result;
   }
 
@@ -142,7 +142,12 @@ class Steps {
     }
   }
 
-  async #carryOut({ kind, repository }: Step, context: StepContext): Promise<Result> {
+  async #carryOut(step: Step, context: StepContext): Promise<Result> {
+    const { kind } = step;
+    const repository = () => {
+      if (!step.repository) throw invalid("the step names no repository");
+      return step.repository;
+    };
     const inTurn = <T>(work: () => Promise<T>) => this.#backups.run(work, context.signal);
     switch (kind?.$case) {
       case "listVolumes": {
@@ -156,29 +161,29 @@ class Steps {
         await removeVolume(context, kind.value);
         return void context.describeNode();
       case "openRepository":
-        return { message: await openRepository(context, repository!, kind.value) };
+        return { message: await openRepository(context, repository(), kind.value) };
       case "listSnapshots":
-        return { snapshots: await listSnapshots(context, repository!) };
+        return { snapshots: await listSnapshots(context, repository()) };
       case "backUpVolume":
         return await inTurn(() =>
-          backUpVolumes(context, this.#mirrors, repository!, { volumes: [kind.value], keepAll: false }),
+          backUpVolumes(context, this.#mirrors, repository(), { volumes: [kind.value], keepAll: false }),
         );
       case "backUpVolumes":
-        return await inTurn(() => backUpVolumes(context, this.#mirrors, repository!, kind.value));
+        return await inTurn(() => backUpVolumes(context, this.#mirrors, repository(), kind.value));
       case "listAnonymous":
         return { anonymous: await listAnonymous(context) };
       case "tryService":
         return await tryService(context, kind.value);
       case "repair":
-        return { message: await inTurn(() => repair(context, repository!)) };
+        return { message: await inTurn(() => repair(context, repository())) };
       case "removeKeys":
-        return await inTurn(() => removeKeys(context, repository!, kind.value.ids));
+        return await inTurn(() => removeKeys(context, repository(), kind.value.ids));
       case "backUpState":
-        return await inTurn(() => backUpState(context, repository!, kind.value));
+        return await inTurn(() => backUpState(context, repository(), kind.value));
       case "prune":
-        return await inTurn(() => prune(context, repository!, kind.value));
+        return await inTurn(() => prune(context, repository(), kind.value));
       case "unpack":
-        return void (await unpack(context, repository!, kind.value));
+        return void (await unpack(context, repository(), kind.value));
       case "offer":
         return { offered: await this.offers.add(context, kind.value) };
       case "copy":

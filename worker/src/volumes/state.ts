@@ -26,7 +26,7 @@ export async function backUpState(
   if (own.length > 0) await withinRoom(context, (inner) => saveImages(inner, own, join(path, "images.tar")));
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0);
   const snapshot = await store(context, repository, {
-    as: { ...as!, method: "state", bytes },
+    as: { ...as, method: "state", bytes },
     path,
     content: true,
   });

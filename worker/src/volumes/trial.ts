@@ -30,13 +30,13 @@ type Outcome = Pick<StepResult, "ready" | "message">;
 export function tryService(outer: StepContext, request: TryService): Promise<Outcome> {
   return withinRoom(outer, async (context) => {
     const { engine, signal } = context;
-    const { image, registryAuth } = request.task!.spec!.container!;
+    const { image, registryAuth } = request.task.spec.container;
     await context.ensureImage(image, registryAuth, signal);
     await removeRestoreContainer(context);
     const spec = await specOf(context, request);
     const { id } = await engine.containers.create({ name: restoreContainerName(context), spec });
     try {
-      context.progress(`starting ${request.task!.serviceName}`);
+      context.progress(`starting ${request.task.serviceName}`);
       await engine.containers.start({ id });
       return await readiness(context, id, TIMEOUT_MS[request.empty ? "empty" : "restored"]);
     } finally {
@@ -46,7 +46,7 @@ export function tryService(outer: StepContext, request: TryService): Promise<Out
 }
 
 async function specOf(context: StepContext, request: TryService): Promise<ContainerSpec> {
-  const task = { ...request.task!, attachments: [], ports: [], genericResources: [] };
+  const task = { ...request.task, attachments: [], ports: [], genericResources: [] };
   const values = new SecretsAndConfigs();
   values.apply(Assignments.fromPartial({ setData: request.values }));
   const template = { task, nodeId: task.nodeId, node: NodeDescription.fromPartial({ hostname: hostname() }) };

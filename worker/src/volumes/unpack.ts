@@ -28,7 +28,7 @@ import { hasContent } from "./volume.ts";
 export function unpack(outer: StepContext, repository: Repository, request: Unpack): Promise<void> {
   return withinRoom(outer, async (context) => {
     const { snapshot, trial } = request;
-    const { id, method } = snapshot!;
+    const { id, method } = snapshot;
     // the data is worth having also while a registry is away
     await prefetch(context, request.prefetch).catch(() => {});
     await removeRestoreContainer(context);
@@ -53,13 +53,13 @@ export function unpack(outer: StepContext, repository: Repository, request: Unpa
     await withinRoom(context, (inner) => restic(inner, repository, args, { lowPriority: trial }), target);
     // a folder that was stored without a mirror has its own name, or that to which a link has led
     const [only = DATA, ...others] = readdirSync(target);
-    const stored = others.length === 0 && isFolder(snapshot!.volume) ? only : DATA;
+    const stored = others.length === 0 && isFolder(snapshot.volume) ? only : DATA;
     const expected = isFiles ? stored : method === "dump" ? DUMP_FILE : STATE_FILE;
     const path = join(target, expected);
     if (!existsSync(path) || lstatSync(path).isSymbolicLink())
       throw failure(`snapshot ${id.slice(0, 8)} has no ${expected}`);
     if (isFiles && !isStaged && !lstatSync(path).isDirectory()) {
-      if (!trial) throw failure(`${snapshot!.volume} is a file: restore it to a path`);
+      if (!trial) throw failure(`${snapshot.volume} is a file: restore it to a path`);
       rmdirSync(scratch.mountpoint);
     }
     if (isFiles) renameSync(path, isStaged ? join(target, DATA) : scratch.mountpoint);

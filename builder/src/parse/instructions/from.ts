@@ -16,7 +16,7 @@ export interface FromArguments {
 export function parseFrom({ rest, flags }: Statement): FromArguments {
   const words = splitAtSpaces(rest);
   const [image, as, stage = ""] = words;
-  if (words.length !== 1 && (words.length !== 3 || as!.toLowerCase() !== "as")) {
+  if (words.length !== 1 && (words.length !== 3 || as?.toLowerCase() !== "as")) {
     throw syntaxError("FROM requires either one or three arguments");
   }
   if (stage !== "" && !/^[a-z][a-z0-9-_.]*$/.test(stage.toLowerCase())) {

@@ -3,6 +3,7 @@ import type { CreateContainer, EndpointSchema, HostConfig } from "@creel/shared/
 import type { Static } from "@creel/shared/api/schema";
 import { isDeviceName } from "@creel/shared/devices";
 import { invalid } from "@creel/shared/errors";
+import { defined } from "@creel/shared/objects";
 import { type AddressOptions, type RequestedAddresses, requestedAddresses } from "../../options/addresses.ts";
 import { deviceRequests } from "../../options/devices.ts";
 import { toHealthcheck } from "../../options/healthcheck.ts";
@@ -12,6 +13,7 @@ import type { PublishedPort } from "../../options/ports.ts";
 import { parseDevice, readSeccompProfile } from "../../options/security.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
 import { parseSize, parseWholeNumber } from "../../options/values.ts";
+import { limitsOf } from "./limits.ts";
 import type { RunOptions } from "./run-options.ts";
 
 /** The body of `POST /containers/create` for the options of `run` and `create`. */
@@ -24,7 +26,7 @@ export function createBody(image: string, command: string[], o: RunOptions): Cre
     Image: image,
     ...(command.length > 0 && { Cmd: command }),
     ...(o.entrypoint !== undefined && { Entrypoint: o.entrypoint === "" ? [""] : [o.entrypoint] }),
-    ...definedOnly<CreateContainer>({
+    ...defined<CreateContainer>({
       Hostname: o.hostname,
       Domainname: o.domainname,
       User: o.user,
@@ -70,7 +72,7 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): HostConf
     DnsOptions: o.dnsOption ?? [],
     DnsSearch: o.dnsSearch ?? [],
     ExtraHosts: o.addHost ?? [],
-    ...definedOnly<HostConfig>({
+    ...defined<HostConfig>({
       Mounts: o.mount?.map(parseMount),
       Links: o.link,
       VolumesFrom: o.volumesFrom,
@@ -97,43 +99,26 @@ function hostConfig(o: RunOptions, volumes: string[], network: string): HostConf
 }
 
 function limits(o: RunOptions): HostConfig {
-  return definedOnly<HostConfig>({
-    Memory: o.memory,
-    MemoryReservation: o.memoryReservation,
-    MemorySwap: o.memorySwap,
+  return defined<HostConfig>({
     KernelMemory: o.kernelMemory,
     MemorySwappiness: o.memorySwappiness,
     OomKillDisable: o.oomKillDisable,
     OomScoreAdj: o.oomScoreAdj,
     ShmSize: o.shmSize,
-    NanoCpus: o.cpus,
-    CpuShares: o.cpuShares,
-    CpuPeriod: o.cpuPeriod,
-    CpuQuota: o.cpuQuota,
-    CpuRealtimePeriod: o.cpuRtPeriod,
-    CpuRealtimeRuntime: o.cpuRtRuntime,
-    CpusetCpus: o.cpusetCpus,
-    CpusetMems: o.cpusetMems,
-    BlkioWeight: o.blkioWeight,
+    ...limitsOf(o),
     BlkioWeightDevice: o.blkioWeightDevice?.map((text) => deviceLimit(text, "Weight", parseWholeNumber)),
     BlkioDeviceReadBps: o.deviceReadBps?.map((text) => deviceLimit(text, "Rate", parseSize)),
     BlkioDeviceWriteBps: o.deviceWriteBps?.map((text) => deviceLimit(text, "Rate", parseSize)),
     BlkioDeviceReadIOps: o.deviceReadIops?.map((text) => deviceLimit(text, "Rate", parseWholeNumber)),
     BlkioDeviceWriteIOps: o.deviceWriteIops?.map((text) => deviceLimit(text, "Rate", parseWholeNumber)),
-    PidsLimit: o.pidsLimit,
     Devices: o.device?.filter((text) => !isDeviceName(text)).map(parseDevice),
     DeviceCgroupRules: o.deviceCgroupRule,
     DeviceRequests: deviceRequests(o.device ?? [], o.gpus),
   });
 }
 
-/** Removes undefined fields, for which the daemon has defaults. */
-function definedOnly<T extends object>(fields: T): T {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
-}
-
 function healthcheck(o: RunOptions): CreateContainer["Healthcheck"] {
-  const check = definedOnly(toHealthcheck(o));
+  const check = defined(toHealthcheck(o));
   return Object.keys(check).length > 0 ? check : undefined;
 }
 
@@ -174,7 +159,7 @@ function networkingConfig(o: RunOptions, networks: Network[]): CreateContainer {
   const { endpoint } = first;
   const firstEndpoint = {
     ...endpoint,
-    ...definedOnly<Static<typeof EndpointSchema>>({
+    ...defined<Static<typeof EndpointSchema>>({
       Aliases: o.networkAlias && [...(endpoint.Aliases ?? []), ...o.networkAlias],
       // on the default network, those of HostConfig have an effect
       Links: networks.length > 0 ? o.link : undefined,

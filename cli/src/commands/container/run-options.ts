@@ -9,13 +9,14 @@ import {
   parseSizeOrUnlimited,
   parseWholeNumber,
 } from "../../options/values.ts";
+import type { LimitOptions } from "./limits.ts";
 
 /** When `run` and `create` pull the image. */
 const PULL_POLICIES = ["always", "missing", "never"] as const;
 type PullPolicy = (typeof PULL_POLICIES)[number];
 
 /** Options of `run` and `create`. */
-export interface RunOptions extends HealthcheckOptions {
+export interface RunOptions extends HealthcheckOptions, LimitOptions {
   name?: string;
   detach?: boolean;
   attach?: string[];
@@ -74,29 +75,16 @@ export interface RunOptions extends HealthcheckOptions {
   cgroupParent?: string;
   isolation?: string;
   runtime?: string;
-  memory?: number;
-  memoryReservation?: number;
-  memorySwap?: number;
   kernelMemory?: number;
   memorySwappiness?: number;
   oomKillDisable?: boolean;
   oomScoreAdj?: number;
   shmSize?: number;
-  cpus?: number;
-  cpuShares?: number;
-  cpuPeriod?: number;
-  cpuQuota?: number;
-  cpuRtPeriod?: number;
-  cpuRtRuntime?: number;
-  cpusetCpus?: string;
-  cpusetMems?: string;
-  blkioWeight?: number;
   blkioWeightDevice?: string[];
   deviceReadBps?: string[];
   deviceWriteBps?: string[];
   deviceReadIops?: string[];
   deviceWriteIops?: string[];
-  pidsLimit?: number;
   restart?: string;
   stopSignal?: string;
   stopTimeout?: number;

@@ -11,21 +11,9 @@ import {
   parseWholeNumber,
 } from "../../options/values.ts";
 import { restartPolicy } from "./create-body.ts";
+import { type LimitOptions, limitsOf } from "./limits.ts";
 
-interface UpdateOptions {
-  blkioWeight?: number;
-  cpuPeriod?: number;
-  cpuQuota?: number;
-  cpuRtPeriod?: number;
-  cpuRtRuntime?: number;
-  cpuShares?: number;
-  cpus?: number;
-  cpusetCpus?: string;
-  cpusetMems?: string;
-  memory?: number;
-  memoryReservation?: number;
-  memorySwap?: number;
-  pidsLimit?: number;
+interface UpdateOptions extends LimitOptions {
   restart?: string;
 }
 
@@ -78,19 +66,7 @@ export function update(command: Command, bind: Bind): void {
 
 function body(o: UpdateOptions): BodyOf<"POST /containers/:id/update"> {
   return {
-    BlkioWeight: o.blkioWeight,
-    CpuPeriod: o.cpuPeriod,
-    CpuQuota: o.cpuQuota,
-    CpuRealtimePeriod: o.cpuRtPeriod,
-    CpuRealtimeRuntime: o.cpuRtRuntime,
-    CpuShares: o.cpuShares,
-    NanoCpus: o.cpus,
-    CpusetCpus: o.cpusetCpus,
-    CpusetMems: o.cpusetMems,
-    Memory: o.memory,
-    MemoryReservation: o.memoryReservation,
-    MemorySwap: o.memorySwap,
-    PidsLimit: o.pidsLimit,
+    ...limitsOf(o),
     ...(o.restart !== undefined && { RestartPolicy: restartPolicy(o.restart) }),
   };
 }

@@ -5,7 +5,7 @@ import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
-import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { defineInspect } from "../../output/inspect.ts";
 import { Client } from "../../rest/client.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
 import { findNode } from "./find.ts";
@@ -20,11 +20,7 @@ interface UpdateOptions {
 }
 
 export function inspect(command: Command, bind: Bind): void {
-  inspectOptions(command.argument("<node...>")).action(
-    bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => findNode(context, name)),
-    ),
-  );
+  defineInspect(command, bind, "<node...>", (context, name) => findNode(context, name));
   examples(command, "creel node inspect self", "creel node inspect -f '{{.Status.Addr}}' node2");
 }
 

@@ -8,7 +8,7 @@ import { pack } from "tar-stream";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
 import { type LogOptions, logOptions, logQuery } from "../../options/logs.ts";
-import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { defineInspect } from "../../output/inspect.ts";
 import { logOutput } from "../../output/log-output.ts";
 import { showTransfer } from "../../output/transfer.ts";
 import { demultiplex } from "../../rest/frames.ts";
@@ -91,12 +91,8 @@ export function set(command: Command, bind: Bind): void {
 }
 
 export function inspect(command: Command, bind: Bind): void {
-  inspectOptions(command.argument("<plugin...>")).action(
-    bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) =>
-        context.client.call("GET /plugins/*name/json", { params: { name } }),
-      ),
-    ),
+  defineInspect(command, bind, "<plugin...>", (context, name) =>
+    context.client.call("GET /plugins/*name/json", { params: { name } }),
   );
   examples(command, "creel plugin inspect -f '{{.Settings.Env}}' rclone");
 }

@@ -1,3 +1,4 @@
+import { defined } from "@creel/shared/objects";
 import { keyValues } from "../../options/key-values.ts";
 
 /** Adds (`KEY=VALUE`) and removes entries of a map; undefined if nothing is to change. */
@@ -51,9 +52,4 @@ export function merge<T, K extends keyof T>(target: T, key: K, given: Partial<No
 export function merged<T>(before: T, given: Partial<NonNullable<T>>): T | undefined {
   const found = defined(given);
   return Object.keys(found).length === 0 ? undefined : { ...before, ...found };
-}
-
-/** The fields that have a value. */
-export function defined<T extends object>(fields: T): Partial<T> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Partial<T>;
 }

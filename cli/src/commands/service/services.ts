@@ -4,7 +4,7 @@ import { withDefaultTag } from "@creel/shared/image-reference";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { defineInspect } from "../../output/inspect.ts";
 import { clientWithAuth } from "../image/pull.ts";
 import { applyOptions, type FindId } from "./spec.ts";
 import { changeOptions, createOptions, type SpecOptions, specOptions } from "./spec-options.ts";
@@ -140,11 +140,7 @@ export function ps(command: Command, bind: Bind): void {
 }
 
 export function inspect(command: Command, bind: Bind): void {
-  inspectOptions(command.argument("<service...>")).action(
-    bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) => findService(context, name)),
-    ),
-  );
+  defineInspect(command, bind, "<service...>", (context, name) => findService(context, name));
   examples(command, "creel service inspect web", "creel service inspect -f '{{json .Spec.Mode}}' web");
 }
 

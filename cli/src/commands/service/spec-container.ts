@@ -1,13 +1,14 @@
 import type { ContainerSpec } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
 import { withDefaultTag } from "@creel/shared/image-reference";
+import { defined } from "@creel/shared/objects";
 import { toHealthcheck } from "../../options/healthcheck.ts";
 import { environment } from "../../options/key-values.ts";
 import { parseMount } from "../../options/mounts.ts";
 import { securityFields } from "../../options/security.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { linesOfFiles } from "../../options/text-files.ts";
-import { changedByKey, changedList, changedMap, defined, merge } from "./changes.ts";
+import { changedByKey, changedList, changedMap, merge } from "./changes.ts";
 import { fromFlags } from "./option-flags.ts";
 import type { SpecOptions } from "./spec-options.ts";
 

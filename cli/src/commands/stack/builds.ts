@@ -137,7 +137,7 @@ async function needsBuild(
 
 function attachablesOf({ secrets = [], ssh = {} }: Build, { contents, model }: LoadedStack): Attachables {
   const read = ({ source, target = source }: FileUse): [string, Buffer][] => {
-    if (!Object.hasOwn(model.secrets, source) || model.secrets[source]!.external)
+    if (!Object.hasOwn(model.secrets, source) || model.secrets[source]?.external)
       throw invalid(`the secret ${source} needs a file or a variable under the top-level secrets`);
     // without a value it has had its warning, and the Dockerfile says whether it is required
     const data = contents.secrets.get(source);

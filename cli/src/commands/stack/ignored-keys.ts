@@ -44,11 +44,13 @@ export async function checkIgnoredKeys(
     // stack files for Swarm have cycles, but no conditions
     const conditions = Object.keys(depends_on).filter(
       (other) =>
-        (depends_on[other]!.condition ?? "service_started") !== "service_started" &&
+        (depends_on[other]?.condition ?? "service_started") !== "service_started" &&
         Object.hasOwn(model.services, other),
     );
     return [
-      ...Object.keys(OPTIONS).filter((each) => OPTIONS[each]!.some((option) => options?.[option])),
+      ...Object.entries(OPTIONS).flatMap(([each, all]) =>
+        all.some((option) => options?.[option]) ? each : [],
+      ),
       ...(hooks.length > 0 && !pre_start ? ["pre_start"] : []),
       ...(awaited.some((other) => !hooks.includes(other) && !kept.includes(other)) ? ["depends_on"] : []),
       ...conditions

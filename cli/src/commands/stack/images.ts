@@ -54,7 +54,7 @@ export class ImageLookups {
   isPinned(service: string, image: string): boolean {
     const current = this.#current.find(({ Spec }) => Spec.Name === service)?.Spec.TaskTemplate.ContainerSpec
       .Image;
-    return this.isDeployed(service, image) && current!.includes("@");
+    return this.isDeployed(service, image) && current?.includes("@") === true;
   }
 
   /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */

@@ -6,7 +6,7 @@ import { type Context, forEachName } from "../../context.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
-import { type InspectOptions, inspectEach, inspectOptions } from "../../output/inspect.ts";
+import { defineInspect } from "../../output/inspect.ts";
 import {
   formatList,
   type ListOptions,
@@ -81,12 +81,8 @@ export function create(command: Command, bind: Bind): void {
 }
 
 export function inspect(command: Command, bind: Bind): void {
-  inspectOptions(command.argument("<volume...>")).action(
-    bind((context: Context, names: string[], o: InspectOptions) =>
-      inspectEach(context, names, o, (name) =>
-        context.client.call("GET /volumes/:name", { params: { name } }),
-      ),
-    ),
+  defineInspect(command, bind, "<volume...>", (context, name) =>
+    context.client.call("GET /volumes/:name", { params: { name } }),
   );
   examples(command, "creel volume inspect -f '{{.Mountpoint}}' data");
 }

@@ -1,5 +1,6 @@
 import { byOption, type OptionFields } from "@creel/shared/api/service-options";
 import { withDefaultTag } from "@creel/shared/image-reference";
+import { defined } from "@creel/shared/objects";
 import { parseDevice, securityFields } from "../../options/security.ts";
 import type { FileUse, Healthcheck, Model, Port, Service, UpdateConfig } from "../model.ts";
 import { bytes, nanoseconds } from "../read/values.ts";
@@ -74,7 +75,7 @@ function containerSpec(
     }),
     DNSConfig:
       dns || dns_search || dns_opt
-        ? definedOnly({ Nameservers: dns, Search: dns_search, Options: dns_opt })
+        ? defined({ Nameservers: dns, Search: dns_search, Options: dns_opt })
         : undefined,
     Healthcheck: service.healthcheck && healthcheckOf(service.healthcheck),
     Env:
@@ -98,7 +99,7 @@ function containerSpec(
     Privileges: (credential || security.Privileges) && {
       ...security.Privileges,
       ...(credential && {
-        CredentialSpec: definedOnly({
+        CredentialSpec: defined({
           Config: credential.config && names.of("configs", credential.config),
           File: credential.file,
           Registry: credential.registry,
@@ -119,7 +120,7 @@ function containerSpec(
         .sort((a, b) => (a.Name < b.Name ? -1 : 1)),
     OomScoreAdj: service.oom_score_adj,
   };
-  return definedOnly(spec) as StackServiceSpec["TaskTemplate"]["ContainerSpec"];
+  return defined(spec) as StackServiceSpec["TaskTemplate"]["ContainerSpec"];
 }
 
 /** Capabilities as docker sends them: full names, sorted. A capability that is added is not dropped. */
@@ -160,7 +161,7 @@ function healthcheckOf(check: Healthcheck): object {
   if (check.disable) return { Test: ["NONE"] };
   const optionalNanoseconds = (text: string | undefined) =>
     text === undefined ? undefined : nanoseconds(text);
-  return definedOnly({
+  return defined({
     Test: check.test,
     Interval: optionalNanoseconds(check.interval),
     Timeout: optionalNanoseconds(check.timeout),
@@ -172,7 +173,7 @@ function healthcheckOf(check: Healthcheck): object {
 
 /** The limits of `deploy`, and else those of the keys that only `docker compose` applies. */
 function limitsOf({ deploy, cpus, cpu_quota = 0, cpu_period, mem_limit, pids_limit = 0 }: Service) {
-  const own = definedOnly({
+  const own = defined({
     cpus: cpus ?? (cpu_quota > 0 ? `${cpu_quota / (cpu_period || DEFAULT_CPU_PERIOD)}` : undefined),
     memory: mem_limit === "-1" ? undefined : mem_limit,
     pids: pids_limit > 0 ? pids_limit : undefined,
@@ -192,11 +193,11 @@ function resourcesOf(service: Service): object | undefined {
     MemoryBytes: of.memory === undefined ? undefined : bytes(of.memory),
   });
   if (!limits && !reservations) return undefined;
-  return definedOnly({
-    Limits: limits && definedOnly({ ...amounts(limits), Pids: limits.pids }),
+  return defined({
+    Limits: limits && defined({ ...amounts(limits), Pids: limits.pids }),
     Reservations:
       reservations &&
-      definedOnly({
+      defined({
         ...amounts(reservations),
         GenericResources: devices.length > 0 ? [...(generic ?? []), ...devices] : generic,
       }),
@@ -208,7 +209,7 @@ function restartOf({ restart, deploy }: Service): object | undefined {
   if (policy) {
     const optionalNanoseconds = (text: string | undefined) =>
       text === undefined ? undefined : nanoseconds(text);
-    return definedOnly({
+    return defined({
       Condition: policy.condition,
       Delay: optionalNanoseconds(policy.delay),
       MaxAttempts: policy.max_attempts,
@@ -228,11 +229,11 @@ function restartOf({ restart, deploy }: Service): object | undefined {
 function placementOf({ deploy, platform }: Service): object {
   const { constraints, preferences, max_replicas_per_node } = deploy?.placement ?? {};
   const [os, architecture] = platform?.split("/") ?? [];
-  return definedOnly({
+  return defined({
     Constraints: constraints,
     Preferences: preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
     MaxReplicas: max_replicas_per_node,
-    Platforms: platform && [definedOnly({ OS: os, Architecture: architecture })],
+    Platforms: platform && [defined({ OS: os, Architecture: architecture })],
   });
 }
 
@@ -260,15 +261,15 @@ function modeOf({ deploy, scale }: Service): object {
     case "global-job":
       return { GlobalJob: {} };
     case "replicated-job":
-      return { ReplicatedJob: definedOnly({ MaxConcurrent: replicas, TotalCompletions: replicas }) };
+      return { ReplicatedJob: defined({ MaxConcurrent: replicas, TotalCompletions: replicas }) };
     default:
-      return { Replicated: definedOnly({ Replicas: replicas }) };
+      return { Replicated: defined({ Replicas: replicas }) };
   }
 }
 
 function updateOf(config: UpdateConfig | undefined): object | undefined {
   if (config === undefined) return undefined;
-  return definedOnly({
+  return defined({
     Parallelism: config.parallelism ?? 1,
     Delay: config.delay === undefined ? undefined : nanoseconds(config.delay),
     FailureAction: config.failure_action,
@@ -302,8 +303,3 @@ const byPort = (a: PortSpec, b: PortSpec) =>
   a.Protocol.localeCompare(b.Protocol);
 
 const optional = (key: string, value: object | undefined) => (value === undefined ? {} : { [key]: value });
-
-/** Removes undefined fields. */
-function definedOnly<T extends object>(of: T): Partial<T> {
-  return Object.fromEntries(Object.entries(of).filter(([, value]) => value !== undefined)) as Partial<T>;
-}

@@ -52,7 +52,12 @@ function readLongForm(node: Node, scope: Scope): Port[] {
   if (read === undefined) return [];
   const { host_ip, name: _name, app_protocol: _protocol, ...found } = read;
   return [
-    { mode: "ingress", protocol: "tcp", ...found, ...(isSingleAddress(host_ip) && { host_ip: host_ip! }) },
+    {
+      mode: "ingress",
+      protocol: "tcp",
+      ...found,
+      ...(host_ip && isSingleAddress(host_ip) ? { host_ip } : {}),
+    },
   ];
 }
 

@@ -70,7 +70,7 @@ const healthTest: Reader<string[]> = (node, scope) => {
   if (isText(node)) return ["CMD-SHELL", node.value];
   const words = list(scalarText)(node, scope);
   if (words === undefined || words.length === 0) return words;
-  if (["NONE", "CMD", "CMD-SHELL"].includes(words[0]!)) return words;
+  if (["NONE", "CMD", "CMD-SHELL"].includes(words[0] ?? "")) return words;
   return scope.fail(node, `must begin with NONE, CMD or CMD-SHELL, not "${words[0]}"`);
 };
 

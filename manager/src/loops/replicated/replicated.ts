@@ -51,7 +51,7 @@ function reconcile(view: StoreView, service: Service, context: LoopContext, held
     return fillSlots(service, slots, (slot) => empty.get(slot), context);
   }
   const surplus = filled.size > replicas ? pickSurplus(filled, filled.size - replicas) : [];
-  const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot)!)]
+  const remove = [...[...empty.values()].flat(), ...surplus.flatMap((slot) => filled.get(slot) ?? [])]
     .filter((t) => t.desiredState < TaskState.TASK_STATE_REMOVE)
     .map((t) => t.id);
   for (const slot of surplus) filled.delete(slot);

@@ -43,7 +43,7 @@ export function stopsAll(round: Round, step: DeploymentStep): boolean {
   const isUpdate = round.deployment.changes.some(
     ({ kind, name, action }) => kind === "service" && name === step.service && action === "update",
   );
-  return isJob({ spec }) || (isUpdate && spec!.update?.failureAction !== "continue");
+  return isJob({ spec }) || (isUpdate && spec.update?.failureAction !== "continue");
 }
 
 function awaitDependencies(
@@ -73,7 +73,7 @@ function awaitDependencies(
 function targetFor(round: Round, step: DeploymentStep): Target {
   const current = round.view.serviceByName(step.service);
   const forceUpdate = Math.max(step.forceUpdate, current?.spec?.task?.forceUpdate ?? 0);
-  return targetOf(round.view, withForceUpdate(serviceIn(round, step.service).spec!, forceUpdate), current);
+  return targetOf(round.view, withForceUpdate(serviceIn(round, step.service).spec, forceUpdate), current);
 }
 
 function apply(round: Round, step: DeploymentStep): void {
@@ -121,26 +121,24 @@ function confirm(round: Round, step: DeploymentStep): void {
 function watch(round: Round, step: DeploymentStep, all: Map<string, Progress>, room: Room): void {
   const service = round.view.serviceByName(step.service);
   const progress = service && progressOf(round, step, service, room);
-  const failure = progress
-    ? progress.failure
-    : { text: "was removed during the deployment", task: undefined };
-  if (failure) {
+  if (!service || !progress || progress.failure) {
+    const failure = progress?.failure ?? { text: "was removed during the deployment", task: undefined };
     Object.assign(step, { state: "failed", error: failure.text, note: "", taskId: failure.task?.id ?? "" });
     if (isOptional(round, step)) goOnWithout(round, step);
-  } else if (progress!.done)
+  } else if (progress.done)
     Object.assign(step, {
       state: "done",
-      note: [progress!.note, addressNote(round, service!)].filter(Boolean).join("; "),
+      note: [progress.note, addressNote(round, service)].filter(Boolean).join("; "),
     });
   else {
-    step.note = progress!.note ?? "";
-    all.set(step.service, progress!);
+    step.note = progress.note ?? "";
+    all.set(step.service, progress);
   }
 }
 
 /** Which of the addresses that it asks for a service does not have. */
 function addressNote({ view }: Round, { spec, virtualIps }: Service): string {
-  const wanted = factsIn(spec!.labels).addresses;
+  const wanted = factsIn(spec.labels).addresses;
   const missing = wanted.filter(
     (each) =>
       !virtualIps.some(({ networkId, address }) => address === toAllocate(view.network(networkId)!, each)),
