@@ -6,7 +6,6 @@ import { type Identify, LOCAL_ADMIN, type RestRoute } from "./access.ts";
 import type { ApiContext } from "./context.ts";
 import { registerHandlers } from "./handlers/mod.ts";
 import { answerClientError } from "./http/client-error.ts";
-import { findDockerRestRoute } from "./http/docker-rest-routes.ts";
 import { parseJsonBodies } from "./http/json-body.ts";
 import { adaptOldVersions } from "./http/old-versions.ts";
 import { lingerOnClose } from "./http/request-body.ts";
@@ -179,9 +178,9 @@ function addErrorHandlers(app: FastifyInstance, { logger }: ApiContext): void {
   app.setNotFoundHandler(sendNotFound);
 }
 
-/** Responds 501 to REST routes of Docker's that Creel does not implement, and 404 to all others. */
+/** Responds 501 to the one REST route of Docker's that Creel does not implement, and 404 to all others. */
 function sendNotFound({ method, url }: FastifyRequest, reply: FastifyReply): void {
-  const route = findDockerRestRoute(method, url.split("?")[0]);
+  const route = method === "PUT" && /^\/volumes\/./.test(url.split("?")[0]) && "/volumes/{name}";
   sendError(
     reply,
     route ? new CreelError("route_not_implemented", { method, route }) : new CreelError("page_not_found"),

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { seededRandom } from "@creel/shared";
-import { dockerRestRoutes } from "../src/http/docker-rest-routes.ts";
+import { dockerRestRoutes } from "./docker-rest-routes.ts";
 import { startApi, type TestApi } from "./support.ts";
 
 describe("the HTTP API", function () {
@@ -46,6 +46,7 @@ describe("the HTTP API", function () {
     const missing = await api.call("PUT", "/v1.42/volumes/x");
     assert.equal(missing.status, 501);
     assert.match(missing.json().message!, /PUT \/volumes\/\{name\} is not implemented/);
+    assert.equal((await api.call("GET", "/volumes/acme/shop")).status, 404);
     // the same applies if the body is not JSON
     const archive = Buffer.alloc(12 << 20, 7);
     assert.equal((await api.call("PUT", "/v1.45/volumes/x", archive)).status, 501);

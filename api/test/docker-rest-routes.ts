@@ -1,5 +1,5 @@
-/** All routes of the Docker Engine API 1.51. Those that Creel does not implement return 501 with their name. */
-const ROUTES = `
+/** Method and path of every route of the Docker Engine API 1.51. */
+export const dockerRestRoutes = `
 GET /_ping
 HEAD /_ping
 GET /version
@@ -114,14 +114,5 @@ GET /distribution/{name}/json
   .split("\n")
   .map((line) => {
     const [method = "", route = ""] = line.split(" ");
-    const pattern = route.replace(/\{name\}/, ".+").replace(/\{id\}/, "[^/]+");
-    return { method, route, pattern: new RegExp(`^${pattern}/?$`) };
+    return { method, route };
   });
-
-/** Method and path of every route of Docker's API. */
-export const dockerRestRoutes: readonly { method: string; route: string }[] = ROUTES;
-
-/** The route of Docker's API that matches a request, if any. */
-export function findDockerRestRoute(method: string, path: string): string | undefined {
-  return ROUTES.find((route) => route.method === method && route.pattern.test(path))?.route;
-}
