@@ -10,6 +10,12 @@ describe("tidy", () => {
     const complaints = (text: string) => checkSwallowedErrors([source("cli/src/a.ts", text)]).length;
     for (const text of [
       "// REASON\nawait work().catch(() => undefined);",
+      '// REASON\nawait work().catch((_error) => "none");',
+      "// REASON\nawait work().catch(async () => new Map<string, number>());",
+      "// REASON\nawait work().catch(() => [] as string[]);",
+      "// REASON\nawait work().catch(() => {\n  return 0;\n});",
+      "// REASON\nawait work().then(use, () => false);",
+      "try {\n  work();\n} catch (_error) {\n  // REASON\n}",
       "work().then(\n  (all) => {\n    use(all);\n  },\n  // REASON\n  () => false,\n);",
       "try {\n  work();\n} catch {\n  // REASON\n  return [];\n}",
     ]) {

@@ -8,7 +8,7 @@ const CODE_BLOCK = /^```[\s\S]*?^```/gm;
 const LINK = /\]\(([^)#\s:]+)(?:#[^)]*)?\)/g;
 /** A source file or a page, by its name or the end of its path. */
 const FILE = /(?<![\w./*{}$<>~-])(?:\.\.\/)*(?:[\w-]+\/)*[\w.-]*\w\.(?:ts|tsx|mjs|rs|proto|md)(?![\w/])/g;
-const FOLDER = /(?<![\w./-])[\w-]+\/(?:src|test)(?:\/[\w-]+)+(?![\w./*{-])/g;
+const FOLDER = /(?<![\w./-])[\w-]+\/(?:src|test)(?:\/[\w-]+)+(?!\/?[\w*{<$-]|\/?\.[\w.])/g;
 
 /** Checks that the files and folders that pages name exist. */
 export function checkPathsInDocs(): string[] {

@@ -1,14 +1,17 @@
 import type { Source } from "./files.ts";
 
 const PRODUCT = /^(api|builder|bus|cli|daemon|dashboard|manager|node-raft-server|shared|worker)\/src\//;
-const CONSTANT = String.raw`\(\) => (\{\}|\[\]|""|-?\d+|[A-Za-z_.]+|\(\{[^()]*\}\)),?\s*\)`;
+const VALUE = String.raw`(\{\}|\[\]|"[^"\n]*"|-?\d+|void 0|[A-Za-z_.]+|\(\{[^()]*\}\)|new (Map|Set)(<.*>)?\(\))( as [^()\n]+)?`;
+/** A function that ignores the error and only returns a value, and the end of the call. */
+const CONSTANT = String.raw`(async )?\((_\w*)?\) => (${VALUE}|\{\s*return( ${VALUE})?;\s*\}),?\s*\)`;
 const SWALLOWS = new RegExp(
   [
     String.raw`\.catch\(\s*${CONSTANT}`,
     // the second argument of `then`, as the formatter writes it
+    String.raw`\.then\([\w.]+, ${CONSTANT}`,
     String.raw`\.then\(\n(?<indent> +)(?=\S)(?:(?!//).*\n\k<indent>)+?${CONSTANT}`,
     // a `catch` that does not look at the error, and neither begins with a comment nor reports a failure
-    String.raw`\bcatch \{(?!\s*(//|throw |\w+\.fail\())`,
+    String.raw`\bcatch (\(_\w*\) )?\{(?!\s*(//|throw |\w+\.fail\())`,
   ].join("|"),
   "gm",
 );
