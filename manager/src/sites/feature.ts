@@ -21,7 +21,7 @@ export const sites = {
   writes: SITE_WRITES,
   requests: {
     setDnsDomain: { propose: setDnsDomain, needs: ACME_REQUESTS },
-    removeDnsDomain: { propose: removeDnsDomain },
+    removeDnsDomain: { propose: removeDnsDomain, needs: undefined },
     renewCertificate: { propose: renewCertificate, needs: ACME_REQUESTS },
     setMaintenance: { propose: setMaintenance, needs: ROUTE_MAINTENANCE },
   },

@@ -21,7 +21,7 @@ export const stacks = {
       retries: true,
     },
     storeStackValue: { propose: storeStackValue, needs: DEPLOYING },
-    forgetStack: { propose: forgetStack },
+    forgetStack: { propose: forgetStack, needs: undefined },
   },
   firstLoops: (options) => [
     { name: "deployments", run: deployments(options) },

@@ -6,6 +6,8 @@ import { collect, parseSize } from "../../options/values.ts";
 /** The flag of a service's option. */
 export function flagOf({ type, flag: [name, argument, help] }: ServiceOption): Option {
   const flag = new Option(`--${name} ${argument}`.trim(), help);
+  // commander would take `--no-x` for the opposite of an `--x` that is on by default
+  flag.negate = false;
   return type === "bytes" ? flag.argParser(parseSize) : type === "devices" ? flag.argParser(collect) : flag;
 }
 
