@@ -121,7 +121,8 @@ export const RELEASES: Release[] = [
     environment: { FAULT: "errors" },
     hasVolume: true,
     status: 1,
-    says: /answers GET \/ with 500 \(\d+ of \d+ requests failed\)|answers visitors with errors/,
+    // on a busy machine, Creel's request waits behind those of the visitors that the proxy has held
+    says: /(answers GET \/ with 500|does not answer GET \/) \(\d+ of \d+ requests failed\)|answers visitors with errors/,
     // going back takes a restart
     failures: Number.POSITIVE_INFINITY,
   },
