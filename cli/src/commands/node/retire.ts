@@ -1,9 +1,15 @@
+import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
-import { type BalancerOptions, balancerOption } from "../../machines/balancers.ts";
+import {
+  type BalancerOptions,
+  balancedNodes,
+  balancerOption,
+  balancerWaitMs,
+} from "../../machines/balancers.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
 import { waitUntilWell } from "../../machines/progress.ts";
@@ -39,7 +45,8 @@ export function retire(command: Command, bind: Bind): void {
     .action(
       bind(async (context: Context, name: string, o: RetireOptions) => {
         const plan = await planRetirement(context, name);
-        const steps = stepsOf(context, plan, o.timeout === undefined ? STEP_MS : o.timeout / 1e6);
+        const timeoutMs = o.timeout === undefined ? STEP_MS : o.timeout / 1e6;
+        const steps = stepsOf(context, plan, timeoutMs, balancerWaitMs(o));
         const lines = steps.flatMap((step) => step.lines).map((line) => `  - ${line}`);
         for (const line of [`To retire ${plan.name}:`, ...lines, ...plan.notes]) context.print(line);
         if (o.dryRun) return;
@@ -58,7 +65,7 @@ interface Step {
 }
 
 /** Each step can be repeated, and the node leaves only when nothing of the cluster's depends on it. */
-function stepsOf(context: Context, plan: Retirement, timeoutMs: number): Step[] {
+function stepsOf(context: Context, plan: Retirement, timeoutMs: number, balancerMs: number): Step[] {
   const { node, name, successor } = plan;
   const { client, print } = context;
   const cluster = plan.otherManager ?? client;
@@ -74,7 +81,12 @@ function stepsOf(context: Context, plan: Retirement, timeoutMs: number): Step[] 
       lines: plan.taskLines,
       async run() {
         print(`Moving the tasks off ${name}`);
+        const hasBalancer = node.Status.State === "ready" && (await balancedNodes(client)).includes(node.ID);
         await drain(client, node, timeoutMs);
+        if (hasBalancer) {
+          print(`Waiting for the load balancer to notice that ${name} is not ready`);
+          await delay(balancerMs);
+        }
         // A deployment may have put data there meanwhile.
         await moveVolumesOff(context, node.ID);
       },
