@@ -143,6 +143,21 @@ describe("Traefik's labels", () => {
     it(`are named where they cannot be translated: ${lines.at(-1)}`, () =>
       assert.match(convert(lines)[0]!.missing.join(), cause));
 
+  it("give no route that Traefik's priorities keep behind another one's guard", () => {
+    const guarded = using("ipallowlist.sourcerange=10.0.0.0/8");
+    const api = "R.api.rule=Host(`a.example`) && PathPrefix(`/api`)";
+    const missing = (...lines: string[]) => convert([...guarded, ...lines]).flatMap((it) => it.missing);
+    assert.deepEqual(missing(api, "R.a.priority=100"), [
+      "it could get the requests of router api",
+      "it would get requests that Traefik gives to the guarded router a",
+    ]);
+    assert.deepEqual(missing(api), []);
+    assert.deepEqual(missing(api, "R.a.priority=100", "R.api.middlewares=m"), []);
+    assert.deepEqual(missing("R.b.rule=Host(`b.example`)", "R.a.priority=100"), []);
+    const everywhere = ["R.all.rule=PathPrefix(`/the/admin/pages`)", "R.all.middlewares=m"];
+    assert.match(missing("R.b.rule=Host(`b.example`)", ...everywhere).join(), /guarded router all/);
+  });
+
   it("give no route that would get the requests of one whose guard is not translated", () => {
     const routes = convert([
       ...[SITE, "R.other.rule=Host(`b.example`)"],

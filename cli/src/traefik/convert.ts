@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { ANY_HOST, ROUTE_LABEL, routesOf } from "@creel/shared/route-labels";
 import type { Service } from "../compose/model.ts";
 import { labelsOf, middlewareLabels, type RouteLabels } from "./middlewares.ts";
+import { holdBackNeighbours, holdBackOutranked, type Rank } from "./overlaps.ts";
 import { type Match, matchesOf, Untranslatable } from "./rule.ts";
 import { fromVersion1, listOf, Settings } from "./settings.ts";
 
@@ -15,6 +16,8 @@ export interface ConvertedRoute {
   labels: Record<string, string>;
   /** What could not be translated. Then the labels must not be used as they are: what is missing may be the authentication. */
   missing: string[];
+  /** Only if its rule can be read. */
+  rank?: Rank;
 }
 
 export interface ConvertedService {
@@ -70,20 +73,10 @@ export function convertServices(services: Services, elsewhere: [string, string][
     const routes = [...named(drafts), ...others(labels)];
     return routes.length === 0 ? [] : [{ key, routes, notes: [...notes] }];
   });
-  holdBackNeighbours(converted.flatMap(({ routes }) => routes));
+  const all = converted.flatMap(({ routes }) => routes);
+  holdBackOutranked(all);
+  holdBackNeighbours(all);
   return converted;
-}
-
-/** Without the route of `/admin`, that of `/` would get its requests, and let them past its authentication. */
-function holdBackNeighbours(routes: ConvertedRoute[]): void {
-  const covers = (a: string, b: string) => [b, b.replace(/^[^.]+/, "*"), ANY_HOST].includes(a);
-  const lacking = routes.filter(({ missing }) => missing.length > 0);
-  for (const route of routes.filter((each) => !lacking.includes(each))) {
-    const shares = (hosts: string[]) =>
-      route.hosts.some((own) => hosts.some((it) => it === ANY_HOST || covers(own, it)));
-    const other = lacking.find(({ hosts }) => shares(hosts));
-    if (other) route.missing.push(`it could get the requests of router ${other.router}`);
-  }
 }
 
 function traefikNote(service: Service): string {
@@ -134,7 +127,7 @@ function withoutPlainTwins(drafts: Draft[]): Draft[] {
 /** Gives further routes a name, and checks the labels as the managers will. */
 function named(drafts: Draft[]): ConvertedRoute[] {
   const accepted: Record<string, string> = {};
-  return drafts.map(({ router, hosts, labels: plain, missing }, i) => {
+  return drafts.map(({ router, hosts, labels: plain, missing, rank }, i) => {
     const nth = drafts.slice(0, i + 1).filter((each) => each.router === router).length;
     const name = i === 0 ? "" : `${router.replace(/[^\w-]/g, "-")}${nth > 1 ? `-${nth}` : ""}.`;
     const labels = Object.fromEntries(
@@ -143,10 +136,10 @@ function named(drafts: Draft[]): ConvertedRoute[] {
     try {
       routesOf({ labels: { ...accepted, ...labels } });
     } catch (error) {
-      return { router, hosts, labels, missing: [...missing, (error as Error).message] };
+      return { router, hosts, rank, labels, missing: [...missing, (error as Error).message] };
     }
     if (missing.length === 0) Object.assign(accepted, labels);
-    return { router, hosts, labels, missing };
+    return { router, hosts, rank, labels, missing };
   });
 }
 
@@ -192,7 +185,14 @@ class Converter {
         isPlain,
       };
       this.#apply(settings.list("middlewares"), draft, match.paths);
-      return draft;
+      // other clients than those of the rule go on to the next router
+      const keys = ["basic-auth", "forward-auth", ...(match.clients.length === 0 ? ["allow"] : [])];
+      const rank: Rank = {
+        priority: Number(settings.get("priority")) || (rule ?? "").length,
+        paths: match.paths.length > 0 ? match.paths : ["/"],
+        guards: keys.filter((key) => key in labels).map((key) => `${key}=${labels[key]}`),
+      };
+      return { ...draft, rank };
     });
   }
 
