@@ -78,6 +78,11 @@ export function balancers(edge: Edge): void {
       await until("the fields pass", async () => /x-forwarded-port: 8443/.test(await fields()));
       assert.match(await fields(), /x-forwarded-prefix: \/cdn/);
       assert.doesNotMatch(await fields(), /ssl/);
+      const unknown = connect(80, first());
+      unknown.write(
+        "PROXY UNKNOWN\r\nGET / HTTP/1.0\r\nHost: plain.internal\r\nX-Forwarded-For: 192.0.2.9\r\n\r\n",
+      );
+      assert.ok((await text(unknown)).includes(`"x-forwarded-for: ${machine()}"`));
     });
 
     it("serve all other hosts by the host *", async () => {

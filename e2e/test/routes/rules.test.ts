@@ -149,7 +149,13 @@ describe("routes with rules", function () {
 
   it("ask a service whether a request may pass, and pass none without its answer", async () => {
     for (const address of edge.addresses) {
-      const forged = { "remote-user": "root", remote_groups: "admins", "x-forwarded-uri": "/public" };
+      const forged = {
+        "remote-user": "root",
+        remote_groups: "admins",
+        "remote.groups": "admins",
+        "x-forwarded-uri": "/public",
+        "x.forwarded.host": "forged",
+      };
       const refused = await ask(address, "https://guarded.internal/a?b", {
         ca,
         method: "PUT",
@@ -167,9 +173,11 @@ describe("routes with rules", function () {
         headers,
       });
       assert.deepEqual(passed.body.match(/remote.\w+: \w+|"bytes":\d+/g), ["remote-user: ada", '"bytes":3']);
+      assert.doesNotMatch(passed.body, /forged/);
       assert.deepEqual(passed.headers["set-cookie"], ["session=renewed"]);
     }
     assert.equal((await ask(first(), "http://plain.internal/%61dmin")).status, 400);
+    assert.equal((await ask(first(), "https://guarded.internal/public/..%2Fadmin", { ca })).status, 400);
     const { status, body } = await ask(first(), "http://plain.internal/admin");
     assert.deepEqual([status, body], [503, "The authentication of this site does not answer.\n"]);
   });

@@ -69,7 +69,10 @@ impl Call {
     ) -> Option<Answer> {
         // A CDN passes on what its clients claim, and rules of access go by these.
         headers::remove_where(&mut fields, |name| {
-            name.starts_with("x-forwarded-") || name.replace('_', "-").starts_with("x-original-")
+            let name = &*headers::plain_name(name);
+            name.starts_with("x-forwarded-")
+                || name.starts_with("x-original-")
+                || matches!(name, "x-replaced-path" | "x-rewrite-url")
         });
         let (client, url) = (visit.client.to_string(), visit.url());
         for (name, value) in [

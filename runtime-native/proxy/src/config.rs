@@ -74,9 +74,11 @@ impl Route {
     }
 
     pub fn is_protected(&self) -> bool {
-        self.basic_auth
-            || !self.allowed().is_empty()
-            || self.rules.as_ref().is_some_and(|it| it.forward_auth.is_some())
+        self.basic_auth || !self.allowed().is_empty() || self.has_forward_auth()
+    }
+
+    pub fn has_forward_auth(&self) -> bool {
+        self.rules.as_ref().is_some_and(|it| it.forward_auth.is_some())
     }
 }
 

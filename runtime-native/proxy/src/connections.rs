@@ -36,6 +36,8 @@ pub struct Connection {
     pub address: IpAddr,
     /// Whether it is that of a proxy in front.
     pub is_trusted: bool,
+    /// Whether a balancer of TCP has not said whose it is. What the requests claim may then be anybody's.
+    pub hides_client: bool,
     /// Whether it is beyond the limits, and gets only a refusal.
     pub is_surplus: bool,
     /// The longest `client-timeout` of the routes that it has asked.
@@ -89,6 +91,7 @@ impl Connections {
             role,
             address,
             is_trusted,
+            hides_client: false,
             is_surplus,
             client_seconds: AtomicU32::new(0),
             address_text,

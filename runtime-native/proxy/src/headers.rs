@@ -8,6 +8,7 @@ use hyper::header::{
     TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::http::request::Parts;
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 /// Of a request or an answer.
@@ -88,12 +89,21 @@ pub fn remove_where(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool)
     }
 }
 
-/// Also with `_` for `-`, which many frameworks read alike.
+/// Many frameworks read `_` in a field's name as `-`, PHP also `.`, and some CGI servers any sign.
+pub fn plain_name(name: &str) -> Cow<'_, str> {
+    if name
+        .bytes()
+        .all(|byte| byte == b'-' || byte.is_ascii_alphanumeric())
+    {
+        return name.into();
+    }
+    name.replace(|sign: char| !sign.is_ascii_alphanumeric(), "-")
+        .into()
+}
+
 pub fn remove_all_spellings(headers: &mut HeaderMap, unwanted: &HeaderName) {
-    let plain = |byte: u8| if byte == b'_' { b'-' } else { byte };
-    remove_where(headers, |name| {
-        name.bytes().map(plain).eq(unwanted.as_str().bytes().map(plain))
-    });
+    let unwanted = plain_name(unwanted.as_str());
+    remove_where(headers, |name| plain_name(name) == unwanted);
 }
 
 pub fn is_grpc(request: &Parts) -> bool {
@@ -178,7 +188,7 @@ impl Origin {
     /// Behind trusted proxies, the client is the last address in `X-Forwarded-For` that is not theirs.
     pub fn of(headers: &HeaderMap, connection: &Connection, is_tls: bool, trusted: &Subnets) -> Self {
         let (mut client, mut is_secure) = (connection.address, is_tls);
-        let is_trusted = trusted.contains(client);
+        let is_trusted = trusted.contains(client) && !connection.hides_client;
         if is_trusted {
             for address in tokens(headers, FOR).rev().map_while(parse_address) {
                 client = address;
@@ -204,7 +214,7 @@ impl Origin {
             .unwrap_or(&authority)
             .clone();
         let is_passed =
-            |name: &str| self.is_trusted && name.starts_with("x-forwarded-") && !name.contains('_');
+            |name: &str| self.is_trusted && name.starts_with("x-forwarded-") && plain_name(name) == name;
         remove_where(headers, |name| is_reserved(name) && !is_passed(name));
         let client = match self.client == connection.address {
             true => connection.address_text.clone(),
@@ -230,11 +240,9 @@ fn parse_address(text: &[u8]) -> Option<IpAddr> {
     address.ok().map(|address: IpAddr| address.to_canonical())
 }
 
-/// Many frameworks read `_` as `-`, and `Proxy` as their own setting.
+/// Many frameworks read `Proxy` as their own setting.
 fn is_reserved(name: &str) -> bool {
-    if name.contains('_') {
-        return is_reserved(&name.replace('_', "-"));
-    }
+    let name = &*plain_name(name);
     name.starts_with("x-forwarded-")
         || name.starts_with("creel-")
         || matches!(name, "forwarded" | "x-real-ip" | "proxy")

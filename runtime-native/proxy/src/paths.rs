@@ -37,6 +37,11 @@ pub fn rest<'a>(prefix: &str, path: &'a str) -> Option<&'a str> {
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)
 }
 
+/// Whether a server could find a segment `.` or `..` in it.
+pub fn has_dot_segment(path: &str) -> bool {
+    loosely(path).is_none()
+}
+
 /// The path as the most lenient server reads it; none if it has a segment `.` or `..`.
 fn loosely(path: &str) -> Option<String> {
     let decoded = percent_decode_str(path).decode_utf8_lossy();

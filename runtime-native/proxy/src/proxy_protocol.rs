@@ -10,16 +10,25 @@ const TEXT: &[u8] = b"PROXY ";
 const BINARY: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 const MAX_LINE_BYTES: usize = 107;
 
-/// Reads the header if there is one. None also if the balancer speaks for itself, as in a health check.
-pub async fn client(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
+#[derive(Debug, PartialEq)]
+pub enum Told {
+    /// There is no header.
+    Nothing,
+    /// The balancer speaks for itself, as in a health check, or for a client without an address.
+    NoClient,
+    Client(IpAddr),
+}
+
+/// Reads the header if there is one.
+pub async fn client(stream: &mut TcpStream) -> io::Result<Told> {
     let client = if begins_with(stream, TEXT).await? {
         from_text(stream).await?
     } else if begins_with(stream, BINARY).await? {
         from_binary(stream).await?
     } else {
-        None
+        return Ok(Told::Nothing);
     };
-    Ok(client.map(|client| client.to_canonical()))
+    Ok(client.map_or(Told::NoClient, |client| Told::Client(client.to_canonical())))
 }
 
 async fn from_text(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<IpAddr>> {
@@ -63,7 +72,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// The client, and what is left for HTTP. The first bytes come alone.
-    async fn read(sent: Vec<u8>) -> io::Result<(Option<String>, String)> {
+    async fn read(sent: Vec<u8>) -> io::Result<(Told, String)> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let mut balancer = TcpStream::connect(listener.local_addr()?).await?;
         let (mut stream, _) = listener.accept().await?;
@@ -71,35 +80,36 @@ mod tests {
         tokio::spawn(async move { balancer.write_all(&sent[2..]).await });
         let (client, mut rest) = (client(&mut stream).await?, String::new());
         stream.read_to_string(&mut rest).await?;
-        Ok((client.map(|client| client.to_string()), rest))
+        Ok((client, rest))
     }
 
     #[tokio::test]
     async fn reads_the_header_and_no_more() {
         let binary = |rest: &[u8]| [BINARY, rest].concat();
+        let from = |address: &str| Told::Client(address.parse().unwrap());
         let with_extension = [
             0x21, 0x11, 0, 16, 192, 0, 2, 7, 10, 0, 0, 1, 0, 1, 0, 80, 4, 0, 1, 0,
         ];
         for (header, client) in [
             (
                 b"PROXY TCP4 192.0.2.7 10.0.0.1 1 80\r\n".to_vec(),
-                Some("192.0.2.7"),
+                from("192.0.2.7"),
             ),
             (
                 b"PROXY TCP6 2001:db8::7 ::1 1 80\r\n".to_vec(),
-                Some("2001:db8::7"),
+                from("2001:db8::7"),
             ),
-            (b"PROXY UNKNOWN\r\n".to_vec(), None),
-            (binary(&with_extension), Some("192.0.2.7")),
+            (b"PROXY UNKNOWN\r\n".to_vec(), Told::NoClient),
+            (binary(&with_extension), from("192.0.2.7")),
             (
                 binary(&[&[0x21, 0x21, 0, 36][..], &[0; 15], &[1], &[0; 20]].concat()),
-                Some("::1"),
+                from("::1"),
             ),
-            (binary(&[0x20, 0, 0, 0]), None),
-            (Vec::new(), None),
+            (binary(&[0x20, 0, 0, 0]), Told::NoClient),
+            (Vec::new(), Told::Nothing),
         ] {
             let read = read([&header[..], b"PROPFIND /"].concat()).await.unwrap();
-            assert_eq!(read, (client.map(String::from), "PROPFIND /".into()));
+            assert_eq!(read, (client, "PROPFIND /".into()));
         }
     }
 

@@ -25,6 +25,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
+const AMBIGUOUS: &str = "The path can be read in several ways.\n";
 /// How long another proxy's request waits for this one to learn of its route.
 const ROUTE_WAIT: Duration = Duration::from_secs(5);
 
@@ -205,9 +206,16 @@ fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box
         .clone()
         .map(|route| (route.config.path.as_str(), route.config.is_protected()));
     match paths::find(prefixes, path) {
-        Found::Route(index) => Ok(routes.nth(index).expect("the index is one of theirs").clone()),
+        Found::Route(index) => {
+            let route = routes.nth(index).expect("the index is one of theirs");
+            // The service that is asked may leave `/public/` open, and the task read `/public/../admin` as another path.
+            if route.config.has_forward_auth() && paths::has_dot_segment(path) {
+                return refuse(StatusCode::BAD_REQUEST, AMBIGUOUS);
+            }
+            Ok(route.clone())
+        }
         Found::None => refuse(StatusCode::NOT_FOUND, "No site has this host and path.\n"),
-        Found::Ambiguous => refuse(StatusCode::BAD_REQUEST, "The path can be read in several ways.\n"),
+        Found::Ambiguous => refuse(StatusCode::BAD_REQUEST, AMBIGUOUS),
     }
 }
 

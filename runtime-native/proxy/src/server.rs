@@ -2,6 +2,7 @@
 
 use crate::connections::{Connection, Use};
 use crate::proxy::Proxy;
+use crate::proxy_protocol::Told;
 use crate::sockets::{self, Role};
 use crate::{http1, http2, lock, peer_tls, proxy_protocol, tls};
 use std::future::poll_fn;
@@ -86,8 +87,10 @@ async fn open(
     let (role, socket, limit) = (connection.role, stream.as_raw_fd(), start_timeout(&connection));
     if connection.is_trusted && role != Role::Peers {
         let told = Box::pin(timeout(limit, proxy_protocol::client(&mut stream))).await;
-        if let Some(client) = told.ok()?.ok()? {
-            connection = admit(proxy, role, client)?;
+        match told.ok()?.ok()? {
+            Told::Client(client) => connection = admit(proxy, role, client)?,
+            Told::NoClient => Arc::get_mut(&mut connection)?.hides_client = true,
+            Told::Nothing => {}
         }
     }
     let secured = match role {
