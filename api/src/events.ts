@@ -1,15 +1,12 @@
 import type { ClusterEvent } from "@creel/manager";
 import { append, type Clock, type Logger, messageOf, sleep } from "@creel/shared";
+import type { FilteredEvent } from "@creel/shared/filters";
 import type { ClusterBackend, EngineBackend } from "./backend.ts";
 
 /** One event in Docker's terms. */
-export interface DockerEvent {
+export interface DockerEvent extends FilteredEvent {
   timeNanos: string;
   scope: "local" | "swarm";
-  type: string;
-  action: string;
-  id: string;
-  attributes: Record<string, string>;
 }
 
 /** How many past events are kept for `since`. */

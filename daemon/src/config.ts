@@ -7,6 +7,7 @@ import { Command, CommanderError, InvalidArgumentError, Option } from "commander
 import { type BridgeSettings, bridgeSettings } from "./bridge-settings.ts";
 import { readConfigFile } from "./config-file.ts";
 import { type ContainerDefaults, containerDefaults } from "./container-defaults.ts";
+import type { EngineOptions } from "./engine-supervisor.ts";
 import { type GenericResources, parseGenericResources } from "./generic-resources.ts";
 import { type ImageGcPolicy, imageGcPolicy } from "./image-gc.ts";
 import { root } from "./installation.ts";
@@ -15,32 +16,14 @@ import { registryOptions } from "./registry-options.ts";
 const CONFIG_FILE = "/etc/creel/daemon.json";
 
 /** The daemon's configuration, from flags, the configuration file and defaults. */
-export interface DaemonConfig {
-  dataRoot: string;
-  execRoot: string;
+export interface DaemonConfig extends Omit<EngineOptions, "binary" | "socket"> {
   hosts: string[];
   pidfile: string;
   group: string;
-  logLevel: string;
   labels: string[];
   genericResources: GenericResources;
-  storageDriver: string;
   engineSocket: string;
   engineBinary: string;
-  cgroupParent: string;
-  /** Where specs of devices are; undefined: the engine's default. */
-  cdiSpecDirs: string[] | undefined;
-  /** Further OCI runtimes, each NAME=PATH. */
-  runtimes: string[];
-  defaultRuntime: string;
-  init: boolean;
-  /** The default log driver of containers; empty: json-file. */
-  logDriver: string;
-  /** Options of that driver, each NAME=VALUE. */
-  logOpts: string[];
-  /** The bytes that the build cache keeps, 0 for all; undefined: the default of the data root. */
-  buildCacheSize: number | undefined;
-  usernsRemap: string;
   bridges: BridgeSettings;
   tls: boolean;
   tlsverify: boolean;

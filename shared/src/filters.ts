@@ -42,7 +42,7 @@ export const EVENT_FILTERS = [
 ];
 
 /** The fields of an event that filters use. */
-interface FilteredEvent {
+export interface FilteredEvent {
   scope: string;
   type: string;
   action: string;
