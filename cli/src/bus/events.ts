@@ -6,14 +6,14 @@ import type { BusFlags } from "../options/bus.ts";
 import { filterValues } from "../options/filters.ts";
 import { dateOf, readMessages } from "./read.ts";
 
-interface Options extends BusFlags {
+export interface EventOptions extends BusFlags {
   since?: string;
   until?: string;
   filter?: string[];
 }
 
 /** `creel events --bus`: the events of all nodes, with the filters and times of `GET /events`. */
-export async function* readEvents(o: Options): AsyncGenerator<Event> {
+export async function* readEvents(o: EventOptions): AsyncGenerator<Event> {
   const filters: Filters = new Map(Object.entries(filterValues(o.filter)));
   for (const key of filters.keys())
     if (!EVENT_FILTERS.includes(key)) throw invalid(`invalid filter '${key}'`);

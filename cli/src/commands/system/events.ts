@@ -1,17 +1,15 @@
 import type { Event } from "@creel/shared/api/system";
 import type { Command } from "commander";
+import type { EventOptions } from "../../bus/events.ts";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";
-import { type BusFlags, busFlags } from "../../options/bus.ts";
+import { busFlags } from "../../options/bus.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { absoluteTime } from "../../options/logs.ts";
 import { formatObject } from "../../output/listing.ts";
 
-interface Options extends BusFlags {
-  since?: string;
-  until?: string;
+interface Options extends EventOptions {
   format?: string;
-  filter?: string[];
 }
 
 /** `creel events` */
