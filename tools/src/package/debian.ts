@@ -35,8 +35,7 @@ Maintainer: The Creel authors <creel@localhost>
 Installed-Size: ${kilobytes}
 Depends: libc6 (>= ${glibc}), libgcc-s1, libstdc++6, libatomic1, passwd
 Recommends: ca-certificates, procps, restic, rsync
-Suggests: lego
-Suggests: docker-cli | docker.io, git
+Suggests: docker-cli | docker.io, git, lego
 Section: admin
 Priority: optional
 Description: container orchestrator for Docker's clients
