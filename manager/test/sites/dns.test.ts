@@ -30,6 +30,12 @@ describe("orders by DNS", () => {
     assert.ok(!isRefusal(error));
   });
 
+  it("read the log of lego 5, which quotes its values", () => {
+    const stdout = `time=2027-01-02T03:04:05Z msg=begins\ntime=2027-01-02T03:04:06Z error="no a\\"b"\n`;
+    const error = legoError({ stdout, stderr: "" }, { ...domain, environment: { TOKEN: 'a"b' } });
+    assert.match(String(error), /says: error="no \$TOKEN"$/);
+  });
+
   it("wait as long as others after a refusal by the authority", () => {
     for (const words of [
       "403 :: urn:ietf:params:acme:error:unauthorized :: No TXT record",

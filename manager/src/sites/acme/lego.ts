@@ -41,7 +41,7 @@ export const legoOrders =
     const dir = await mkdtemp(join(existsSync(MEMORY) ? MEMORY : tmpdir(), "creel-lego-"));
     const { httpProxy, httpsProxy, noProxy } = proxies();
     const env = {
-      ...{ PATH: process.env.PATH, HOME: dir },
+      ...{ PATH: process.env.PATH, HOME: dir, LEGO_LOG_FORMAT: "text" },
       ...{ HTTP_PROXY: httpProxy, HTTPS_PROXY: httpsProxy, NO_PROXY: noProxy },
       ...domain.environment,
       ...(ca && { LEGO_CA_CERTIFICATES: join(dir, "ca.pem") }),
@@ -98,12 +98,13 @@ export function legoError(error: unknown, { provider, environment }: DnsDomain):
     .sort(([, a], [, b]) => b.length - a.length);
   let output = withoutPasswords(`${stdout}${stderr}`);
   for (const [name, value] of credentials)
-    for (const form of [value, encodeURIComponent(value)]) output = output.replaceAll(form, `$${name}`);
+    for (const form of [value, encodeURIComponent(value), JSON.stringify(value).slice(1, -1)])
+      output = output.replaceAll(form, `$${name}`);
   // an entry of its log begins with the time, and may have further lines
   const last =
     output
       .trim()
-      .split(/^\d{4}[/-]\d\d[/-]\d\d[ T]\S+ /m)
+      .split(/^(?:time=)?\d{4}[/-]\d\d[/-]\d\d[ T]\S+ /m)
       .at(-1) ?? "";
   const text = last.replace(/[\s\p{C}]+/gu, " ").slice(0, MAX_MESSAGE);
   const [, status, type, detail] =
