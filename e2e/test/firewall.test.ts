@@ -16,6 +16,8 @@ const CONTAINER = 8081;
 const SERVICE = 8080;
 /** Within which Creel's part of a reloaded firewall is back. */
 const REPAIR_MS = 5000;
+/** `iptables -F; iptables -X` in one step: a repair between the two would make the second fail. */
+const FLUSH = "printf '*filter\\n-F\\n-X\\nCOMMIT\\n' | iptables-restore --noflush";
 
 describe("a host with a firewall", function () {
   this.timeout(180_000);
@@ -75,13 +77,13 @@ describe("a host with a firewall", function () {
   after(() => void outside.close());
   beforeEach("resets the firewalls to drop forwarded packets", async () => {
     for (const node of ["node1", "node2"])
-      on(node, "iptables -P INPUT ACCEPT; iptables -F; iptables -X; iptables -P FORWARD DROP");
+      on(node, `iptables -P INPUT ACCEPT; ${FLUSH}; iptables -P FORWARD DROP`);
     await Promise.all(["node1", "node2"].map(repaired));
   });
 
   it("containers have network access although forwarding is dropped, also after the firewall is reloaded", async () => {
     await allWorks();
-    on("node1", "iptables -F; iptables -X");
+    on("node1", FLUSH);
     await repaired("node1");
     await allWorks();
     on("node1", "nft flush ruleset; iptables -P FORWARD DROP");
