@@ -118,8 +118,8 @@ function processes(lab: Lab, node: string, { running }: DaemonState): string[] {
       // the process has exited
     }
   }
-  // two more than containers: the zygote, and the prepared next shim
-  if (shims !== running.size + 2) found.push(`${shims} shims for ${running.size} containers`);
+  // the zygote, and the prepared next shim; if that was killed, only the next container replaces it
+  if (![1, 2].includes(shims - running.size)) found.push(`${shims} shims for ${running.size} containers`);
   return found;
 }
 
