@@ -13,16 +13,17 @@ import { until } from "../src/wait.ts";
 import { recordWire } from "../src/wire.ts";
 import { install, useRelease } from "./releases.ts";
 
-const RELEASES = { "0.1.0": "9cc26e4", "0.2.0": "5ea4b82e" };
+const RELEASES = { "0.1.0": "9cc26e4", "0.2.0": "5ea4b82e", "0.3.0": "93a0e406" };
 /** The worker first, the leader last. */
 const ORDER = ["node4", "node3", "node2", "node1"];
 
 for (const [version, commit] of Object.entries(RELEASES))
   describe(`a cluster of ${version}`, function () {
-    testUpgrade.call(this, commit, version !== "0.1.0");
+    testUpgrade.call(this, commit, version);
   });
 
-function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void {
+function testUpgrade(this: Mocha.Suite, commit: string, version: string): void {
+  const encrypts = version !== "0.1.0";
   const previous = useRelease(commit);
   this.timeout(900_000);
   const current = mkdtempSync(join(tmpdir(), "ce-package-"));
@@ -141,13 +142,18 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     assert.match(await creel(fixture.lab, "node2").ok("why", "service", "vault"), /node1.* cannot encrypt/);
   }
 
-  /** Neither release knows the AppArmor mode, and 0.1.0 cannot set the size of /dev/shm. */
+  /** Managers before 0.3.0 do not know the AppArmor mode. Workers of 0.1.0 cannot size /dev/shm, nor those of 0.3.0 choose memory nodes. */
   const createWithNewOptions = (node: string) =>
     fixture.lab.rest(node).post("/services/create", {
       Name: "new",
       Mode: { Global: {} },
       TaskTemplate: {
-        ContainerSpec: { Image: "whoami", ShmSize: 1 << 20, Privileges: { AppArmor: { Mode: "disabled" } } },
+        ContainerSpec: {
+          Image: "whoami",
+          ShmSize: 1 << 20,
+          Privileges: { AppArmor: { Mode: "disabled" } },
+          ...(version === "0.3.0" && { CpusetMems: "0" }),
+        },
       },
     });
 
@@ -168,8 +174,9 @@ function testUpgrade(this: Mocha.Suite, commit: string, encrypts: boolean): void
     await run("node demote node3");
     await until("the service is accepted", () => createWithNewOptions("node1"));
     const running = async () => (await runningTasks(fixture.lab, "node1", "new")).length;
-    await until("the tasks run", async () => (await running()) === (encrypts ? 4 : 3));
-    if (!encrypts) assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
+    const isSpared = version !== "0.2.0";
+    await until("the tasks run", async () => (await running()) === (isSpared ? 3 : 4));
+    if (isSpared) assert.match(await run("service ps --no-trunc new"), /older release of Creel on 1 node/);
     await assert.rejects(run("node promote node3"), /needs a newer release .* node3/);
   }
 
