@@ -1,4 +1,4 @@
-import { splitReference } from "./image-reference.ts";
+import { withoutTag } from "./image-reference.ts";
 
 /** Docker's filters: for each key the accepted values. */
 export type Filters = Map<string, string[]>;
@@ -101,5 +101,5 @@ function matchesImage(value: string, event: FilteredEvent): boolean {
 
 /** A name without a tag stands for all tags. */
 function isImageName(value: string, name: string | undefined): boolean {
-  return name !== undefined && [name, splitReference(name).repository].includes(value);
+  return name !== undefined && [name, withoutTag(name)].includes(value);
 }

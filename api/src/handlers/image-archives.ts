@@ -1,6 +1,6 @@
 import { invalid } from "@creel/shared";
 import { ListImagesRequest } from "@creel/shared/gen/engine/v1/engine.ts";
-import { parseReference, splitReference } from "@creel/shared/image-reference";
+import { repositoryOf, splitReference, withoutTag } from "@creel/shared/image-reference";
 import type { FastifyReply } from "fastify";
 import type { ApiContext } from "../context.ts";
 import { receiveArchive, sendArchive } from "../http/archive.ts";
@@ -60,13 +60,12 @@ export function imageArchiveHandlers(rest: RestTable, context: ApiContext): void
 
 /** Sends the images as a `docker save` archive. A name without a tag stands for all of its tags. */
 export async function saveImages(context: ApiContext, names: string[], reply: FastifyReply): Promise<void> {
-  const hasTags = names.every((name) => splitReference(name).repository !== name);
-  const images = hasTags
+  const hasTag = (name: string): boolean => withoutTag(name) !== name;
+  const images = names.every(hasTag)
     ? []
     : (await context.engine.images.list(ListImagesRequest.fromPartial({ all: true }))).images;
-  const repositoryOf = (ref: string): string => JSON.stringify({ ...parseReference(ref), tag: "" });
   const refs = names.flatMap((name) => {
-    if (splitReference(name).repository !== name) return name;
+    if (hasTag(name)) return name;
     const tags = images.flatMap(({ repoTags }) =>
       repoTags.filter((tag) => repositoryOf(tag) === repositoryOf(name)),
     );
