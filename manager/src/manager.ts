@@ -33,7 +33,8 @@ import { type ChangeSet, encodeSnapshot, Store, type StoreView } from "./store/m
 import { why } from "./why/why.ts";
 
 const TRANSFER_TIMEOUT_MS = 1_000;
-const MAX_QUEUED_PLANS = 16;
+/** Every deployment begins with a plan, and CI may start those of all stacks at once. */
+const MAX_QUEUED_PLANS = 256;
 
 /** A manager's state in the Raft group. */
 export interface ManagerStatus {

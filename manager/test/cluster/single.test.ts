@@ -45,4 +45,14 @@ describe("one manager", function () {
     assert.equal(peers.filter((peer) => peer.node).length, 1);
     assert.equal(peers[0]!.vtep, "192.0.2.2");
   });
+
+  it("lets the plans of many deployments at once wait for their turn", async () => {
+    const { manager } = cluster.nodes[0]!;
+    const create = (i: number) =>
+      manager.plan(async ({ control }) => {
+        await control({ kind: { $case: "createService", value: { spec: replicated(`planned${i}`, 1) } } });
+      });
+    const plans = await Promise.all(Array.from({ length: 100 }, (_, i) => create(i)));
+    assert.equal(plans.filter((plan, i) => JSON.stringify(plan).includes(`"planned${i}"`)).length, 100);
+  });
 });
