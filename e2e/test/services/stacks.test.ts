@@ -149,7 +149,9 @@ describe("stacks", function () {
       const gone = async () =>
         /nothing found in stack: shop/.test((await on().run(["stack", "ps", "shop"])).stderr);
       await until("all tasks are forgotten", gone);
-      await docker(fixture.lab, "node1").ok("volume", "rm", "shop_data");
+      await until("the node has removed the container that had the volume", () =>
+        docker(fixture.lab, "node1").ok("volume", "rm", "shop_data"),
+      );
     }
 
     it("is deployed, listed, changed by a second file, restored, and removed except for its volumes", async () => {

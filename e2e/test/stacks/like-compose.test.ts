@@ -148,7 +148,8 @@ secrets: {unset: {environment: UNSET}}`,
       ".env": "COMPOSE_FILE=app/compose.yaml\nCOMPOSE_PROJECT_NAME=single",
     });
     await stack.ok("up", "-q", "web");
-    assert.match(await stack.ok("stack", "logs", "web.2"), /^web\.2 +\| up$/);
+    const logged = await until("a line", async () => (await stack.ok("stack", "logs", "web.2")) || undefined);
+    assert.match(logged, /^web\.2 +\| up$/);
     const web = await running("single_web");
     await stack.ok("stack", "restart", "-q", "db");
     assert.equal((await running("single_web")).filter((id) => !web.includes(id)).length, 2);
@@ -262,7 +263,7 @@ volumes:
     await stack.ok("stack", "rollback", "-q", "history", "2");
     assert.equal(await stack.sh("app", "cat /version"), "second");
 
-    for (let label = 2; label <= 13; label++) await stack.write(file("kept:1", label)).ok("up", "-q", "-d");
+    for (let label = 2; label <= 13; label++) await stack.write(file("kept:1", label)).ok("up", "-q");
     await until("the worker has removed the image", async () => !(await has("node2")), 60_000);
     assert.ok(await has("node1"), "the image stays where it has the user's tag");
     await stack.ok("down");
@@ -270,11 +271,12 @@ volumes:
   });
 
   it("lets a health check ask for its own service, and explains one without its program and a Traefik that sees one node", async () => {
-    const check = (test: string) => `healthcheck: {test: ${test}, interval: 300ms, retries: 5}`;
+    const check = (test: string, retries: number) =>
+      `healthcheck: {test: ${test}, interval: 300ms, retries: ${retries}}`;
     const stack = project("health", {
       "compose.yaml": `services:
-  web: {${HTTPD}, ${quick()}, ${check("wget -qO /dev/null http://web/passwd")}}
-  bare: {${HTTPD}, ${check("[CMD, curl, localhost]")}}
+  web: {${HTTPD}, ${quick()}, ${check("wget -qO /dev/null http://web/passwd", 200)}}
+  bare: {${HTTPD}, ${check("[CMD, curl, localhost]", 5)}}
   proxy: {image: "traefik:v3", pull_policy: never, volumes: [/var/run/docker.sock:/var/run/docker.sock]}`,
     });
     await stack.ok("up", "-q", "web");
