@@ -28,6 +28,9 @@ const VALIDATION = "e2e/test/oci/validation.test.ts";
 /** Image builds by the tests of BuildKit and buildah, which Go compiles for minutes. */
 const BUILD_SUITES = "e2e/test/build/suites/*.test.ts";
 
+/** Counts the requests that fail while dozens of releases are judged at once. */
+const RELEASES = "e2e/test/stacks/releases.test.ts";
+
 /** Folders of e2e/test with stages of their own. */
 const IMAGES = ["images", "build"];
 const RUNTIME = ["oci", "security"];
@@ -94,7 +97,10 @@ const lanes: Stage[][] = [
     ...checks,
     { name: "end to end: basics", command: mocha("e2e/test/*.test.ts", "--ignore", VM) },
     { name: "end to end: clusters", command: mocha("e2e/test/{cluster,faults}/**/*.test.ts") },
-    { name: "end to end: applications", command: mocha(`e2e/test/{${APPLICATIONS}}/**/*.test.ts`) },
+    {
+      name: "end to end: applications",
+      command: mocha(`e2e/test/{${APPLICATIONS}}/**/*.test.ts`, "--ignore", RELEASES),
+    },
   ],
   [
     { name: "end to end: services", command: mocha("e2e/test/services/**/*.test.ts") },
@@ -139,6 +145,9 @@ const lanes: Stage[][] = [
   ],
 ];
 
+/** After the lanes, as what they measure depends on having the processor. */
+const alone: Stage[] = [{ name: "end to end: releases", command: mocha(RELEASES) }];
+
 interface Result extends Count {
   output: string;
 }
@@ -182,7 +191,7 @@ const left = lanes.map((lane) => lane.filter(asked)).filter((lane) => lane.lengt
 
 /** The next stage of a lane; at its end, the last one of the lane that has the most left. */
 function next(lane: Stage[]): Stage | undefined {
-  return lane.shift() ?? left.reduce((most, each) => (each.length > most.length ? each : most)).pop();
+  return lane.shift() ?? left.reduce((most, each) => (each.length > most.length ? each : most), []).pop();
 }
 
 /** Runs stages until there are no more. */
@@ -196,6 +205,7 @@ async function runLane(lane: Stage[], later: boolean): Promise<void> {
 }
 
 await Promise.all(left.map((lane, index) => runLane(lane, index > 0)));
+await runLane(alone.filter(asked), false);
 for (const { stage, result } of failed) console.log(`\n✗ ${stage.name}\n${failuresIn(result.output)}`);
 
 // The lanes compete for the processor, so a time-out may be the machine's fault.
