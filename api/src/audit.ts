@@ -49,7 +49,7 @@ export function auditGuard({
       if (!isRecorded(call)) return;
       // now, while the client is there and the object has its name
       void call.caller.origin?.();
-      const isActive = cluster.isManager() && cluster.localState() === "active";
+      const isActive = cluster.local().isManager && cluster.local().state === "active";
       const view = isActive && !NODE_KINDS.includes(call.route.kind) ? await cluster.view() : undefined;
       subjects.set(call, subjectOf(call, view));
     },

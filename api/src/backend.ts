@@ -1,10 +1,16 @@
-import type { ClusterEvent, Manager, ManagerStatus, Monitor, Served, StoreView } from "@creel/manager";
+import type {
+  ClusterEvent,
+  JoinOptions,
+  Manager,
+  Monitor,
+  NewClusterOptions,
+  StoreView,
+} from "@creel/manager";
 import type { Plan, PromiseClient } from "@creel/shared";
 import type { SwarmInfo } from "@creel/shared/api/system";
 import type { Audit, AuditEntry } from "@creel/shared/api/users";
 import type { ControlReply, ControlRequest } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { FoundImage } from "@creel/shared/gen/cluster/v1/images.ts";
-import type { Cluster } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { AuditRequest } from "@creel/shared/gen/cluster/v1/users.ts";
 import type { BuildsServer } from "@creel/shared/gen/engine/v1/build.ts";
 import type {
@@ -17,47 +23,30 @@ import type {
 } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { PluginsServer } from "@creel/shared/gen/engine/v1/plugin.ts";
 
-/** Docker's `Swarm.LocalNodeState`. */
-export type LocalNodeState = SwarmInfo["LocalNodeState"];
+/** This node's place in a cluster, at one moment. The texts are empty while it is `inactive`. */
+export interface LocalNode {
+  state: SwarmInfo["LocalNodeState"];
+  id: string;
+  clusterId: string;
+  addr: string;
+  /** What is wrong with its membership. */
+  error: string;
+  isManager: boolean;
+  /** Those that it knows. */
+  managers(): { nodeId: string; addr: string }[];
+}
 
-/** Options of `swarm init`; addresses as the user wrote them (host, host:port, interface name or empty). */
-export interface InitRequest {
+/** Addresses as a user has written them: host, host:port, an interface's name, or empty. */
+export interface RequestedAddresses {
   listenAddr: string;
   advertiseAddr: string;
   dataPathAddr: string;
-  /** The node follows these addresses as if it had chosen them. */
+  /** A program has chosen them, so the node follows them as if they were left out. */
   followAddress?: boolean;
-  /** UDP port of VXLAN; 0 for the default, 4789. */
-  dataPathPort: number;
-  defaultAddrPool: string[];
-  subnetSize: number;
-  availability: "active" | "pause" | "drain";
-  forceNewCluster: boolean;
-  /** Name, labels and settings; absent fields have Docker's defaults. */
-  spec: Partial<NonNullable<Cluster["spec"]>>;
 }
 
-/** Options of `swarm join`. */
-export interface JoinRequest {
-  remoteAddrs: string[];
-  token: string;
-  listenAddr: string;
-  advertiseAddr: string;
-  dataPathAddr: string;
-  followAddress?: boolean;
-  availability: "active" | "pause" | "drain";
-}
-
-/** Other addresses for this node, as in {@link InitRequest}; an empty one stays. */
-export interface AddressRequest {
-  advertiseAddr: string;
-  dataPathAddr: string;
-  /** Managers to try besides those that the node knows. */
-  remoteAddrs: string[];
-}
-
-/** A backup that this node is to restore; addresses as in {@link InitRequest}. */
-export interface RestoreRequest {
+/** A backup that this node is to restore. */
+export interface RestoreRequest extends RequestedAddresses {
   backup: Buffer;
   /** Empty unless the managers were locked when the backup was made. */
   unlockKey: string;
@@ -65,9 +54,23 @@ export interface RestoreRequest {
   password: string;
   /** For practice: the cluster only reads its repository, and runs no schedule, alert or certificate order. */
   rehearsal: boolean;
-  listenAddr: string;
-  advertiseAddr: string;
-  dataPathAddr: string;
+}
+
+/** How this node enters and leaves a cluster. Each change resolves once the node is ready; a string is the node's id. */
+export interface MembershipBackend {
+  init(request: NewClusterOptions & RequestedAddresses & { forceNewCluster: boolean }): Promise<string>;
+  join(request: JoinOptions & RequestedAddresses): Promise<void>;
+  /** An empty address stays, and `remoteAddrs` are further managers to try. `isLocal`: the machine has the advertised address. */
+  setAddress(
+    request: Omit<RequestedAddresses, "listenAddr"> & { remoteAddrs: string[] },
+  ): Promise<{ addr: string; isLocal: boolean }>;
+  leave(force: boolean): Promise<void>;
+  /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
+  backup(): Promise<Uint8Array>;
+  /** Makes this node the only manager of the cluster in a backup. */
+  restore(request: RestoreRequest): Promise<string>;
+  /** Decrypts the keys of a manager locked by autolock. */
+  unlock(key: string): Promise<void>;
 }
 
 /** Distributes an image to nodes before a service needs it. */
@@ -119,30 +122,11 @@ export interface ClusterView
  * Creel's errors: `not_in_swarm`, `not_a_manager`, `worker_not_manager`, `no_leader`, ...
  */
 export interface ClusterBackend {
-  localState(): LocalNodeState;
-  /** Empty while inactive. */
-  nodeId(): string;
-  nodeAddr(): string;
-  /** The error message while the state is `error`. */
-  error(): string;
-  isManager(): boolean;
-  /** The other managers. */
-  remoteManagers(): { nodeId: string; addr: string }[];
-  /** Resolves with the node's id once the node is ready. */
-  init(request: InitRequest): Promise<string>;
-  join(request: JoinRequest): Promise<void>;
-  /** Resolves with the address that the node advertises then, and whether its machine has it. */
-  setAddress(request: AddressRequest): Promise<{ addr: string; isLocal: boolean }>;
-  leave(force: boolean): Promise<void>;
-  /** The cluster's state as a file; encrypted with the unlock key if the managers are locked. */
-  backup(): Promise<Uint8Array>;
-  /** Makes this node the only manager of the cluster in a backup. Resolves with the node's id once it is ready. */
-  restore(request: RestoreRequest): Promise<string>;
-  /** Decrypts the keys of a manager locked by autolock; resolves once the node is ready. */
-  unlock(key: string): Promise<void>;
-  /** Managers only. `linearizable`: includes every change that was acknowledged before the call. */
+  local(): LocalNode;
+  /** This node's manager, after waiting for one that is starting. */
+  requireManager(): Promise<ManagerBackend>;
+  /** The manager's view and requests, which a plan replaces. `linearizable`: includes every change that was acknowledged before the call. */
   view(options?: { linearizable?: boolean }): Promise<ClusterView>;
-  managerStatus(nodeId: string): ManagerStatus | undefined;
   control(request: ControlRequest): Promise<ControlReply>;
   /** The images that a name may mean on this node, and for a manager on all nodes. */
   findImages(ref: string): Promise<NodeImages>;
@@ -151,23 +135,20 @@ export interface ClusterBackend {
     request: DistributeImageRequest,
     signal: AbortSignal,
   ): AsyncIterable<ImageDistributionProgress>;
-  /** Why a service cannot converge without intervention; empty while it can. */
-  stuck(serviceId: string): string;
   /**
    * Reserves an address for a container of this node on a cluster network (id or name) and sets the network up on this
    * node. An empty `address` stands for any. Call `release` once the container is connected, or will not be.
    */
   attachNetwork(network: string, address: string): Promise<{ address: string; release(): void }>;
   onEvent(listener: (event: ClusterEvent) => void): () => void;
-  /** This node's manager, after waiting for one that is starting. */
-  requireManager(): Promise<ManagerBackend>;
-  /** One of that manager's features. */
-  feature<K extends keyof Served>(name: K): Promise<Served[K]>;
 }
 
-/** What the API needs of a manager's core. */
+/** What the API needs of a manager. */
 export interface ManagerBackend
-  extends Pick<Manager, "why" | "taskLogs" | "connectToTask" | "connectToVolume"> {
+  extends Pick<
+    Manager,
+    "features" | "why" | "stuck" | "managerStatus" | "taskLogs" | "connectToTask" | "connectToVolume"
+  > {
   monitor: Pick<Monitor, "status" | "watch" | "verdicts" | "stats" | "history">;
   /** Applies `change` to a copy of the cluster's state and returns what it would do. */
   plan(change: (planned: PlannedCluster) => Promise<void>): Promise<Plan>;

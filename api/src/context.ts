@@ -4,7 +4,13 @@ import type { Finding } from "@creel/shared/api/doctor";
 import type { NodeResources } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { RegistryOptions } from "@creel/shared/gen/engine/v1/engine.ts";
 import type { Guard } from "./access.ts";
-import type { AuditBackend, ClusterBackend, EngineBackend, MetricsBackend } from "./backend.ts";
+import type {
+  AuditBackend,
+  ClusterBackend,
+  EngineBackend,
+  MembershipBackend,
+  MetricsBackend,
+} from "./backend.ts";
 import type { EventHub } from "./events.ts";
 
 /** What GET /info and GET /version report besides the engine's own information. */
@@ -27,6 +33,7 @@ export interface ApiContext {
   /** Whether clients may grant builds `security.insecure`. */
   allowInsecureBuilds?: boolean;
   cluster: ClusterBackend;
+  membership: MembershipBackend;
   audit: AuditBackend;
   events: EventHub;
   facts: NodeFacts;

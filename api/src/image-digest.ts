@@ -73,7 +73,7 @@ export async function resolveImage(
     remote = await lookUp(ref, false);
   } catch (error) {
     if (!isCreelError(error)) throw error;
-    if (!best) throw hasRegistry(ref) || !context.cluster.isManager() ? error : notOnNodes(error, ref);
+    if (!best) throw hasRegistry(ref) || !context.cluster.local().isManager ? error : notOnNodes(error, ref);
     const isDenied = error.status === 401 || error.status === 403;
     if (isDenied && hasRegistry(ref) && !isBuild) throw error;
     const isExpected = isBuild
@@ -115,7 +115,7 @@ export async function resolveImage(
 
 /** The digests that services run under this tag. A manager has chosen them, whichever node has them. */
 async function deployedDigests({ cluster }: ImageContext, ref: string): Promise<Set<string>> {
-  const services = cluster.isManager() ? (await cluster.view()).services() : [];
+  const services = cluster.local().isManager ? (await cluster.view()).services() : [];
   const images = [...new Set(services.map(({ spec }) => spec?.task?.container?.image ?? ""))];
   const tag = fullName(withoutDigest(ref));
   return new Set(

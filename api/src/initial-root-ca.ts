@@ -10,7 +10,7 @@ const POLL_MS = 50;
  * root is refused, the node leaves the new cluster.
  */
 export async function rotateToGivenRoot(
-  { cluster, clock }: ApiContext,
+  { cluster, membership, clock }: ApiContext,
   certificate: string,
   key: string,
 ): Promise<void> {
@@ -25,7 +25,7 @@ export async function rotateToGivenRoot(
     };
     await cluster.control(ControlRequest.fromPartial({ kind: { $case: "updateCluster", value } }));
   } catch (error) {
-    await cluster.leave(true);
+    await membership.leave(true);
     throw error;
   }
   const end = clock.now() + MAX_WAIT_MS;

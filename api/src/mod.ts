@@ -10,7 +10,6 @@ export {
 export { auditGuard } from "./audit.ts";
 export { authorizationGuard } from "./authorization.ts";
 export type {
-  AddressRequest,
   AuditBackend,
   AuditTopic,
   ClusterBackend,
@@ -18,15 +17,14 @@ export type {
   DistributeImageRequest,
   EngineBackend,
   ImageDistributionProgress,
-  InitRequest,
-  JoinRequest,
-  LocalNodeState,
+  LocalNode,
   ManagerBackend,
+  MembershipBackend,
   MetricsBackend,
   NodeImage,
   NodeImages,
   PlannedCluster,
-  RestoreRequest,
+  RequestedAddresses,
 } from "./backend.ts";
 export type { ApiContext, NodeFacts } from "./context.ts";
 export { ClusterObjectEvent, type DockerEvent, EventHub } from "./events.ts";

@@ -36,7 +36,7 @@ async function clusterNetworks(
   networks: NetworkAttachment[],
 ): Promise<NetworkAttachment[]> {
   const candidates = networks.filter(({ network }) => !BUILTIN.includes(network));
-  if (candidates.length === 0 || !["active", "pending"].includes(cluster.localState())) return [];
+  if (candidates.length === 0 || !["active", "pending"].includes(cluster.local().state)) return [];
   const { networks: local } = await engine.networks.list({});
   return candidates.filter(({ network }) => {
     const found = local.find(({ id, name }) => id === network || name === network);

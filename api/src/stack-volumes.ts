@@ -11,7 +11,7 @@ import type { ClusterBackend } from "./backend.ts";
 
 /** Refuses external volumes that no node has, and volumes that exist with another driver or other options. Returns warnings. */
 export async function checkStackVolumes(
-  cluster: Pick<ClusterBackend, "view" | "feature">,
+  cluster: Pick<ClusterBackend, "view" | "requireManager">,
   content: StackContent,
   external: string[],
 ): Promise<string[]> {
@@ -24,7 +24,7 @@ export async function checkStackVolumes(
     return isDefined(wanted) || (before && (isDefined(before) || !areSame(before.labels, wanted.labels)));
   });
   if (asked.length === 0) return [];
-  const answers = await (await cluster.feature("stacks")).compareVolumes(asked);
+  const answers = await (await cluster.requireManager()).features.stacks.compareVolumes(asked);
   const reported = (node: Node) => node.description?.volumes ?? [];
 
   return asked.flatMap((wanted) => {

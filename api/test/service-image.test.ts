@@ -52,7 +52,7 @@ class Cluster {
     const context = {
       engine: { images: { resolve } } as unknown as EngineBackend,
       cluster: {
-        isManager: () => true,
+        local: () => ({ isManager: true }),
         view: async () => ({ services: () => services }),
         findImages: async () => ({ found: this.found, silent: [] }),
       } as unknown as ClusterBackend,

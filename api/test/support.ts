@@ -12,6 +12,7 @@ import {
   EventHub,
   type Guard,
   type Identify,
+  type MembershipBackend,
   type RestRoute,
 } from "../src/mod.ts";
 
@@ -51,23 +52,17 @@ export const unavailableEngine = new Proxy(
 
 /** The backend of a node that is not in a cluster. */
 export const noCluster: ClusterBackend = {
-  localState: () => "inactive",
-  nodeId: () => "",
-  nodeAddr: () => "",
-  error: () => "",
-  isManager: () => false,
-  remoteManagers: () => [],
-  init: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
-  join: () => Promise.reject(new CreelError("invalid_token")),
-  backup: () => Promise.reject(new CreelError("not_a_manager")),
-  restore: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
-  unlock: () => Promise.reject(new CreelError("not_in_swarm")),
-  setAddress: () => Promise.reject(new CreelError("not_in_swarm")),
-  leave: () => Promise.reject(new CreelError("not_in_swarm")),
+  local: () => ({
+    state: "inactive",
+    id: "",
+    clusterId: "",
+    addr: "",
+    error: "",
+    isManager: false,
+    managers: () => [],
+  }),
   view: () => Promise.reject(new CreelError("not_a_manager")),
-  managerStatus: () => undefined,
   control: () => Promise.reject(new CreelError("not_a_manager")),
-  stuck: () => "",
   findImages: async () => ({ found: [], silent: [] }),
   // biome-ignore lint/correctness/useYield: it ends before the first node
   async *distributeImage() {
@@ -75,8 +70,17 @@ export const noCluster: ClusterBackend = {
   },
   attachNetwork: () => Promise.reject(new CreelError("not_in_swarm")),
   requireManager: () => Promise.reject(new CreelError("not_a_manager")),
-  feature: () => Promise.reject(new CreelError("not_a_manager")),
   onEvent: () => () => {},
+};
+
+const noMembership: MembershipBackend = {
+  init: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
+  join: () => Promise.reject(new CreelError("invalid_token")),
+  backup: () => Promise.reject(new CreelError("not_a_manager")),
+  restore: () => Promise.reject(new CreelError("unsupported", { message: "not here" })),
+  unlock: () => Promise.reject(new CreelError("not_in_swarm")),
+  setAddress: () => Promise.reject(new CreelError("not_in_swarm")),
+  leave: () => Promise.reject(new CreelError("not_in_swarm")),
 };
 
 export interface Answer {
@@ -104,7 +108,11 @@ export async function startApi(
   engine: EngineBackend = unavailableEngine,
   builder?: Builder,
   cluster = noCluster,
-  { guards, identify }: { guards?: Guard[]; identify?: Identify } = {},
+  {
+    guards,
+    identify,
+    membership = noMembership,
+  }: { guards?: Guard[]; identify?: Identify; membership?: MembershipBackend } = {},
 ): Promise<TestApi> {
   const dir = mkdtempSync(join(tmpdir(), "creel-api-"));
   const socket = join(dir, "api.sock");
@@ -123,6 +131,7 @@ export async function startApi(
     engine,
     builder: builder ?? createBuilder({ engine, clock: systemClock, logger, registry }),
     cluster,
+    membership,
     audit: { add: () => {}, read: async () => ({ Entries: [], Warnings: [] }) },
     events,
     facts,

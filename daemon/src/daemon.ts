@@ -21,11 +21,13 @@ import {
 } from "@creel/shared";
 import { connectEngine, recoverVolumes } from "@creel/worker";
 import { AuditLog } from "./audit/audit-log.ts";
+import { readAudit } from "./audit/nodes.ts";
 import { identifyAdmins } from "./audit/origins.ts";
 import type { Bus } from "./bus/mod.ts";
 import type { NodeDependencies } from "./cluster/dependencies.ts";
 import { ClusterNode } from "./cluster/node.ts";
 import { TaskApi } from "./cluster/task-api.ts";
+import { transitions } from "./cluster/transitions.ts";
 import { volumeFolders } from "./cluster/volume-steps.ts";
 import type { DaemonConfig } from "./config.ts";
 import { useDefaults } from "./container-defaults.ts";
@@ -121,11 +123,11 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       onProposed,
       onFatal,
     };
-    const cluster = new ClusterNode(dependencies, config.dataRoot);
+    const cluster = new ClusterNode(dependencies);
     const metrics = new Metrics({
       engine,
-      manager: () => cluster.manager,
-      inSwarm: () => cluster.localState() !== "inactive",
+      manager: () => cluster.member?.manager,
+      inSwarm: () => cluster.local().state !== "inactive",
       routes: () => proxy.metrics(),
       hostname,
       dataRoot: config.dataRoot,
@@ -143,13 +145,14 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
     let bus: Bus | undefined;
     const audit: AuditBackend = {
       add: (topic, entry) => auditLog.add(topic, entry),
-      read: (request) => cluster.readAudit(request),
+      read: (request) => readAudit(cluster.member, auditLog, request),
     };
     const context: ApiContext = {
       engine,
       allowInsecureBuilds: config.allowInsecureBuilds,
       builder: createBuilder({ engine, clock, logger, registry }),
       cluster,
+      membership: transitions(cluster, dependencies),
       userPortSettled: () => userPort.settled(),
       audit,
       guards: [
@@ -158,13 +161,13 @@ export async function startDaemon(config: DaemonConfig, logger: Logger): Promise
       ],
       authorizationPlugins: () => authorizationPlugins,
       events,
-      examineMachine: machineExaminer(config.dataRoot, () => cluster.localState() === "active"),
+      examineMachine: machineExaminer(config.dataRoot, () => cluster.local().state === "active"),
       facts,
       metrics,
       registry,
       warnings: () => [
         ...dataRootWarnings(config.dataRoot),
-        ...cluster.warnings(),
+        ...(cluster.member?.warnings() ?? []).map((text) => `WARNING: ${text}`),
         ...userPort.warnings(),
         ...auditLog.warnings(),
         ...(bus?.warnings() ?? []),

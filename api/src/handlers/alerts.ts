@@ -82,7 +82,7 @@ export function alertHandlers(rest: RestTable, { cluster, clock }: ApiContext): 
 
   rest.add("POST /creel/alerts/test", "admin:alert", async ({ query }) => {
     const [view, name] = [await currentView(), text(query, "name")];
-    return await (await cluster.feature("alerts")).test(
+    return await (await cluster.requireManager()).features.alerts.test(
       name === "" ? view.of(ALERT_RECEIVERS).list() : [findReceiver(view, name)],
     );
   });

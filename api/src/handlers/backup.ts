@@ -8,16 +8,16 @@ import type { RestTable } from "../http/rest-table.ts";
 const MAX_BACKUP = 1 << 30;
 
 /** `GET /creel/backup` returns the cluster's state as a file; `POST /creel/restore` makes this node its only manager. */
-export function backupHandlers(rest: RestTable, { cluster }: ApiContext): void {
+export function backupHandlers(rest: RestTable, { membership }: ApiContext): void {
   rest.add("GET /creel/backup", "admin:cluster", async (_request, reply) =>
-    reply.type("application/octet-stream").send(Buffer.from(await cluster.backup())),
+    reply.type("application/octet-stream").send(Buffer.from(await membership.backup())),
   );
 
   for (const route of ["POST /creel/restore", "POST /creel/rehearse"] as const)
     rest.add(route, { access: "admin:cluster", streamsBody: true }, async (request) => {
       const { query, headers, body } = request;
       const key = headers["x-unlock-key"];
-      const id = await cluster.restore({
+      const id = await membership.restore({
         backup: body ? await readAll(body as Readable) : Buffer.alloc(0),
         unlockKey: typeof key === "string" ? key : "",
         password: Buffer.from(String(headers["x-backup-password"] ?? ""), "base64").toString(),

@@ -23,9 +23,9 @@ const readRestore = bodyOf(RestoreVolumeSchema);
 
 /** The volumes of all nodes, their backups, and the operations that back up, restore and move them. */
 export function clusterVolumeHandlers(rest: RestTable, { cluster }: ApiContext): void {
-  const admin = () => cluster.feature("backups");
+  const admin = async () => (await cluster.requireManager()).features.backups;
   const nodeId = async (name: string) =>
-    findNode(await cluster.view({ linearizable: true }), name, cluster.nodeId()).id;
+    findNode(await cluster.view({ linearizable: true }), name, cluster.local().id).id;
 
   rest.add("GET /creel/volumes", "read:volume", async ({ query }) =>
     (await admin()).volumes(flag(query, "sizes")),

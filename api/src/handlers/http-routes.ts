@@ -32,16 +32,18 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   const view = () => cluster.view({ linearizable: true });
 
   rest.add("GET /creel/routes", "read:route", async ({ query }) =>
-    (await cluster.feature("sites")).list(flag(query, "check")),
+    (await cluster.requireManager()).features.sites.list(flag(query, "check")),
   );
 
-  rest.add("GET /creel/routes/proxies", "read:route", async () => (await cluster.feature("sites")).proxies());
+  rest.add("GET /creel/routes/proxies", "read:route", async () =>
+    (await cluster.requireManager()).features.sites.proxies(),
+  );
 
   rest.add("GET /creel/routes/log", "read:route", async ({ query }) => {
     const [asked, tail] = [text(query, "host"), integer(query, "tail", 100)];
     const host = asked === "" ? "" : (hostName(asked) ?? refuse(asked, "a host name"));
     if (tail < 1 || tail > MAX_TAIL) refuse(String(tail), `a number of requests from 1 to ${MAX_TAIL}`);
-    return (await cluster.feature("sites")).log(host, tail);
+    return (await cluster.requireManager()).features.sites.log(host, tail);
   });
 
   rest.add("GET /creel/routes/ca", "read:route", async () => {
@@ -65,7 +67,7 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     const host = routeHost(name) ?? refuse(name, "a host name");
     if (Allow && Allow.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     const allow = Allow?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ?? [];
-    const named = (await (await cluster.feature("sites")).list(false)).filter(
+    const named = (await (await cluster.requireManager()).features.sites.list(false)).filter(
       ({ Host, Path }) => Host === host && (path === undefined || Path === path || `${Path}/` === path),
     );
     const ids = [...new Set(named.map(({ ID }) => ID))];
@@ -77,7 +79,7 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   rest.add("POST /creel/routes/pause", "admin:route", async ({ body }, reply) => {
     const { NodeID, Seconds } = readPause(body);
     const current = await view();
-    const { id } = findNode(current, NodeID, cluster.nodeId());
+    const { id } = findNode(current, NodeID, cluster.local().id);
     requireFeatures([TRAFFIC_PAUSES], current.nodes());
     const until = Math.round(clock.now()) + Seconds * 1000;
     const ofRemoved = current

@@ -7,11 +7,11 @@ import { findService } from "../map/find.ts";
 export function jobHandlers(rest: RestTable, { cluster }: ApiContext): void {
   const serviceNamed = async (name: string) => findService(await cluster.view({ linearizable: true }), name);
 
-  rest.add("GET /creel/jobs", "read:job", async () => (await cluster.feature("jobs")).list());
+  rest.add("GET /creel/jobs", "read:job", async () => (await cluster.requireManager()).features.jobs.list());
 
   rest.add("GET /creel/jobs/:id", "read:job", async ({ params }) => {
     const { id, spec } = await serviceNamed(params.id);
-    const job = (await (await cluster.feature("jobs")).list()).find(({ ID }) => ID === id);
+    const job = (await (await cluster.requireManager()).features.jobs.list()).find(({ ID }) => ID === id);
     if (!job) throw invalid(`service ${spec?.name} is not a job`);
     return job;
   });

@@ -32,9 +32,9 @@ const NO_MANAGER = ["not_a_manager", "worker_not_manager"] as const;
 /** The networks of this node and, on a manager, those of the cluster; of these with `ref` only the ones that it may mean. */
 async function allNetworks({ engine, cluster }: ApiContext, ref = ""): Promise<DockerNetwork[]> {
   // waits for a manager that is starting
-  if (cluster.localState() === "pending") await cluster.view().catch(() => {});
+  if (cluster.local().state === "pending") await cluster.view().catch(() => {});
   const local = (await engine.networks.list({})).networks.map(toLocal);
-  if (cluster.localState() !== "active" || !cluster.isManager()) return local;
+  if (cluster.local().state !== "active" || !cluster.local().isManager) return local;
   const byId = new Map(local.map((network) => [network.Id, network]));
   const view = await cluster.view();
   const nodes = view.nodes();
@@ -88,7 +88,7 @@ async function prunableNetworks(context: ApiContext): Promise<PrunableNetwork[]>
       ({ predefined, driver, endpoints }) => !predefined && driver !== "overlay" && endpoints.length === 0,
     )
     .map((network) => ({ ...network, remove: () => engine.networks.remove({ id: network.id }) }));
-  if (cluster.localState() !== "active" || !cluster.isManager()) return local;
+  if (cluster.local().state !== "active" || !cluster.local().isManager) return local;
   const overlays = (await cluster.view()).networks().filter(({ spec }) => !spec?.ingress);
   return [
     ...local,
@@ -153,7 +153,7 @@ export function networkHandlers(rest: RestTable, context: ApiContext): void {
 
   rest.add("GET /networks/:id", "read:network", async ({ params, query }) => {
     const network = await findNetwork(context, params.id, text(query, "scope"));
-    if (!flag(query, "verbose") || network.Scope !== "swarm" || !cluster.isManager()) return network;
+    if (!flag(query, "verbose") || network.Scope !== "swarm" || !cluster.local().isManager) return network;
     const view = await cluster.view();
     const found = view.network(network.Id);
     if (!found) return network;

@@ -18,12 +18,12 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
   const currentView = () => cluster.view({ linearizable: true });
 
   rest.add("POST /creel/paths", { access: "admin:node", changes: false }, async () => ({
-    Nodes: await (await cluster.feature("paths")).tryPaths(),
+    Nodes: await (await cluster.requireManager()).features.paths.tryPaths(),
   }));
 
   rest.add("GET /nodes", "read:node", async (request) => {
     const filters = parseFilters(text(request.query, "filters"), FILTERS);
-    const view = await currentView();
+    const [view, manager] = [await currentView(), await cluster.requireManager()];
     return view
       .nodes()
       .filter(
@@ -41,18 +41,18 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
             (word) => word === availabilityName(node.spec?.availability ?? Availability.AVAILABILITY_ACTIVE),
           ),
       )
-      .map((node) => toNode(node, cluster.managerStatus(node.id)));
+      .map((node) => toNode(node, manager.managerStatus(node.id)));
   });
 
   rest.add("GET /nodes/:id", "read:node", async (request) => {
-    const view = await currentView();
-    const node = findNode(view, request.params.id, cluster.nodeId());
-    return toNode(node, cluster.managerStatus(node.id));
+    const [view, manager] = [await currentView(), await cluster.requireManager()];
+    const node = findNode(view, request.params.id, cluster.local().id);
+    return toNode(node, manager.managerStatus(node.id));
   });
 
   rest.add("POST /nodes/:id/update", "admin:node", async (request, reply) => {
     const spec = fromNodeSpec(readSpec(request.body));
-    const { id } = findNode(await currentView(), request.params.id, cluster.nodeId());
+    const { id } = findNode(await currentView(), request.params.id, cluster.local().id);
     const version = integer(request.query, "version", 0);
     await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "updateNode", value: { id, version, spec } } }),
@@ -61,7 +61,7 @@ export function nodeHandlers(rest: RestTable, context: ApiContext): void {
   });
 
   rest.add("DELETE /nodes/:id", "admin:node", async (request, reply) => {
-    const { id } = findNode(await currentView(), request.params.id, cluster.nodeId());
+    const { id } = findNode(await currentView(), request.params.id, cluster.local().id);
     const force = flag(request.query, "force");
     await cluster.control(
       ControlRequest.fromPartial({ kind: { $case: "removeNode", value: { id, force } } }),

@@ -92,7 +92,7 @@ export function serviceHandlers(rest: RestTable, context: ApiContext, lookups: R
     const view = await currentView();
     const service = findService(view, request.params.id);
     const json = toService(service, (id) => view.network(id), flag(request.query, "insertDefaults"));
-    return withStuckStatus(json, service, cluster.stuck(service.id));
+    return withStuckStatus(json, service, (await cluster.requireManager()).stuck(service.id));
   });
 
   rest.add("POST /services/:id/update", "deploy:service", async (request) => {

@@ -141,7 +141,8 @@ export function stackHandlers(rest: RestTable, context: ApiContext, lookups: Rec
     const isLimited = caller.role !== "admin";
     if (isLimited) checkStack(new Scope(caller, view), stackOf(request));
     const nodes = view.nodes();
-    const found = Paths.length > 0 ? await (await cluster.feature("stacks")).findPaths(Paths) : undefined;
+    const found =
+      Paths.length > 0 ? await (await cluster.requireManager()).features.stacks.findPaths(Paths) : undefined;
     return {
       Limited: isLimited || undefined,
       Nodes: nodes.map((node) => ({

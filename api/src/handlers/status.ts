@@ -43,7 +43,7 @@ export function statusHandlers(rest: RestTable, { cluster }: ApiContext): void {
     if (minutes < 1 || minutes > MAX_MINUTES) throw invalid(`minutes must be from 1 to ${MAX_MINUTES}`);
     const view = await cluster.view();
     const node = text(query, "node");
-    const nodeId = node === "" ? "" : findNode(view, node, cluster.nodeId()).id;
+    const nodeId = node === "" ? "" : findNode(view, node, cluster.local().id).id;
     return await (await monitor()).history({ series: seriesOf(view, query), nodeId, minutes });
   });
 }

@@ -11,6 +11,7 @@ import type { ApiContext } from "../context.ts";
 import { flag, integer } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { rotateToGivenRoot } from "../initial-root-ca.ts";
+import { availabilityOf } from "../map/node.ts";
 import { fromSwarmSpec, toSwarm } from "../map/swarm.ts";
 import { bodyOf } from "../schema/body.ts";
 
@@ -21,7 +22,7 @@ const readUnlock = bodyOf(SwarmUnlockSchema);
 const readSpec = bodyOf(SwarmSpecSchema);
 
 export function swarmHandlers(rest: RestTable, context: ApiContext): void {
-  const { cluster } = context;
+  const { cluster, membership } = context;
 
   rest.add("GET /swarm", "read:cluster", async () =>
     toSwarm((await cluster.view({ linearizable: true })).cluster()),
@@ -35,15 +36,11 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
         AutoLockManagers: body.AutoLockManagers || body.Spec?.EncryptionConfig?.AutoLockManagers,
       },
     });
-    const id = await cluster.init({
-      listenAddr: body.ListenAddr ?? "",
-      advertiseAddr: body.AdvertiseAddr ?? "",
-      dataPathAddr: body.DataPathAddr ?? "",
-      followAddress: body.FollowAddress ?? false,
+    const id = await membership.init({
+      ...nodeOptions(body),
       dataPathPort: body.DataPathPort ?? 0,
       defaultAddrPool: body.DefaultAddrPool ?? [],
       subnetSize: body.SubnetSize ?? 0,
-      availability: parseAvailability(body.Availability),
       forceNewCluster: body.ForceNewCluster ?? false,
       spec,
     });
@@ -60,14 +57,10 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
     if (!body.RemoteAddrs?.length) {
       throw invalid("at least one RemoteAddr is required to join");
     }
-    await cluster.join({
+    await membership.join({
       remoteAddrs: body.RemoteAddrs,
       token: body.JoinToken ?? "",
-      listenAddr: body.ListenAddr ?? "",
-      advertiseAddr: body.AdvertiseAddr ?? "",
-      dataPathAddr: body.DataPathAddr ?? "",
-      followAddress: body.FollowAddress ?? false,
-      availability: parseAvailability(body.Availability),
+      ...nodeOptions(body),
     });
     return reply.code(200).send();
   });
@@ -81,12 +74,12 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
     };
     if (Object.values(wanted).every(({ length }) => length === 0))
       throw invalid("give an address, an interface or a manager");
-    const { addr, isLocal } = await cluster.setAddress(wanted);
+    const { addr, isLocal } = await membership.setAddress(wanted);
     return { Addr: addr, IsLocal: isLocal };
   });
 
   rest.add("POST /swarm/leave", "admin:cluster", async (request, reply) => {
-    await cluster.leave(flag(request.query, "force"));
+    await membership.leave(flag(request.query, "force"));
     return reply.code(200).send();
   });
 
@@ -119,13 +112,21 @@ export function swarmHandlers(rest: RestTable, context: ApiContext): void {
   }));
 
   rest.add("POST /swarm/unlock", "admin:cluster", async (request, reply) => {
-    await cluster.unlock(readUnlock(request.body).UnlockKey ?? "");
+    await membership.unlock(readUnlock(request.body).UnlockKey ?? "");
     return reply.code(200).send();
   });
 }
 
-function parseAvailability(value: string | null | undefined): "active" | "pause" | "drain" {
-  const availability = value || "active";
-  if (availability === "active" || availability === "pause" || availability === "drain") return availability;
-  throw invalid(`invalid Availability: "${availability}": use active, pause or drain`);
+/** What `init` and `join` say about this node. */
+function nodeOptions(body: ReturnType<typeof readInit | typeof readJoin>) {
+  const availability = availabilityOf(body.Availability || "active");
+  if (availability === undefined)
+    throw invalid(`invalid Availability: "${body.Availability}": use active, pause or drain`);
+  return {
+    listenAddr: body.ListenAddr ?? "",
+    advertiseAddr: body.AdvertiseAddr ?? "",
+    dataPathAddr: body.DataPathAddr ?? "",
+    followAddress: body.FollowAddress ?? false,
+    availability,
+  };
 }

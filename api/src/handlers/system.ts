@@ -18,12 +18,12 @@ export function systemHandlers(rest: RestTable, context: ApiContext): void {
   const { cluster, engine, facts } = context;
 
   const ping = (reply: FastifyReply) => {
-    const state = cluster.localState();
+    const { state, isManager } = cluster.local();
     return reply
       .header("builder-version", "2")
       .header("cache-control", "no-cache, no-store, must-revalidate")
       .header("pragma", "no-cache")
-      .header("swarm", state === "active" ? `active/${cluster.isManager() ? "manager" : "worker"}` : state)
+      .header("swarm", state === "active" ? `active/${isManager ? "manager" : "worker"}` : state)
       .type("text/plain; charset=utf-8");
   };
   rest.add("GET /_ping", "read:system", (_request, reply) => ping(reply).send("OK"));

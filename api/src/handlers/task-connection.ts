@@ -32,7 +32,7 @@ export function taskConnectionHandlers(rest: RestTable, { cluster }: ApiContext)
       const node = findNode(
         await cluster.view({ linearizable: true }),
         text(query, "node"),
-        cluster.nodeId(),
+        cluster.local().id,
       );
       requireFeatures([VOLUME_COPIES], [node]);
       return { raw: true, open: async () => (await cluster.requireManager()).connectToVolume(node.id, name) };

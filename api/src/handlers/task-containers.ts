@@ -9,7 +9,7 @@ import type { ApiContext } from "../context.ts";
  * but only after it has opened the volume.
  */
 export async function checkStartOfTask({ cluster, engine }: ApiContext, id: string): Promise<void> {
-  if (cluster.localState() === "inactive") return;
+  if (cluster.local().state === "inactive") return;
   const { spec, state, name } = await engine.containers.inspect({ id });
   if (spec?.labels[TASK_LABEL] === undefined || state?.pid) return;
   // a one-off task shares the volumes of its service

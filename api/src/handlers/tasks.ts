@@ -32,7 +32,7 @@ export function taskHandlers(rest: RestTable, context: ApiContext): void {
     const serviceNames = filters.get("service");
     const services =
       serviceNames && idsOf(view.services(), serviceNames, (service) => service.spec?.name ?? "");
-    const nodeNames = filters.get("node")?.map((node) => (node === "self" ? cluster.nodeId() : node));
+    const nodeNames = filters.get("node")?.map((node) => (node === "self" ? cluster.local().id : node));
     const nodes = nodeNames && idsOf(view.nodes(), nodeNames, (node) => node.description?.hostname ?? "");
     const candidates = services ? services.flatMap((id) => view.tasksOfService(id)) : view.tasks();
     return candidates

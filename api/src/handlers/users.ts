@@ -29,7 +29,7 @@ const MAX_ENTRIES = 10_000;
 export function userHandlers(rest: RestTable, context: ApiContext): void {
   const { cluster, audit } = context;
   async function change<T>(call: (users: Served["users"]) => Promise<T>): Promise<T> {
-    const result = await call(await cluster.feature("users"));
+    const result = await call((await cluster.requireManager()).features.users);
     await context.userPortSettled?.();
     return result;
   }

@@ -67,7 +67,7 @@ export function volumeHandlers(rest: RestTable, context: ApiContext): void {
     const { id: nodeId } = findNode(
       await context.cluster.view({ linearizable: true }),
       Node,
-      context.cluster.nodeId(),
+      context.cluster.local().id,
     );
     await context.cluster.control({
       kind: { $case: "adoptVolume", value: { name: request.params.name, nodeId } },

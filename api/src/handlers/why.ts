@@ -17,7 +17,7 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
   const finders: Record<Why["kind"], (view: ClusterView, name: string) => string> = {
     service: (view, name) => findService(view, name).id,
     task: (view, name) => (newestTask(view, name) ?? findTask(view, name)).id,
-    node: (view, name) => findNode(view, name, cluster.nodeId()).id,
+    node: (view, name) => findNode(view, name, cluster.local().id).id,
   };
 
   rest.add("GET /creel/why", "read:cluster", async ({ query }) => {
@@ -27,7 +27,8 @@ export function whyHandlers(rest: RestTable, { cluster, clock }: ApiContext): vo
       return { ...explained, Now: fromMillis(clock.now()) };
     }
     const host = text(query, "route");
-    if (host !== "") return toWhy({ ...(await (await cluster.feature("sites")).why(host)), kind: "route" });
+    if (host !== "")
+      return toWhy({ ...(await (await cluster.requireManager()).features.sites.why(host)), kind: "route" });
     const kinds = (Object.keys(finders) as Why["kind"][]).filter((kind) => text(query, kind) !== "");
     const [kind] = kinds;
     if (kind === undefined || kinds.length > 1) {

@@ -95,17 +95,17 @@ export async function toInfo(context: ApiContext): Promise<AtLeast<Info>> {
 
 /** Adds the cluster's problems to `warnings`. */
 async function swarmInfo({ cluster }: ApiContext, warnings: string[]): Promise<SwarmInfo> {
-  const state = cluster.localState();
-  const remote = cluster.remoteManagers().map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }));
+  const { state, id, addr, error, isManager, managers } = cluster.local();
+  const remote = managers().map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr }));
   const swarm: SwarmInfo = {
-    NodeID: cluster.nodeId(),
-    NodeAddr: cluster.nodeAddr(),
+    NodeID: id,
+    NodeAddr: addr,
     LocalNodeState: state,
     ControlAvailable: false,
-    Error: cluster.error(),
+    Error: error,
     RemoteManagers: remote.length > 0 ? remote : null,
   };
-  if (state !== "active" || !cluster.isManager()) return swarm;
+  if (state !== "active" || !isManager) return swarm;
   swarm.ControlAvailable = true;
   try {
     const view = await cluster.view();

@@ -18,6 +18,10 @@ const STATE = ["unknown", "down", "ready", "disconnected"];
 
 /** Docker's name for an availability. */
 export const availabilityName = (value: number) => AVAILABILITY[value] ?? "active";
+
+/** The availability of this name. */
+export const availabilityOf = (name: string): Availability | undefined =>
+  Object.values(Availability).find((value) => AVAILABILITY[value] === name);
 /** Docker's name for a role. */
 export const roleName = (role: number) => (role === NodeRole.NODE_ROLE_MANAGER ? "manager" : "worker");
 
@@ -75,18 +79,14 @@ export function fromNodeSpec(body: Static<typeof Api.NodeSpecSchema>): NodeSpec 
   if (role !== "worker" && role !== "manager") {
     throw invalid(`invalid Role: "${role}"`);
   }
-  const availability = AVAILABILITY.indexOf((body.Availability ?? "").toLowerCase());
-  if (availability < 0) {
+  const availability = availabilityOf((body.Availability ?? "").toLowerCase());
+  if (availability === undefined) {
     throw invalid(`invalid Availability: "${body.Availability ?? ""}"`);
   }
   return {
     name: body.Name ?? "",
     labels: body.Labels ?? {},
     role: role === "manager" ? NodeRole.NODE_ROLE_MANAGER : NodeRole.NODE_ROLE_WORKER,
-    availability: [
-      Availability.AVAILABILITY_ACTIVE,
-      Availability.AVAILABILITY_PAUSE,
-      Availability.AVAILABILITY_DRAIN,
-    ][availability]!,
+    availability,
   };
 }

@@ -37,6 +37,7 @@ export function limitedContext(context: ApiContext, user: LimitedUser): ApiConte
     builder: createBuilder({ engine, clock, logger, registry }),
     allowInsecureBuilds: false,
     cluster: limitedCluster(context, user, scopeOf),
+    membership: onlyMethods({}, (call) => refusal(user, `do this with the cluster: ${call}`)),
     events: clusterEvents(context.events, scope),
   };
 }
@@ -48,33 +49,28 @@ function limitedCluster(
 ): ClusterBackend {
   const { cluster } = context;
   const refuse = (call: string) => refusal(user, `do this with the cluster: ${call}`);
-  let latest: Scope | undefined;
   const limited = (state: PlannedCluster): PlannedCluster => ({
-    view: async (options) => {
-      const scope = await scopeOf(state, options?.linearizable);
-      if (state === cluster) latest = scope;
-      return redactedView(scope);
-    },
+    view: async (options) => redactedView(await scopeOf(state, options?.linearizable)),
     control: (request) => limitedControl(state, context, user, request),
   });
   return onlyMethods<ClusterBackend>(
     {
       ...limited(cluster),
-      localState: () => cluster.localState(),
-      nodeId: () => cluster.nodeId(),
-      nodeAddr: () => cluster.nodeAddr(),
-      error: () => cluster.error(),
-      isManager: () => cluster.isManager(),
-      remoteManagers: () => cluster.remoteManagers(),
-      managerStatus: (id) => cluster.managerStatus(id),
-      // the route has just asked for the view
-      stuck: (id) =>
-        latest ? shownError(latest, latest.owns(latest.view.service(id)?.spec), cluster.stuck(id)) : "",
+      local: () => cluster.local(),
       findImages: (ref) => cluster.findImages(ref),
       onEvent: (listener) => cluster.onEvent(listener),
       async requireManager() {
         const [manager, scope] = [await cluster.requireManager(), await scopeOf(cluster)];
         const methods: Partial<ManagerBackend> = {
+          features: new Proxy(manager.features, {
+            get<K extends keyof Served>(features: Served, name: K | symbol) {
+              const limit = typeof name === "string" && LIMITED_FEATURES[name];
+              if (!limit) throw refuse(String(name));
+              return limit(features[name], scope, () => scopeOf(cluster));
+            },
+          }),
+          managerStatus: (id) => manager.managerStatus(id),
+          stuck: (id) => shownError(scope, scope.owns(scope.view.service(id)?.spec), manager.stuck(id)),
           monitor: limitedMonitor(manager.monitor, () => scopeOf(cluster)),
           plan: (change) => manager.plan((planned) => change(limited(planned))),
           why: async (kind, id) => {
@@ -93,11 +89,6 @@ function limitedCluster(
         };
         return onlyMethods(methods, refuse);
       },
-      async feature(name) {
-        const limit = LIMITED_FEATURES[name];
-        if (!limit) throw refuse(name);
-        return limit(await cluster.feature(name), () => scopeOf(cluster));
-      },
       async *distributeImage(request, signal) {
         await takeImageName(await scopeOf(cluster), context, request.image);
         yield* cluster.distributeImage(request, signal);
@@ -107,23 +98,20 @@ function limitedCluster(
   );
 }
 
-type Limit<T> = (whole: T, scope: () => Promise<Scope>) => T | Promise<T>;
+type Limit<T> = (whole: T, scope: Scope, currentScope: () => Promise<Scope>) => T;
 
 /** A feature that is not listed is for admins only. */
 const LIMITED_FEATURES: { [K in keyof Served]?: Limit<Served[K]> } = {
-  backups: async (backups, scope) => limitedVolumes(backups, await scope()),
-  sites: async (sites, scope) => limitedRoutes(sites, await scope()),
-  jobs: (jobs, scope) => ({
+  backups: limitedVolumes,
+  sites: limitedRoutes,
+  jobs: (jobs, _, currentScope) => ({
     async list() {
-      const [all, current] = [await jobs.list(), await scope()];
+      const [all, current] = [await jobs.list(), await currentScope()];
       return all.map((job) => limitedJob(current, job));
     },
   }),
-  stacks: (stacks, scope) => ({
-    async findPaths(paths) {
-      const { granted } = await scope();
-      return await stacks.findPaths(paths.filter((path) => granted.path(path, true)));
-    },
+  stacks: (stacks, { granted }) => ({
+    findPaths: (paths) => stacks.findPaths(paths.filter((path) => granted.path(path, true))),
     // only for the mounts of a deployment that has been allowed
     compareVolumes: (volumes) => stacks.compareVolumes(volumes),
   }),

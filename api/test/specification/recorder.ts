@@ -22,7 +22,7 @@ import {
   VolumesService,
 } from "@creel/shared/gen/engine/v1/engine.ts";
 import { Network as LocalNetwork } from "@creel/shared/gen/engine/v1/network.ts";
-import type { ClusterBackend, EngineBackend } from "../../src/mod.ts";
+import type { ClusterBackend, EngineBackend, MembershipBackend } from "../../src/mod.ts";
 
 const SERVICES = {
   engine: EngineService,
@@ -72,9 +72,10 @@ export class Recorder {
     ]),
   ) as unknown as EngineBackend;
 
-  readonly cluster: ClusterBackend = new Proxy({} as ClusterBackend, {
+  readonly cluster: ClusterBackend & MembershipBackend = new Proxy({} as ClusterBackend & MembershipBackend, {
     get: (_target, name) => {
-      if (name === "requireManager" || name === "feature") return async () => this.cluster;
+      if (name === "requireManager") return async () => this.cluster;
+      if (name === "features") return new Proxy({}, { get: () => this.cluster });
       if (name === "taskLogs")
         return (...args: unknown[]) => {
           this.#calls.push([name, args]);
@@ -166,12 +167,7 @@ const view = {
 };
 const CLUSTER: Record<string, unknown> = {
   findImages: async () => ({ found: [], silent: [] }),
-  localState: () => "active",
-  isManager: () => true,
-  nodeId: () => "x",
-  nodeAddr: () => "",
-  error: () => "",
-  remoteManagers: () => [],
+  local: () => ({ state: "active", isManager: true, id: "x", addr: "", error: "", managers: () => [] }),
   managerStatus: () => undefined,
   stuck: () => "",
   attachNetwork: async (_network: string, address: string) => ({ address, release: () => {} }),

@@ -105,7 +105,9 @@ describe("the specification of Docker's API", function () {
   const recorder = new Recorder();
   let api: TestApi;
   before(async () => {
-    api = await startApi(recorder.engine, recorder.builder, recorder.cluster);
+    api = await startApi(recorder.engine, recorder.builder, recorder.cluster, {
+      membership: recorder.cluster,
+    });
   });
   after(() => api.close(0));
 

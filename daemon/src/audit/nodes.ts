@@ -28,15 +28,16 @@ export function serveAudit(server: NodeServer, log: AuditLog): void {
   server.add(NodeAuditService, service, { read: [NodeRole.NODE_ROLE_MANAGER] });
 }
 
-/** The newest entries of all nodes. Those that cannot be asked are named. */
-export async function readAllNodes(
-  manager: Manager,
-  identity: IdentitySource,
+/** On a manager the newest entries of all nodes, otherwise this node's. Those that cannot be asked are named. */
+export async function readAudit(
+  member: { manager: Manager | undefined; identity: IdentitySource } | undefined,
   own: AuditLog,
   request: AuditRequest,
 ): Promise<Audit> {
   const turns = new Semaphore(AT_ONCE);
   const audit: Audit = { Entries: await own.read(request), Warnings: [] };
+  if (!member?.manager) return audit;
+  const { manager, identity } = member;
   const add = async (node: Node) => {
     const name = hostnameOf(node);
     const found = await turns.run(() => readNode(node, identity, request));

@@ -18,10 +18,7 @@ export interface BusDependencies {
   /** Names a node that is in no cluster. */
   engineId: string;
   engine: Pick<EngineClient, "containers">;
-  cluster: Pick<ClusterBackend, "nodeId" | "onEvent"> & {
-    clusterId(): string;
-    readonly manager: { readonly leading: boolean } | undefined;
-  };
+  cluster: Pick<ClusterBackend, "local" | "onEvent"> & { member?: { manager?: { leading: boolean } } };
   events: EventHub;
   clock: Clock;
   random: Random;
@@ -42,8 +39,8 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
   const { containers } = engine;
   const logger = dependencies.logger.child({ part: "bus" });
   const names: Names = () => ({
-    cluster: bus.cluster || cluster.clusterId() || engineId,
-    node: cluster.nodeId() || engineId,
+    cluster: bus.cluster || cluster.local().clusterId || engineId,
+    node: cluster.local().id || engineId,
   });
   const publisher = new Publisher({
     bus,
@@ -59,7 +56,7 @@ export function startBus(bus: BusOptions, dependencies: BusDependencies): Bus {
   const common = { containers, publisher, positions, names, clock, logger };
   const publishes = new Set(bus.publish);
   const logs = publishes.has("logs") ? new Logs(common) : undefined;
-  const isLeading = () => cluster.manager?.leading;
+  const isLeading = () => cluster.member?.manager?.leading;
   const clusterEvents = publishes.has("events")
     ? new ClusterEvents({ publisher, names, isLeading, clock })
     : undefined;

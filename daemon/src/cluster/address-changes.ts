@@ -1,9 +1,11 @@
 // What a node does when its machine no longer has one of its addresses: after a new DHCP lease, or the stop of a cloud machine.
+
+import type { RequestedAddresses } from "@creel/api";
 import { CreelError, isCreelError } from "@creel/shared";
 import { type NodePathsServer, NodePathsService } from "@creel/shared/gen/cluster/v1/control.ts";
 import { type Identity, LiveIdentity, tlsNodeConnector } from "@creel/shared/tls";
 import type { DispatcherConnector } from "@creel/worker";
-import { hostOf, type NodeAddresses, type RequestedAddresses, uplinkAddress, withHost } from "./addresses.ts";
+import { hostOf, type NodeAddresses, uplinkAddress, withHost } from "./addresses.ts";
 import type { MembershipState } from "./membership-files.ts";
 import { interfaceAddresses, isLocal, machineId, ownAddress, successorOf } from "./own-addresses.ts";
 

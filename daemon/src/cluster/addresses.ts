@@ -1,5 +1,6 @@
 import { isIPv4 } from "node:net";
 import { networkInterfaces } from "node:os";
+import type { RequestedAddresses } from "@creel/api";
 import { invalid } from "@creel/shared";
 import { isContainerInterface } from "@creel/shared/container-interfaces";
 import {
@@ -31,15 +32,6 @@ export interface NodeAddresses {
   machine?: string;
   /** Whether the node has had other addresses before, which workers may still try. */
   hasMoved?: boolean;
-}
-
-/** Addresses as a user has written them. */
-export interface RequestedAddresses {
-  listenAddr: string;
-  advertiseAddr: string;
-  dataPathAddr: string;
-  /** A program has chosen them, so the node follows them as if they were left out. */
-  followAddress?: boolean;
 }
 
 /** The host of host:port. */

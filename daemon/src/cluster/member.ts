@@ -31,7 +31,7 @@ import { isAtItsAddress, lostAddress, managerMoved, withOwnManager } from "./add
 import { hostOf, uplinkAddress } from "./addresses.ts";
 import type { NodeDependencies } from "./dependencies.ts";
 import { type ImageExchange, startImageExchange } from "./image-exchange.ts";
-import type { MembershipFiles, MembershipState, StoredIdentity } from "./membership-files.ts";
+import type { MembershipFiles, MembershipState, OpenMembership } from "./membership-files.ts";
 import { serveNodePaths } from "./node-paths.ts";
 import { CertificateRenewal } from "./renewal.ts";
 import { fetchDriverSecret, serveSecretDrivers } from "./secret-drivers.ts";
@@ -77,11 +77,7 @@ export class Member {
   /** Called when this node's manager has started or stopped. */
   onManagerChange: (manager: Manager | undefined) => void = () => {};
 
-  constructor(
-    dependencies: NodeDependencies,
-    files: MembershipFiles,
-    stored: StoredIdentity & { state: MembershipState },
-  ) {
+  constructor(dependencies: NodeDependencies, files: MembershipFiles, stored: OpenMembership) {
     this.#dependencies = dependencies;
     this.#files = files;
     this.#raftKey = stored.raftKey;
@@ -118,7 +114,7 @@ export class Member {
   }
 
   /** What is needed to start this membership again. */
-  storedMembership(): StoredIdentity & { state: MembershipState } {
+  storedMembership(): OpenMembership {
     const identity = this.identity.current();
     return { state: this.state, identity, raftKey: this.#raftKey, unlockKey: this.#unlockKey };
   }

@@ -26,6 +26,9 @@ export interface StoredIdentity {
   unlockKey: string;
 }
 
+/** What a member starts with. */
+export type OpenMembership = StoredIdentity & { state: MembershipState };
+
 /** A membership as stored on disk. If it is sealed, its keys can only be read with the unlock key. */
 export interface StoredMembership {
   state: MembershipState;
