@@ -1,4 +1,4 @@
-// Checks a request for a restore, and chooses its snapshots and its node.
+// Chooses the snapshots and the node of a restore. writes.ts checks whether that node can get them.
 import { posix } from "node:path";
 import { CreelError, type Millis } from "@creel/shared";
 import type { RestoreVolumeRequest } from "@creel/shared/api/backups";
@@ -11,10 +11,10 @@ import { isSystemPath } from "./folders.ts";
 import { type Holding, holdingText } from "./holding.ts";
 import { allHoldings, companionsOf, holdingsNamed } from "./inventory.ts";
 import { dumpOf } from "./labels.ts";
-import { momentsOf, requireMoments } from "./moments.ts";
+import { momentsOf } from "./moments.ts";
 import { isOwn } from "./recovery.ts";
 import { oneOf, refusal, requireIdle } from "./requests.ts";
-import { chooseTarget, requireSteps, requireTarget } from "./targets.ts";
+import { chooseTarget } from "./targets.ts";
 
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/;
 
@@ -26,10 +26,7 @@ export function restoreOf(
   now: Millis,
 ): Operation {
   const name = request.To || request.Volume;
-  const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
-  if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
-  if (isPath && isSystemPath(name))
-    throw refusal(`${name} belongs to the node's system: restore into another folder`);
+  checkRestoredName(name);
   requireIdle(view, name);
   const snapshot = snapshotFor(view, request, snapshots);
   const originals = holdingsNamed(view, request.Volume);
@@ -64,11 +61,6 @@ export function restoreOf(
     throw refusal(
       `the tasks of volume ${name} also need ${companions.map((each) => each.name).join(", ")}: restore it on their node, then move it`,
     );
-  if (toNodeId !== replaced?.nodeId || !isReady(view.node(toNodeId)))
-    requireTarget(view, toNodeId, [needs], now);
-  requireSteps(view.node(toNodeId)!);
-  for (const other of others) requireIdle(view, other.name);
-  if (others.length > 0 || [name, request.Volume].some(isFolder)) requireMoments(view, toNodeId);
   return Operation.fromPartial({
     kind: "restore",
     volumes: [{ name }, ...others],
@@ -76,6 +68,14 @@ export function restoreOf(
     toNodeId,
     snapshot,
   });
+}
+
+/** Throws unless a restore may fill a volume or folder of this name. */
+export function checkRestoredName(name: string): void {
+  const isPath = isFolder(name) && name === posix.resolve(name) && !name.includes("\0");
+  if (!isPath && !VOLUME_NAME.test(name)) throw new CreelError("invalid_name", { name });
+  if (isPath && isSystemPath(name))
+    throw refusal(`${name} belongs to the node's system: restore into another folder`);
 }
 
 /** The snapshot with the requested id, or else the volume's last one; of this cluster if it has made any. */

@@ -1,17 +1,16 @@
 import { isIP } from "node:net";
 import { invalid, retryOutOfSequence } from "@creel/shared";
-import { requireFeatures } from "@creel/shared/features";
 import type { ObjectWrite } from "@creel/shared/gen/cluster/v1/control.ts";
 import type { User, UserDirectory } from "@creel/shared/gen/cluster/v1/users.ts";
 import { ABSENT, write } from "@creel/shared/kind";
-import { directoryOf, GRANTS, USERS } from "@creel/shared/kinds/users";
+import { directoryOf, USERS } from "@creel/shared/kinds/users";
 import type { ManagerParts } from "../feature.ts";
 import type { StoreView } from "../store/mod.ts";
 import { type NewUser, withGrants, withoutUser, withUser } from "./directory.ts";
-import { checkNewStacks, withoutImages } from "./names.ts";
+import { withoutImages } from "./names.ts";
 
 type Access = Pick<User, "stacks" | "grants">;
-type Change = { directory: UserDirectory; user?: User; writes?: ObjectWrite[] };
+type Change = { directory: UserDirectory; writes?: ObjectWrite[] };
 
 /** Where a manager serves users: on the port after the one for nodes. `addr` is host:port. */
 export function usersAddress(addr: string): { host: string; port: number } {
@@ -25,10 +24,6 @@ export function userAdmin(parts: ManagerParts) {
     retryOutOfSequence(async () => {
       const view = await parts.replica.linearizableView();
       const made = await make(view);
-      if (made.user) checkNewStacks(view, made.user);
-      // older managers would drop grants, and not keep the names of a pattern's stacks from others
-      if (made.user?.grants || made.user?.stacks.some((stack) => stack.endsWith("*")))
-        requireFeatures([GRANTS], view.nodes());
       const put = USERS.put(made.directory, directoryOf(view)?.meta?.version ?? ABSENT);
       await parts.control(write([put, ...(made.writes ?? [])]));
       return made;

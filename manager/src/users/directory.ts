@@ -11,7 +11,6 @@ import { changedGrants } from "./grants.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const MAX_LIFETIME_MS = 10 * 365 * DAY_MS;
-const MAX_USERS = 500;
 const MAX_STACKS = 100;
 const MAX_HOSTS = 10;
 const USER_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,62}$/;
@@ -33,12 +32,13 @@ export async function withUser(
   request: NewUser,
   { clock, random }: { clock: Clock; random: Random },
 ): Promise<{ directory: UserDirectory; user: User; certificate: string }> {
-  check(request);
+  checkUser(request);
+  if (!(request.lifetimeMs >= 1000 && request.lifetimeMs <= MAX_LIFETIME_MS))
+    throw invalid("a user's certificate must last between a second and ten years");
   const { name, role, hosts, publicKey } = request;
   const others = (existing?.users ?? []).filter((user) => user.name !== name);
   if (others.length !== (existing?.users.length ?? 0) && !request.replace)
     throw new CreelError("user_name_taken", { name });
-  if (others.length >= MAX_USERS) throw invalid(`a cluster can have ${MAX_USERS} users: remove one first`);
   const now = clock.now();
   const rootDigest = createHash("sha256").update(cluster.rootCa.certificate).digest("hex");
   let directory = existing;
@@ -65,7 +65,6 @@ export async function withUser(
       user.name === name && user.stacks.length > 0 && user.stacks.every((stack) => stacks.includes(stack)),
   );
   const grants = changedGrants(undefined, request.grants ?? before?.grants);
-  if (grants && role !== "deployer") throw onlyDeployers(role);
   const user = { name, role, stacks, grants, hosts, fingerprint, createdAt: now, expiresAt };
   return { directory: { ...directory, users: [...others, user] }, user, certificate };
 }
@@ -95,7 +94,8 @@ export function withGrants(
   };
 }
 
-const onlyDeployers = (role: string) =>
+/** The error for grants of a user with another role. */
+export const onlyDeployers = (role: string) =>
   invalid(`only a deployer gets grants, and this user's role is ${role}`);
 
 /** The directory without a user. */
@@ -118,7 +118,13 @@ function checkStacks({ role, stacks }: Pick<User, "role" | "stacks">): void {
       );
 }
 
-function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
+/** Throws unless the user is valid by itself. */
+export function checkUser({
+  name,
+  role,
+  stacks,
+  hosts,
+}: Pick<User, "name" | "role" | "stacks" | "hosts">): void {
   if (!USER_NAME.test(name))
     throw invalid(`invalid user name "${name}": use letters, digits and the signs _ . @ -, at most 63`);
   if (!ROLES.some((known) => known === role))
@@ -128,6 +134,4 @@ function check({ name, role, stacks, hosts, lifetimeMs }: NewUser): void {
   for (const host of hosts)
     if (!isIP(host) && !HOST_NAME.test(host))
       throw invalid(`invalid address "${host}": use a host name or an IP address, with or without a port`);
-  if (!(lifetimeMs >= 1000 && lifetimeMs <= MAX_LIFETIME_MS))
-    throw invalid("a user's certificate must last between a second and ten years");
 }

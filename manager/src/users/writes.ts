@@ -1,19 +1,28 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
-import { ROLES } from "@creel/shared/api/users";
+import { requireFeatures } from "@creel/shared/features";
 import { OWNERSHIPS, SERVICE_LIMITS } from "@creel/shared/kinds/owners";
-import { USERS } from "@creel/shared/kinds/users";
+import { GRANTS, USERS } from "@creel/shared/kinds/users";
 import { type WriteCheck, writable } from "../control/writes.ts";
+import { checkUser, onlyDeployers } from "./directory.ts";
 import { changedGrants } from "./grants.ts";
+import { checkNewStacks } from "./names.ts";
+
+const MAX_USERS = 500;
 
 /** What the API may store for users, and for what they make. */
 export const USER_WRITES: WriteCheck[] = [
-  writable(USERS, ({ users }, stored) => {
+  writable(USERS, ({ users }, stored, { view }) => {
     const known = new Map(stored?.users.map((user) => [user.name, user]));
     for (const user of users.filter((each) => !isDeepStrictEqual(each, known.get(each.name)))) {
-      if (!ROLES.some((role) => role === user.role)) throw invalid(`unknown role "${user.role}"`);
-      changedGrants(undefined, user.grants);
+      checkUser(user);
+      if (changedGrants(undefined, user.grants) && user.role !== "deployer") throw onlyDeployers(user.role);
+      checkNewStacks(view, user);
+      // older managers would drop grants, and not keep the names of a pattern's stacks from others
+      if (user.grants || user.stacks.some((stack) => stack.endsWith("*")))
+        requireFeatures([GRANTS], view.nodes());
     }
+    if (users.length > MAX_USERS) throw invalid(`a cluster can have ${MAX_USERS} users: remove one first`);
     if (new Set(users.map(({ name }) => name)).size < users.length) throw invalid("two users have one name");
   }),
   writable(OWNERSHIPS, ({ id }) => {

@@ -31,11 +31,23 @@ describe("the leader's checks of written objects", () => {
     ...Operation.fromPartial({ id, kind: "move", volumes: [{ name: "data" }], toNodeId: "n1" }),
     ...more,
   });
+  const restore = (name: string, toNodeId: string): ObjectWrite =>
+    OPERATIONS.put(
+      Operation.fromPartial({
+        id: "2",
+        kind: "restore",
+        volumes: [{ name }],
+        toNodeId,
+        snapshot: { volume: "files" },
+      }),
+    );
 
   beforeEach(() => {
     sim = new Sim();
     sim.cluster();
-    sim.nodes("n1");
+    sim.nodes("n1", "n2");
+    sim.kill("n2");
+    sim.run(5_000);
   });
 
   it("refuse what is not valid, whichever manager has sent it", () => {
@@ -45,6 +57,15 @@ describe("the leader's checks of written objects", () => {
       [receiver("other", "file:///x"), /must begin with https/],
       [receiver("other", "https://ops.example/"), /ops has this URL already/],
       [users({ name: "ann", role: "root" }), /unknown role/],
+      [users({ name: "no name", role: "viewer" }), /invalid user name/],
+      [users({ name: "ann", role: "deployer" }), /needs a stack/],
+      [restore("../etc", "n1"), /\.\.\/etc/],
+      [restore("/etc", "n1"), /belongs to the node's system/],
+      [restore("files", "n2"), /host-n2 is down/],
+      [
+        OPERATIONS.put(Operation.fromPartial({ ...move("2"), volumes: [{ name: "files" }], toNodeId: "n2" })),
+        /host-n2 is down/,
+      ],
       [HTTP_SETTINGS.put({ ...httpSettings(sim.view), acmeEmail: "nobody" }), /not an email address/],
       [BACKUP_CONFIGS.put({ ...defaultConfig(sim.now), schedule: "often" }), /schedule/],
       [CLUSTER_PLUGINS.put(ClusterPlugin.fromPartial({ id: "rclone:latest" })), /needs a reference/],
@@ -53,7 +74,11 @@ describe("the leader's checks of written objects", () => {
       [OPERATIONS.put(move("1", { phase: Phase.PHASE_SUCCEEDED })), /only start or cancel/],
     ];
     for (const [each, message] of refused) assert.throws(() => request(each), message);
-    request(OPERATIONS.put(move("1", { phase: Phase.PHASE_FAILED })), ALERT_RECEIVERS.remove("ops"));
+    request(
+      OPERATIONS.put(move("1", { phase: Phase.PHASE_FAILED })),
+      ALERT_RECEIVERS.remove("ops"),
+      restore("files", "n1"),
+    );
     assert.deepEqual([sim.refusals, sim.view.of(ALERT_RECEIVERS).size], [[], 0]);
   });
 
