@@ -16,22 +16,13 @@ import type { StoreView } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
 import type { Holding } from "./holding.ts";
 import { allRecordedHoldings, isPerNodeHolding, otherHoldings } from "./inventory.ts";
+import { stepsLeft } from "./operations/phases.ts";
 import { placesOf } from "./places.ts";
 import { failures, gaps, twins } from "./problems.ts";
 import { isOwn, isRehearsal, snapshotText } from "./recovery.ts";
 import { hasSize, resultOf } from "./results.ts";
 import { configIn, dueTimes, STATE_SERIES, settingsOf } from "./settings.ts";
 
-const PHASE_TEXTS: Partial<Record<Phase, string>> = {
-  [Phase.PHASE_WAITING]: "waiting for earlier operations",
-  [Phase.PHASE_RUNNING]: "begun",
-  [Phase.PHASE_STOPPING]: "stopping the tasks",
-  [Phase.PHASE_FINISHING]: "copying the rest",
-  [Phase.PHASE_INSTALLING]: "switching over",
-  [Phase.PHASE_SWITCHING]: "switching over",
-  [Phase.PHASE_STARTING]: "starting the tasks",
-  [Phase.PHASE_RELEASING]: "cleaning up",
-};
 const ACTIVITIES: Record<string, string> = {
   backup: "backing up",
   verify: "verifying",
@@ -101,7 +92,7 @@ export function describeOperation(view: StoreView, operation: Operation): Volume
     From: nodeName(view, operation.fromNodeId),
     To: nodeName(view, operation.toNodeId),
     State: phase === Phase.PHASE_WAITING ? "waiting" : isActive(operation) ? "running" : last,
-    Message: message || (PHASE_TEXTS[phase] ?? ""),
+    Message: message || (stepsLeft(operation)[0]?.text ?? ""),
     CreatedAt: timeText(meta?.createdAt ?? 0),
     ...(!isActive(operation) && { EndedAt: timeText(operation.phaseSince) }),
     StoppedMs: operation.stoppedFor,

@@ -1,9 +1,9 @@
 import type { ManagerFeature } from "../feature.ts";
 import { VolumeAdmin } from "./admin.ts";
 import { checkBackupLabels } from "./labels.ts";
+import { volumeHolds } from "./operations/phases.ts";
 import { VolumeController } from "./operations/volumes.ts";
 import { backupFindings, dataWithoutBackups, servicesOnHold } from "./status.ts";
-import { volumeHolds } from "./volume-holds.ts";
 import { volumeCauses } from "./why.ts";
 import { BACKUP_WRITES } from "./writes.ts";
 

@@ -1,9 +1,8 @@
-import { append, type Millis } from "@creel/shared";
+// The steps of a move or a restore that concern tasks.
+import type { Millis } from "@creel/shared";
 import type { Action } from "@creel/shared/gen/cluster/v1/actions.ts";
 import { CauseKind, TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { type Operation, type OperationVolume, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
-import { write } from "@creel/shared/kind";
-import { OPERATIONS } from "@creel/shared/kinds/backups";
+import type { Operation, OperationVolume } from "@creel/shared/gen/cluster/v1/volumes.ts";
 import { isFailure } from "@creel/shared/verdict";
 import { isFolder } from "@creel/shared/volume-mounts";
 import { verdictOf } from "../causes/verdict.ts";
@@ -11,9 +10,7 @@ import { mountsFolder } from "../locations/folder-homes.ts";
 import {
   createdOn,
   dataVolumes,
-  ended,
   hasUnreportedVolumes,
-  isActive,
   Locations,
   newCopy,
   notStartedText,
@@ -23,7 +20,6 @@ import {
   userName,
 } from "../locations/mod.ts";
 import { newCause, setDesiredState } from "../loops/actions.ts";
-import type { Loop } from "../loops/loop.ts";
 import { endedByItself } from "../loops/restart-policy.ts";
 import { isDown, isLive, isWanted, occupiesNode, type StoreView, type TaskRecord } from "../store/mod.ts";
 import { nodeName } from "../task-texts.ts";
@@ -39,38 +35,19 @@ const STEADY_MS = 2_000;
 const MAX_FAILURES = 3;
 
 /** What to do for an operation in this round. */
-interface Next {
+export interface Next {
   actions?: Action[];
-  operation?: Operation;
+  /** The step is done, and changes this of the operation. */
+  done?: Partial<Operation>;
+  failure?: string;
   wakeAt?: Millis;
 }
 
-/**
- * The part of a move or a restore that concerns tasks: stops them, records the new place of their volumes, and sees them start. It
- * is a loop, because only a round of the loops knows that the scheduler has no assignment under way.
- */
-export const volumeHolds: Loop = (view, _changed, { now }) => {
-  const actions: Action[] = [];
-  let wakeAt: Millis | undefined;
-  for (const operation of view.of(OPERATIONS).list().filter(isActive)) {
-    const next = PHASES[operation.phase]?.(view, operation, now) ?? {};
-    append(actions, next.actions ?? []);
-    if (next.operation) actions.push(write([OPERATIONS.put(next.operation, operation.meta?.version)]));
-    if (next.wakeAt !== undefined) wakeAt = Math.min(wakeAt ?? next.wakeAt, next.wakeAt);
-  }
-  return wakeAt === undefined ? { actions } : { actions, wakeAt };
-};
-
-const PHASES: Partial<Record<Phase, (view: StoreView, operation: Operation, now: Millis) => Next>> = {
-  [Phase.PHASE_STOPPING]: stop,
-  [Phase.PHASE_SWITCHING]: switchOver,
-  [Phase.PHASE_STARTING]: awaitStart,
-};
-
-function stop(view: StoreView, operation: Operation, now: Millis): Next {
+/** Stops the tasks that use the volumes. */
+export function stop(view: StoreView, operation: Operation, now: Millis): Next {
   const { kind, fromNodeId, toNodeId, phaseSince } = operation;
   const down = [toNodeId, ...(kind === "move" ? [fromNodeId] : [])].find((id) => isDown(view.node(id)));
-  if (down) return fail(operation, `${nodeName(view, down)} is down; the data is where it was`, now);
+  if (down) return { failure: `${nodeName(view, down)} is down; the data is where it was` };
   const locations = Locations.of(view);
   const tasks = operation.volumes.flatMap(({ name }) => {
     const nodes = [
@@ -86,13 +63,13 @@ function stop(view: StoreView, operation: Operation, now: Millis): Next {
   const cause = newCause(CauseKind.CAUSE_VOLUME, { detail: replacementText(view, operation) });
   const wanted = [...new Set(tasks.filter(isWanted).map(({ id }) => id))];
   const actions = setDesiredState(wanted, TaskState.TASK_STATE_SHUTDOWN, cause);
-  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId))))
-    return enter(operation, kind === "move" ? Phase.PHASE_FINISHING : Phase.PHASE_INSTALLING, now);
+  if (wanted.length === 0 && tasks.every(({ nodeId }) => isDown(view.node(nodeId)))) return { done: {} };
   if (now < phaseSince + PHASE_TIMEOUT_MS) return { actions, wakeAt: phaseSince + PHASE_TIMEOUT_MS };
-  return fail(operation, "its tasks have not stopped within 15 minutes; the data is where it was", now);
+  return { failure: "its tasks have not stopped within 15 minutes; the data is where it was" };
 }
 
-function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
+/** Records the new place of the volumes. */
+export function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   const node = view.node(operation.toNodeId);
   const copiesOf = (name: string) => Locations.of(view).copiesOf(name);
   const isSwitched = ({ name, toCreatedAt }: OperationVolume) =>
@@ -101,7 +78,7 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   const rest = volumes.filter((volume) => !isSwitched(volume));
   const ofFolders = node && rest.length === 0 ? switchFolders(view, operation, node) : [];
   if (ofFolders.length > 0) return { actions: ofFolders };
-  if (rest.length === 0) return enter(operation, Phase.PHASE_STARTING, now);
+  if (rest.length === 0) return { done: {} };
   const isReported = ({ name, toCreatedAt }: OperationVolume) =>
     node && (createdOn(node, name) === toCreatedAt || hasUnreportedVolumes(node));
   // the volumes of one operation stay together
@@ -109,7 +86,7 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   if (!node || (!hasBegun && (isDown(node) || !rest.every(isReported)))) {
     const end = operation.phaseSince + PHASE_TIMEOUT_MS;
     if (!isDown(node) && now < end) return { wakeAt: end };
-    return fail(operation, `${nodeName(view, operation.toNodeId)} is down; the data is where it was`, now);
+    return { failure: `${nodeName(view, operation.toNodeId)} is down; the data is where it was` };
   }
   const actions = rest.map(({ name, toCreatedAt: createdAt }) => {
     const replaced = replacedCopies(operation, copiesOf(name));
@@ -126,7 +103,8 @@ function switchOver(view: StoreView, operation: Operation, now: Millis): Next {
   return { actions };
 }
 
-function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
+/** Sees the tasks start on the new node. */
+export function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
   const { toNodeId, phaseSince } = operation;
   const tasks = tasksOf(view, operation).filter(
     (task) => isWanted(task) || (endedByItself(task) && task.updatedAt >= phaseSince),
@@ -152,12 +130,12 @@ function awaitStart(view: StoreView, operation: Operation, now: Millis): Next {
   else if (stuck?.cause)
     problem = `service ${stuck.name} ${stuck.cause.task ? "fails" : "waits"}: ${stuck.cause.text}`;
   else if (now >= phaseSince + PHASE_TIMEOUT_MS) problem = "its tasks are not healthy after 15 minutes";
-  if (problem) return fail(operation, notStartedText(view, operation, problem), now);
+  if (problem) return { failure: notStartedText(view, operation, problem) };
 
   if (verdicts.some(({ state }) => state !== "converged")) return { wakeAt: now + TICK_MS };
   const live = tasks.filter(isLive);
   const stoppedFor = live.reduce((ms, task) => Math.max(ms, task.runningSince - operation.stoppedAt), 0);
-  return enter({ ...operation, stoppedFor }, Phase.PHASE_RELEASING, now);
+  return { done: { stoppedFor } };
 }
 
 /** The tasks that use the operation's volumes on their new node, or wait for a node. */
@@ -180,12 +158,4 @@ function tasksOf(view: StoreView, { volumes, toNodeId }: Operation): TaskRecord[
   return [...view.recordsOnNode(toNodeId), ...unplaced].filter((task) =>
     names.some((name) => uses(task, name)),
   );
-}
-
-function enter(operation: Operation, phase: Phase, now: Millis): Next {
-  return { operation: { ...operation, phase, phaseSince: now, message: "" } };
-}
-
-function fail(operation: Operation, message: string, now: Millis): Next {
-  return { operation: ended(operation, false, message, now) };
 }

@@ -1,4 +1,4 @@
-// The operations that give volumes other content or another node: restore, move. loops/volume-holds does the phases between these.
+// The operations that give volumes other content or another node: the steps of restores and moves that the nodes do.
 import { messageOf } from "@creel/shared";
 import { timeText } from "@creel/shared/cron";
 import { type Operation, Phase } from "@creel/shared/gen/cluster/v1/volumes.ts";
@@ -18,35 +18,8 @@ const MAX_PASSES = 6;
 /** A folder has no time of creation. */
 const INSTALLED_FOLDER = -1;
 
-const PHASES: Partial<Record<Phase, (work: Work) => Promise<void>>> = {
-  [Phase.PHASE_RUNNING]: fill,
-  [Phase.PHASE_FINISHING]: finish,
-  [Phase.PHASE_INSTALLING]: install,
-  [Phase.PHASE_RELEASING]: release,
-};
-
-/** Whether the controller has work in this phase of a restore or a move. */
-export function hasWork({ phase }: Operation): boolean {
-  return PHASES[phase] !== undefined;
-}
-
-/** Does the operation's current phase. A failure ends the operation, which lets the tasks start again. */
-export async function runPhase(work: Work): Promise<void> {
-  try {
-    await PHASES[work.phase]!(work);
-  } catch (error) {
-    const { fromNodeId, toNodeId } = work.operation;
-    const isUnsure = work.phase === Phase.PHASE_INSTALLING && fromNodeId === toNodeId;
-    const state = isUnsure
-      ? "the volume has either all of its former content, or all of the backup"
-      : "the data is where it was";
-    await work.update((operation) =>
-      ended(operation, false, `${messageOf(error)}; ${state}`, work.context.clock.now()),
-    );
-  }
-}
-
-async function fill(work: Work): Promise<void> {
+/** Fills scratch volumes on the new node while the tasks run. */
+export async function fill(work: Work): Promise<Partial<Operation>> {
   const { kind, toNodeId, volumes } = work.operation;
   const { clock } = work.context;
   for (const { name, take, snapshot = work.operation.snapshot } of kind === "restore" ? volumes : []) {
@@ -62,16 +35,11 @@ async function fill(work: Work): Promise<void> {
     if (took < SHORT_PASS_MS || took > 0.7 * before) break;
     before = took;
   }
-  await work.enter(Phase.PHASE_STOPPING, { stoppedAt: clock.now() });
-}
-
-async function finish(work: Work): Promise<void> {
-  await pass(work, true);
-  await work.enter(Phase.PHASE_INSTALLING);
+  return { stoppedAt: clock.now() };
 }
 
 /** Copies what has changed in each volume. */
-async function pass(work: Work, last: boolean): Promise<void> {
+export async function pass(work: Work, last: boolean): Promise<void> {
   const { fromNodeId, toNodeId, volumes } = work.operation;
   for (const { name: volume, fromCreatedAt: createdAt, copiedAt: changedSince } of volumes) {
     const copiedAt = await work.persist(async () => {
@@ -98,7 +66,8 @@ async function pass(work: Work, last: boolean): Promise<void> {
   }
 }
 
-async function install(work: Work): Promise<void> {
+/** Makes the content of the scratch volumes that of the volumes. */
+export async function install(work: Work): Promise<Partial<Operation>> {
   const { kind, toNodeId, volumes, meta } = work.operation;
   const names = volumes.map(({ name }) => name);
   const suffix = `replaced-${timeText(meta!.createdAt).slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`;
@@ -117,18 +86,18 @@ async function install(work: Work): Promise<void> {
     message: kept,
     kept: keptBy,
   } = await work.persist(() => work.step(toNodeId, { $case: "install", value }));
-  await work.enter(Phase.PHASE_SWITCHING, {
+  return {
     kept,
     volumes: volumes.map((each) => ({
       ...each,
       toCreatedAt: numbers[each.name] ?? INSTALLED_FOLDER,
       kept: keptBy[each.name] ?? (volumes.length === 1 ? kept : ""),
     })),
-  });
+  };
 }
 
 /** The data is in use at its new place, so nothing here is a failure. */
-async function release(work: Work): Promise<void> {
+export async function release(work: Work): Promise<void> {
   const { kind, fromNodeId, toNodeId, volumes, snapshot, kept } = work.operation;
   const [from, to] = [nodeName(work.view, fromNodeId), nodeName(work.view, toNodeId)];
   const problemOf = (step: Promise<unknown>) => step.then(() => "", messageOf);

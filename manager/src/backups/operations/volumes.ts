@@ -13,8 +13,8 @@ import { isRehearsal } from "../recovery.ts";
 import { draft, numbered, operationsOn, supported, verificationsOf } from "../requests.ts";
 import { extraTime } from "../schedule.ts";
 import { configIn, dueTimes } from "../settings.ts";
-import { runAndRecord } from "./backups.ts";
-import { hasWork, runPhase, tidy } from "./replacements.ts";
+import { runStep, stepsLeft } from "./phases.ts";
+import { tidy } from "./replacements.ts";
 import { Work } from "./work.ts";
 
 /** Restores and moves at the same time. */
@@ -91,8 +91,7 @@ function jobFor(
   { view }: ControllerContext,
   operation: Operation,
 ): ((work: Work) => Promise<void>) | undefined {
-  if (isActive(operation))
-    return !hasWork(operation) ? undefined : replacesData(operation) ? runPhase : runAndRecord;
+  if (isActive(operation)) return stepsLeft(operation)[0]?.run && runStep;
   const nodeId = operation.cleanupNodeIds.find((id) => isReady(view().node(id)));
   return nodeId === undefined ? undefined : (work) => tidy(work, nodeId);
 }

@@ -108,17 +108,6 @@ export class Work {
     }
   }
 
-  /** Goes on to another phase. */
-  enter(phase: Phase, more: Partial<Operation> = {}): Promise<void> {
-    return this.update((operation) => ({
-      ...operation,
-      ...more,
-      phase,
-      phaseSince: this.context.clock.now(),
-      message: "",
-    }));
-  }
-
   /** Has a node do a step, once. `repository`: instead of the cluster's. */
   async step(nodeId: string, kind: NonNullable<Step["kind"]>, repository?: Repository): Promise<StepResult> {
     const { id, meta } = this.operation;
