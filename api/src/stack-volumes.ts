@@ -1,12 +1,13 @@
-// A node creates a volume when a task first mounts it, and never changes it. So a deployment has to look before it begins.
+// A node creates a volume when a task first mounts it, and later changes only its labels. So a deployment has to look before it begins.
 import { isDeepStrictEqual } from "node:util";
 import { invalid } from "@creel/shared";
+import { levelOf, STACK_RESOURCES } from "@creel/shared/features";
 import type { Node, ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { VolumeComparison, WantedVolume } from "@creel/shared/gen/cluster/v1/stack_resources.ts";
 import type { StackContent } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { nearest } from "@creel/shared/text";
-import { isNamedVolume, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
+import { isNamedVolume, isUsersLabel, MAX_REPORTED_VOLUMES } from "@creel/shared/volume-mounts";
 import type { ClusterBackend } from "./backend.ts";
 
 /** Refuses external volumes that no node has, and volumes that exist with another driver or other options. Returns warnings. */
@@ -33,7 +34,9 @@ export async function checkStackVolumes(
     const copies = view.nodes().flatMap((node) => {
       const assumed = reported(node).includes(name) ? assumedComparison(wanted, before) : undefined;
       const found = answers.has(node.id) ? answers.get(node.id)?.find((each) => each.name === name) : assumed;
-      return found ? [{ node: hostnameOf(node), ...found }] : [];
+      return found
+        ? [{ node: hostnameOf(node), isOutdated: levelOf(node) < STACK_RESOURCES.level, ...found }]
+        : [];
     });
     if (external.includes(name)) {
       const mayBeHidden = (node: Node) =>
@@ -46,11 +49,7 @@ export async function checkStackVolumes(
     }
     const others = copies.filter(({ otherDriver, otherOptions }) => otherDriver || otherOptions.length > 0);
     if (others.length === 0 || !(isDefined(wanted) || (before && isDefined(before))))
-      return before &&
-        !areSame(before.labels, wanted.labels) &&
-        copies.some((each) => each.otherLabels.length > 0)
-        ? `volume ${name} exists, and keeps the labels that it was created with`
-        : [];
+      return before ? labelWarnings(before, wanted, copies) : [];
     const keys = others.flatMap(({ otherDriver, otherOptions }) => (otherDriver ? "driver" : otherOptions));
     const users = specs.filter((spec) => volumesOf([spec]).has(name)).map((spec) => spec?.name);
     const commands = [
@@ -63,6 +62,25 @@ export async function checkStackVolumes(
     if (before && haveSameDefinition(before, wanted)) return message;
     throw invalid(message);
   });
+}
+
+/** Names the changes of labels that nodes do not make when a task mounts the volume. Creel's own count as the services have them. */
+function labelWarnings(
+  before: WantedVolume,
+  { name, labels }: WantedVolume,
+  copies: { node: string; isOutdated: boolean }[],
+): string[] {
+  const changed = Object.keys({ ...before.labels, ...labels }).filter(
+    (key) => before.labels[key] !== labels[key] && !key.startsWith("creel."),
+  );
+  if (changed.length === 0 || copies.length === 0) return [];
+  const kept = changed.filter((key) => !Object.hasOwn(labels, key) || !isUsersLabel(key));
+  return [
+    ...kept.map((key) => `volume ${name} exists, and keeps its label ${key} as it is`),
+    ...copies
+      .filter(({ isOutdated }) => isOutdated)
+      .map(({ node }) => `volume ${name} keeps its labels on ${node}, which needs an upgrade to change them`),
+  ];
 }
 
 /** The volumes that these services mount, by name; not those whose names have placeholders. */
@@ -90,5 +108,5 @@ function assumedComparison(wanted: WantedVolume, before = wanted): VolumeCompari
   const otherOptions = Object.keys({ ...options, ...before.options }).filter(
     (key) => options[key] !== before.options[key],
   );
-  return { name, otherDriver: driver !== before.driver, otherOptions, otherLabels: [] };
+  return { name, otherDriver: driver !== before.driver, otherOptions };
 }

@@ -115,6 +115,7 @@ const stackPortForward = lazy(() => import("./commands/stack/port-forward.ts"));
 const stackRemove = lazy(() => import("./commands/stack/remove.ts"));
 const stackRestart = lazy(() => import("./commands/stack/restart.ts"));
 const stackRun = lazy(() => import("./commands/stack/run.ts"));
+const stackConfig = lazy(() => import("./commands/stack/config.ts"));
 const stacks = lazy(() => import("./commands/stack/stacks.ts"));
 const status = lazy(() => import("./commands/status/status.ts"));
 const swarmCa = lazy(() => import("./commands/swarm/ca.ts"));
@@ -492,7 +493,7 @@ export const groups: CommandGroup[] = [
     name: "stack",
     summary: "stacks: compose files that are deployed to the cluster",
     commands: [
-      command("config", "show the merged compose files", stacks.config),
+      command("config", "show the merged compose files", stackConfig.config),
       command("deploy", "deploy compose files to the cluster", stackDeploy.deploy, "up"),
       command("exec", "run a command in a task of a service", stackExec.exec),
       command("history", "list the last deployments of a stack", stackHistory.history),

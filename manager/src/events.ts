@@ -9,7 +9,14 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { hostnameOf } from "@creel/shared/node-name";
 import { creationText, stopText, taskName } from "./causes/format.ts";
-import { type Change, type ChangeSet, isFinished, type StoreView, type TaskRecord } from "./store/mod.ts";
+import {
+  type Change,
+  type ChangeSet,
+  errorCodeOf,
+  isFinished,
+  type StoreView,
+  type TaskRecord,
+} from "./store/mod.ts";
 
 /** A change of an object, as users see it in `docker events`. */
 export interface ClusterEvent {
@@ -120,6 +127,8 @@ class TaskEvent implements ClusterEvent {
         changed({ state: [state(before), state(after)], desiredstate: [desired(before), desired(after)] })),
     };
     if (task.err !== "") attributes.error = task.err;
+    if (task.state === TaskState.TASK_STATE_SHUTDOWN && errorCodeOf(task) === "hook-failed")
+      attributes.preStop = "failed";
     if (after && isFinished(after)) attributes.exitCode = String(after.exitCode);
     const made = !before && after?.madeBy ? creationText(view, after.madeBy) : "";
     const stopped = after?.stoppedBy && !before?.stoppedBy ? stopText(view, after.stoppedBy) : "";

@@ -39,3 +39,6 @@ export function hostPathOf({ type, source, volumeDriver, volumeOptions }: Mount)
   const path = type === "bind" ? source : type === "volume" && isBound ? volumeOptions.device : undefined;
   return path !== undefined && isFolder(path) ? posix.resolve(path) : undefined;
 }
+
+/** Whether a volume's label means nothing to Creel or Docker. Only such a one changes later: the others can decide what is pruned. */
+export const isUsersLabel = (name: string): boolean => !/^(creel|com\.docker)\./.test(name);

@@ -151,6 +151,7 @@ export class SimulatedEngine {
       isListening: () => call(1, () => true),
       exec: () => call(1, () => ({ exitCode: 0, output: "" })),
       findVolume: () => call(1, () => undefined),
+      labelVolume: () => call(1, () => {}),
       volumeCreatedAt: (name) => call(1, () => this.volumes.get(name)),
       networks: () => call(1, () => [...this.#networks.values()]),
       createNetwork: (network) => call(5, () => void this.#networks.set(network.id, network)),

@@ -33,6 +33,8 @@ export interface Engine {
   volumeCreatedAt(name: string): Promise<number | undefined>;
   /** Also asks the plugins; undefined if there is none of that name. */
   findVolume(name: string): Promise<Volume | undefined>;
+  /** Sets these labels of a volume that exists; its others stay. */
+  labelVolume(name: string, labels: Record<string, string>): Promise<void>;
   networks(): Promise<Network[]>;
   /** Creates the network unless there is one with that id. */
   createNetwork(network: Network): Promise<void>;

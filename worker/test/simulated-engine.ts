@@ -90,6 +90,7 @@ export class SimulatedEngine implements Engine {
     return { exitCode: Number(command[0] === "false"), output: "first\nlast\n" };
   };
   findVolume = async () => undefined;
+  labelVolume = async () => {};
 
   async volumeCreatedAt(name: string) {
     return this.volumes.get(name);

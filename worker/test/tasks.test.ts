@@ -113,6 +113,21 @@ describe("tasks", () => {
     assert.ok(hasWaited);
   }).timeout(20_000);
 
+  for (const endsWithHook of [false, true])
+    it(`tells of a failed pre_stop ${endsWithHook ? "nothing if the container has ended with it" : "when it has ended"}`, async () => {
+      const { engine, tasks, reached } = setUp();
+      tasks.set(task(withHooks("prepare", "false")));
+      const { containerId } = await reached(TaskState.TASK_STATE_RUNNING);
+      if (endsWithHook)
+        engine.exec = async () => {
+          engine.exit(containerId, 0);
+          return { exitCode: 137, output: "" };
+        };
+      tasks.set(task({ ...withHooks("prepare", "false"), desiredState: TaskState.TASK_STATE_SHUTDOWN }));
+      const { err } = await reached(TaskState.TASK_STATE_SHUTDOWN);
+      assert.equal(err, endsWithHook ? "" : "pre_stop failed with exit 1: last");
+    }).timeout(20_000);
+
   it("fails with its hook, and has never run then", async () => {
     const { tasks, reached, reports } = setUp();
     tasks.set(task(withHooks("false", "true")));

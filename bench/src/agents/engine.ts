@@ -48,6 +48,7 @@ export function simulatedEngine(number: number): Engine {
     isListening: async () => true,
     exec: async () => ({ exitCode: 0, output: "" }),
     findVolume: async () => undefined,
+    labelVolume: async () => {},
     volumeCreatedAt: async () => undefined,
     networks: async () => [],
     createNetwork: async () => {},

@@ -16,6 +16,8 @@ export function checkModel(
 ): void {
   const fail = (path: string, message: string, hint = "") =>
     problems.add(positionOf(path, positions), path, message, hint);
+  const note = (path: string, text: string) =>
+    problems.warnings.add(`${originOf(path, positions)}: ${path} ${text}`);
   const kinds = ["services", "networks", "volumes", "secrets", "configs"] as const;
   for (const kind of kinds)
     for (const name of Object.keys(model[kind]))
@@ -42,6 +44,20 @@ export function checkModel(
       warn(
         `services.${name}.pre_start`,
         "runs once for all replicas: docker compose does not support per_replica either",
+      );
+    const { start_interval, start_period } = service.healthcheck ?? {};
+    if (start_interval !== undefined && start_period === undefined)
+      note(
+        `services.${name}.healthcheck.start_interval`,
+        "counts only during start_period, which is not set here: set it, unless the image does",
+      );
+    const twin = Object.keys(model.services).find(
+      (other) => service.container_name && model.services[other]?.container_name === service.container_name,
+    );
+    if (twin !== undefined && twin !== name)
+      note(
+        `services.${name}.container_name`,
+        `is also that of ${twin}: on a network of both, ${service.container_name} leads to either`,
       );
     const joined = joinedBy(service, model.services).map(([key]) => key);
     for (const key of JOINING_KEYS)

@@ -10,7 +10,7 @@ import { ignoredText } from "./read/schema.ts";
 import type { Lookup } from "./variables.ts";
 
 export interface LoadOptions {
-  /** Do not substitute variables. */
+  /** Do not substitute variables. A value that has one may then be a text in place of its type, so the model is only for printing. */
   raw?: boolean;
   /** Profiles whose services are included; by default those of COMPOSE_PROFILES. */
   profiles?: string[];
@@ -31,7 +31,7 @@ export interface LoadOptions {
 }
 
 /** A stack after reading its files. */
-export interface LoadedStack extends Pick<Sources, "localPaths"> {
+export interface LoadedStack extends Pick<Sources, "localPaths" | "variables"> {
   model: Model;
   contents: Contents;
   /** The compose files, as the user names them. */
@@ -60,6 +60,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     environment,
     problems,
     raw: o.raw ?? false,
+    variables: new Map(),
     positions: new Map(),
     localPaths: new Map(),
     count: 0,
@@ -85,11 +86,12 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     secrets: all.secrets ?? {},
     configs: all.configs ?? {},
   };
-  const { positions, localPaths } = sources;
-  const contents: Contents = o.namesOnly
+  const { positions, localPaths, variables } = sources;
+  const isIncomplete = o.namesOnly || variables.size > 0;
+  const contents: Contents = isIncomplete
     ? { secrets: new Map(), configs: new Map() }
     : readContents(model, positions, environment.read, project.lookupFor, problems, needed);
-  if (!o.namesOnly) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
+  if (!isIncomplete) checkModel(model, positions, problems, Object.keys(all.services ?? {}));
   problems.throwIfAny();
   const nameInEnvFile = project.fromEnvFile("COMPOSE_PROJECT_NAME") || undefined;
   return {
@@ -102,6 +104,7 @@ export function loadStack(paths: string[], environment: Environment, o: LoadOpti
     inactive: Object.keys(all.services ?? {}).filter((key) => !Object.hasOwn(services, key)),
     positions,
     localPaths,
+    variables,
     warnings: [...problems.warnings],
     ignored: problems.ignored,
   };

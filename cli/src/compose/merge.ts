@@ -53,7 +53,8 @@ function mergeValues(key: string, base: unknown, over: unknown): unknown {
 
 function mergeLists(key: string, base: unknown[], over: unknown[]): unknown[] {
   if (REPLACED.has(key)) return over;
-  const nameOf = (KEYED[key] ?? JSON.stringify) as (entry: unknown) => string;
+  const keyOf = (KEYED[key] ?? JSON.stringify) as (entry: unknown) => string;
+  const nameOf = (entry: unknown) => (isObject(entry) ? keyOf(entry) : JSON.stringify(entry));
   const found = new Map(base.map((entry) => [nameOf(entry), entry]));
   for (const entry of over) {
     const before = found.get(nameOf(entry));

@@ -9,7 +9,7 @@ import type { Include, Model, Service } from "./model.ts";
 import type { Problems, SourcePosition } from "./problems.ts";
 import { composeFile } from "./read/file.ts";
 import { isText, Scope } from "./read/schema.ts";
-import { expand, type Lookup, substitute } from "./variables.ts";
+import { collectVariables, expand, type Lookup, substitute, type VariableUse } from "./variables.ts";
 import type { Node } from "./yaml/node.ts";
 import { parseYaml } from "./yaml/parse.ts";
 import { takeTags } from "./yaml/tags.ts";
@@ -23,6 +23,8 @@ export interface Sources {
   problems: Problems;
   /** Do not substitute variables. */
   raw: boolean;
+  /** The variables that were left as they are, by name. */
+  variables: Map<string, VariableUse>;
   positions: Map<string, SourcePosition>;
   /** The paths that were written relative to a file or to the home folder, each as it was written. */
   localPaths: Map<string, string>;
@@ -206,7 +208,9 @@ export class Project {
       folder,
       home: environment.env.HOME ?? environment.env.USERPROFILE,
       localPaths,
+      keepsVariables: raw,
     });
+    if (raw) collectVariables(node, this.#sources.variables);
     const model = composeFile(raw ? node : substitute(node, this.lookup, problems), scope) ?? {};
     return { path, model, services: model.services ?? {}, cleared, positions: scope.positions };
   }

@@ -4,7 +4,11 @@ import type { Model } from "./model.ts";
 /** Writes a stack as one compose file. `isRaw`: variables were not substituted; otherwise each `$` is escaped. */
 export function render(model: Model, isRaw: boolean, format: "yaml" | "json" = "yaml"): string {
   const plain = Object.fromEntries(Object.entries(model).filter(([, value]) => !isEmpty(value)));
-  const value = isRaw ? plain : escaped(plain);
+  return serialize(isRaw ? plain : escaped(plain), format);
+}
+
+/** Writes plain data; in YAML with sorted keys. */
+export function serialize(value: unknown, format: "yaml" | "json"): string {
   if (format === "json") return `${JSON.stringify(value, undefined, 2)}\n`;
   return stringify(value, {
     sortMapEntries: true,

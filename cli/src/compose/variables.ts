@@ -25,6 +25,50 @@ export function substitute(root: Node, lookup: Lookup, problems: Problems): Node
   });
 }
 
+/** How the files use a variable, in the terms of `docker compose config --variables`. */
+export interface VariableUse {
+  Name: string;
+  DefaultValue: string;
+  /** What stands in its place if it is set. */
+  PresenceValue: string;
+  Required: boolean;
+}
+
+/** The variables of a text, also those within the defaults of others. */
+export function variablesIn(text: string): VariableUse[] {
+  const found: VariableUse[] = [];
+  const open: { use: VariableUse; operator: string; start: number }[] = [];
+  for (const match of text.matchAll(/\$\$|\$([_a-z]\w*)|\$\{([_a-z]\w*)(?::?([-?+]))?|\}/gi)) {
+    const [token, bare, braced, operator = ""] = match;
+    const Name = bare ?? braced;
+    if (Name !== undefined) {
+      const use = { Name, DefaultValue: "", PresenceValue: "", Required: operator === "?" };
+      found.push(use);
+      if (braced) open.push({ use, operator, start: match.index + token.length });
+    }
+    const closed = token === "}" ? open.pop() : undefined;
+    if (closed?.operator === "-") closed.use.DefaultValue = text.slice(closed.start, match.index);
+    if (closed?.operator === "+") closed.use.PresenceValue = text.slice(closed.start, match.index);
+  }
+  return found;
+}
+
+/** Adds the variables of a file. One that is used several times is required if any use requires it, and has its first default. */
+export function collectVariables(root: Node, known: Map<string, VariableUse>): void {
+  mapText(root, "", (scalar) => {
+    for (const use of variablesIn(String(scalar.value))) {
+      const first = known.get(use.Name) ?? use;
+      known.set(use.Name, {
+        Name: use.Name,
+        DefaultValue: first.DefaultValue || use.DefaultValue,
+        PresenceValue: first.PresenceValue || use.PresenceValue,
+        Required: first.Required || use.Required,
+      });
+    }
+    return scalar;
+  });
+}
+
 /** The warning of a variable without a value, in the words that users of docker compose know. */
 export function unsetText(name: string): string {
   return `The "${name}" variable is not set. Defaulting to a blank string.`;

@@ -47,9 +47,9 @@ export function workOf(
   const add = (change: Partial<StackChange>) => work.changes.push(StackChange.fromPartial(change));
   for (const spec of content.networks) {
     const { name } = spec;
+    const updated = updatedNetwork(view, spec);
     if (!view.networkByName(name)) add({ kind: "network", name, action: "create" });
-    else if (updatedNetwork(view, spec))
-      add({ kind: "network", name, action: "update", details: ["attachable"] });
+    else if (updated) add({ kind: "network", name, action: "update", details: updated.keys });
   }
 
   const values = new Map<string, Buffer>();

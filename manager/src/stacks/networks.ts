@@ -6,12 +6,20 @@ import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { contentOf } from "@creel/shared/kinds/deployment";
 import { type StoreView, stackOf } from "../store/mod.ts";
 
-/** The stack's network with the one setting that can change in place; undefined if it has that already. */
-export function updatedNetwork(view: StoreView, wanted: NetworkSpec): Network | undefined {
+/** The stack's network with the settings that can change in place, and their keys; undefined if it has them already. */
+export function updatedNetwork(
+  view: StoreView,
+  wanted: NetworkSpec,
+): { network: Network; keys: string[] } | undefined {
   const network = view.networkByName(wanted.name);
   if (!network?.spec || stackOf(network) !== stackOf({ spec: wanted })) return undefined;
-  if (network.spec.ingress || network.spec.attachable === wanted.attachable) return undefined;
-  return { ...network, spec: { ...network.spec, attachable: wanted.attachable } };
+  const { attachable, labels } = wanted;
+  const keys = [
+    ...(network.spec.attachable === attachable ? [] : ["attachable"]),
+    ...(areSame(network.spec.labels, labels) ? [] : ["labels"]),
+  ];
+  if (network.spec.ingress || keys.length === 0) return undefined;
+  return { network: { ...network, spec: { ...network.spec, attachable, labels } }, keys };
 }
 
 /**
@@ -38,10 +46,9 @@ export function checkNetworks(view: StoreView, networks: NetworkSpec[], history:
     const changed = earlier ? fixed.filter((key) => !fixedDifferences(network, earlier).includes(key)) : [];
     if (changed.length > 0)
       throw invalid(`network ${name} exists, and its ${changed.join(", ")} cannot be changed: ${remedy}`);
-    const keys = [...fixed, ...(areSame(network.spec.labels, wanted.labels) ? [] : ["labels"])];
-    return keys.length === 0
+    return fixed.length === 0
       ? []
-      : `network ${name} keeps its ${keys.join(", ")}, unlike the file: ${remedy}`;
+      : `network ${name} keeps its ${fixed.join(", ")}, unlike the file: ${remedy}`;
   });
 }
 

@@ -163,6 +163,35 @@ describe("a deployment that removes services", function () {
       assert.deepEqual([sim.history.at(-1)?.state, sim.images("new")], ["completed", "new:1"]);
     });
 
+  const onNode = (id: string) => ({ task: { placement: { constraints: [`node.id==${id}`] } } });
+
+  it("does not wait for the task of another removed service with the same image", () => {
+    const sim = new Cluster();
+    const data = { ...writing("s_data"), ...onNode("a") };
+    sim.up([service("old", "old:1", data), service("twin", "old:1", onNode("b"))]);
+    sim.dead.add("b");
+    sim.request("removeService", sim.view.serviceByName("s_twin")?.id);
+    sim.start([service("new", "new:1", data)], { prune: true });
+    sim.run(10_000);
+    assert.equal(sim.images("new"), "new:1");
+  });
+
+  it("waits for a task of the removed service that has an earlier image", () => {
+    const sim = new Cluster();
+    const data = { ...writing("s_data"), ...onNode("a") };
+    sim.up([service("old", "old:1", data)]);
+    sim.dead.add("a");
+    const { id, meta, spec } = sim.view.serviceByName("s_old") ?? assert.fail();
+    const task = { ...spec.task, container: { ...spec.task.container, image: "old:2" } };
+    sim.request("updateService", { id, version: meta?.version, spec: { ...spec, task }, rollback: false });
+    sim.start([service("new", "new:1", data)], { prune: true });
+    sim.run(15_000);
+    assert.equal(names(sim), "");
+    sim.dead.delete("a");
+    sim.run(60_000);
+    assert.equal(sim.images("new"), "new:1");
+  });
+
   it("does not bring a database back whose successor runs with another image", () => {
     const sim = new Cluster();
     sim.up([service("old", "db:1", writing("s_data"))]);
@@ -226,6 +255,20 @@ describe("an optional dependency that fails", function () {
 });
 
 describe("the networks of a deployment", () => {
+  it("get the labels of the file, and stay the same networks", () => {
+    const sim = new Cluster();
+    const deploy = (own: object) => {
+      const networks = [{ name: "s_net", labels: { ...labels, ...own } }];
+      const { warnings } = sim.request("deploy", Deploy.fromPartial({ stack: "s", content: { networks } }));
+      sim.run(1_000);
+      assert.deepEqual(warnings, []);
+      return sim.view.networkByName("s_net");
+    };
+    const [before, after] = [deploy({ team: "a", old: "x" }), deploy({ team: "b" })];
+    assert.deepEqual([after?.id, { ...after?.spec.labels }], [before?.id, { ...labels, team: "b" }]);
+    assert.deepEqual(sim.history.at(-1)?.changes[0]?.details, ["labels"]);
+  });
+
   it("cannot change, but one that the stack has only found gets a warning", () => {
     const sim = new Cluster();
     const deploy = (name: string, settings: object) =>

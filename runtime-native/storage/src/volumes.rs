@@ -149,12 +149,18 @@ impl VolumeStore {
         make_private_dir(&data)?;
         fs::set_permissions(&data, fs::Permissions::from_mode(0o755))
             .map_err(|e| StorageError::path("set mode of", &data, e))?;
-        let record = serde_json::to_vec(volume)
-            .map_err(|e| StorageError::path("write", staged, std::io::Error::from(e)))?;
-        tree::write_atomic(&staged.join(RECORD), &record)?;
+        write_record(staged, volume)?;
         let target = self.root.join(&volume.name);
         fs::rename(staged, &target).map_err(|e| StorageError::path("create", &target, e))?;
         tree::fsync_dir(&self.root)
+    }
+
+    /// Sets these labels of a volume. Its other labels stay.
+    pub fn label(&self, name: &str, labels: impl IntoIterator<Item = (String, String)>) -> Result<()> {
+        let _lock = self.lock(name);
+        let mut volume = self.inspect(name)?;
+        volume.labels.extend(labels);
+        write_record(&self.root.join(name), &volume)
     }
 
     /// The volume with this name.
@@ -295,6 +301,12 @@ pub fn fill(data: &Path, staging: &Path, source: &Path) -> Result<()> {
     let _ = tree::remove_tree(&staged);
     // Last, since changes in a directory modify its time.
     filled.and_then(|()| copy::copy_own_metadata(source, data).map_err(failed))
+}
+
+fn write_record(directory: &Path, volume: &Volume) -> Result<()> {
+    let record = serde_json::to_vec(volume)
+        .map_err(|e| StorageError::path("write", directory, std::io::Error::from(e)))?;
+    tree::write_atomic(&directory.join(RECORD), &record)
 }
 
 fn check_name(name: &str) -> Result<()> {

@@ -136,6 +136,9 @@ export function workerEngine(
     exec: (id, hook, signal) => exec(client, id, hook, signal),
     volumeCreatedAt: (name) => findVolume(name).then((volume) => volume && createdAt(volume)),
     findVolume,
+    async labelVolume(name, labels) {
+      await client.volumes.label({ name, labels });
+    },
     networks: async () => (await networks.list({})).networks,
     async createNetwork(network) {
       const { networks: known } = await networks.list({});

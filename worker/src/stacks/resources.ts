@@ -29,7 +29,7 @@ export function stackResourcesService(
 }
 
 async function compare({ volumes }: EngineClient, wanted: WantedVolume): Promise<VolumeComparison[]> {
-  const { name, options, labels } = wanted;
+  const { name, options } = wanted;
   const volume = await volumes.inspect({ name }).catch((error: unknown) => {
     if (!isCreelError(error, "no_such_volume")) throw error;
   });
@@ -42,7 +42,6 @@ async function compare({ volumes }: EngineClient, wanted: WantedVolume): Promise
       name,
       otherDriver: driverOf(volume) !== driverOf(wanted),
       otherOptions: Object.keys(compared).filter((key) => options[key] !== volume.options[key]),
-      otherLabels: Object.keys(labels).filter((key) => labels[key] !== volume.labels[key]),
     },
   ];
 }

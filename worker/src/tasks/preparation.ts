@@ -1,4 +1,4 @@
-import { CreelError, inOneSlice, invalid, isCreelError, sleep } from "@creel/shared";
+import { CreelError, inOneSlice, invalid, isCreelError, messageOf, sleep } from "@creel/shared";
 import type { ContainerSpec, Task } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { credentialsFor, joinedServices } from "@creel/shared/stack";
 import { TASK_LABEL, taskName } from "@creel/shared/task-template";
@@ -14,7 +14,7 @@ import {
   withSentFiles,
 } from "./secret-files.ts";
 import { containerSpec } from "./spec.ts";
-import { checkVolumes } from "./volumes.ts";
+import { checkVolumes, updateVolumeLabels } from "./volumes.ts";
 
 const POLL_MS = 100;
 /** For the values of secrets and configs to arrive on this node. */
@@ -65,6 +65,10 @@ export class Preparation {
       ? await inOneSlice("a template of the task", convert)
       : convert();
     await calls.retry(() => checkLimits(engine, this.#run.task(), own));
+    // no reason to keep the task from running
+    await updateVolumeLabels(engine, own.mounts).catch((error: unknown) =>
+      this.#env.logger.warn({ error: messageOf(error) }, "cannot update the labels of a volume"),
+    );
     const spec = withHostPaths(
       withNeighbours(own, container, neighbours),
       container.runOptions,

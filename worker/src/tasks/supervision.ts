@@ -12,6 +12,8 @@ import { graceSeconds, isLoadBalanced } from "./spec.ts";
 
 /** Time between the removal of a task's endpoint from all load balancers and its stop signal. */
 const DRAIN_MS = 500;
+/** How long after its hook a container may end that the hook has stopped. */
+const ENDS_WITH_HOOK_MS = 500;
 /** The exit code of a process that was killed with SIGKILL. */
 const SIGKILLED = 137;
 const NEIGHBOUR_ENDED: Trouble = {
@@ -44,6 +46,7 @@ export class Supervision {
   #stopping: Promise<void> | undefined;
   /** Why the worker has stopped the task by itself. */
   #stoppedFor: Trouble | undefined;
+  #preStopFailure: Trouble | undefined;
 
   constructor(env: RunnerEnvironment, containerId: string, runner: Runner) {
     this.#env = env;
@@ -168,15 +171,31 @@ export class Supervision {
     if (drained) await drained;
     const hooks = this.#runner.task().spec?.container?.runOptions?.preStop ?? [];
     const failure = hooks.length > 0 && (await runHooks(this.#env, this.#containerId, hooks, grace() * 1000));
-    if (failure) this.#runner.log("warn", {}, `pre_stop ${failure}`);
+    if (failure) await this.#notePreStopFailure(`pre_stop ${failure}`);
     await this.#runner.stopContainer(grace());
+  }
+
+  /** A hook that shuts the server down is killed with the container, and has not failed. */
+  async #notePreStopFailure(text: string): Promise<void> {
+    const { engine, calls, clock } = this.#env;
+    const id = this.#containerId;
+    this.#runner.log("warn", {}, text);
+    await sleep(clock, ENDS_WITH_HOOK_MS);
+    const container = await calls.insist("inspect", id, () => engine.inspectContainer(id));
+    if (container?.state?.status === "running")
+      this.#preStopFailure = { code: TaskError.TASK_ERROR_HOOK_FAILED, text };
   }
 
   #endOf({ exitCode, trouble }: Exit): End {
     if (this.#stoppedFor) return failedExit(exitCode, this.#stoppedFor);
     // also if restored managers want it to run again
     if (this.#runner.isUnwanted() || this.#stopping)
-      return { state: TaskState.TASK_STATE_SHUTDOWN, message: "shutdown", exitCode };
+      return {
+        state: TaskState.TASK_STATE_SHUTDOWN,
+        message: "shutdown",
+        exitCode,
+        trouble: this.#preStopFailure,
+      };
     if (exitCode !== 0 || trouble.text !== "") return failedExit(exitCode, trouble);
     // A machine that shuts down stops creeld first, and a server then ends with 0. It has not done its work, and has to come back.
     const mayBeServer =

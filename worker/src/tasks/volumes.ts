@@ -1,7 +1,8 @@
 import { CreelError } from "@creel/shared";
 import type { Task } from "@creel/shared/gen/cluster/v1/objects.ts";
-import type { Container } from "@creel/shared/gen/engine/v1/container.ts";
-import { sharedVolume } from "@creel/shared/volume-mounts";
+import type { Container, ContainerSpec } from "@creel/shared/gen/engine/v1/container.ts";
+import { STACK_LABEL } from "@creel/shared/stack";
+import { isUsersLabel, sharedVolume } from "@creel/shared/volume-mounts";
 import type { Engine } from "../dependencies.ts";
 
 /** What a task's container is to do: run, end, or stay as it is because it has ended. */
@@ -13,6 +14,21 @@ export async function checkVolumes(engine: Pick<Engine, "volumeCreatedAt">, task
     const found = await engine.volumeCreatedAt(name);
     if (found === undefined || (expected !== 0 && found !== expected))
       throw new CreelError("volume_data_missing", { name });
+  }
+}
+
+/** Gives a stack's own volumes the labels that these mounts have for them: the engine does so only when it creates one. */
+export async function updateVolumeLabels(
+  engine: Pick<Engine, "findVolume" | "labelVolume">,
+  mounts: ContainerSpec["mounts"],
+): Promise<void> {
+  for (const { source, volumeLabels } of mounts) {
+    const stack = volumeLabels[STACK_LABEL];
+    const wanted = Object.entries(volumeLabels).filter(([name]) => isUsersLabel(name));
+    if (!source || !stack || wanted.length === 0) continue;
+    const labels = (await engine.findVolume(source))?.labels;
+    if (labels?.[STACK_LABEL] === stack && wanted.some(([name, value]) => labels[name] !== value))
+      await engine.labelVolume(source, Object.fromEntries(wanted));
   }
 }
 

@@ -179,14 +179,18 @@ function portsOf(before: PortConfig[] | undefined, o: SpecOptions): PortConfig[]
   const matches = (port: PublishedPort) => (config: PortConfig) =>
     config.TargetPort === port.target && config.Protocol === port.protocol;
   const kept = (before ?? []).filter((config) => !(o.publishRm ?? []).some((port) => matches(port)(config)));
-  const added = (o.publish ?? o.publishAdd ?? []).flatMap(expandPortRange).map((port) => ({
+  return [...kept, ...portConfigs(o.publish ?? o.publishAdd ?? [])];
+}
+
+/** The ports of an option in the API's format. */
+export function portConfigs(ports: PublishedPort[]): PortConfig[] {
+  return ports.flatMap(expandPortRange).map((port) => ({
     Protocol: port.protocol,
     TargetPort: port.target,
     ...(port.published > 0 && { PublishedPort: port.published }),
     PublishMode: port.mode,
     ...(port.hostIp !== "" && { HostIP: port.hostIp }),
   }));
-  return [...kept, ...added];
 }
 
 function preference(text: string): { Spread: { SpreadDescriptor: string } } {

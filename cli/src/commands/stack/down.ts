@@ -5,7 +5,7 @@ import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { type Context, forEachName } from "../../context.ts";
-import { DaemonError } from "../../error.ts";
+import { DaemonError, Exit } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { confirm } from "../prune.ts";
 import {
@@ -49,7 +49,10 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     o.project === undefined || (o.volumes && o.file) ? loadFiles(context, o, { namesOnly: true }) : undefined;
   const name = files ? await stackName(context, files, o.project) : validStackName(o.project!);
   if (files && o.project === undefined && !o.force) await checkProject(context, name, files);
-  if (services.length > 0) return await removeServices(context, name, services, o.detach ?? false);
+  if (services.length > 0) {
+    if (await removeServices(context, name, services, o.detach ?? false)) return;
+    throw new Exit(1);
+  }
   const declared = Object.entries(files?.model.volumes ?? {}).flatMap(([key, each]) =>
     each.external ? [] : (each.name ?? `${name}_${key}`),
   );
@@ -61,7 +64,12 @@ async function run(context: Context, services: string[], o: DownOptions): Promis
     !(await confirm(`This removes stack ${name} and all data in ${list}.`))
   )
     return;
-  await removeStack(context, name, o.detach ?? false);
+  if (!(await removeStack(context, name, o.detach ?? false))) {
+    // the hook may have been meant to save their data
+    for (const { Name, Node } of volumes)
+      context.warn(`volume ${Name} stays: remove it with creel volume rm --node ${Node} ${Name}`);
+    throw new Exit(1);
+  }
   const byLine = new Map(
     volumes.map((volume) => [`Removing volume ${volume.Name} on ${volume.Node}`, volume]),
   );

@@ -6,6 +6,7 @@ import { DaemonError, Exit } from "../../error.ts";
 import { polled, until } from "../../live/follow.ts";
 import { unlessOlderDaemon, validStackName } from "./files.ts";
 import { fetchStackObjects, findServices, stackFilter } from "./objects.ts";
+import { reportHooks, tasksWithHooks } from "./stop-hooks.ts";
 
 const POLL_MS = 100;
 const GIVE_UP_MS = 120_000;
@@ -23,8 +24,8 @@ export function rm(command: Command, bind: Bind): void {
   examples(command, "creel stack rm shop");
 }
 
-/** Removes all objects of a stack, and waits until its tasks have ended unless `detach` is set. */
-export async function removeStack(context: Context, name: string, detach: boolean): Promise<void> {
+/** Removes all objects of a stack, and waits until its tasks have ended unless `detach` is set. Returns false if a `pre_stop` has failed. */
+export async function removeStack(context: Context, name: string, detach: boolean): Promise<boolean> {
   // first, so that no deployment creates anything any more
   await context.client.call("DELETE /creel/stacks/:name", { params: { name } }).catch(unlessOlderDaemon);
   const { services, secrets, configs, networks } = await fetchStackObjects(context.client, name);
@@ -34,7 +35,11 @@ export async function removeStack(context: Context, name: string, detach: boolea
     ...configs.map(({ ID, Spec }) => ({ kind: "config" as const, id: ID, name: Spec.Name })),
     ...networks.map(({ Id, Name }) => ({ kind: "network" as const, id: Id, name: Name })),
   ].sort((a, b) => order(a.kind) - order(b.kind) || a.name.localeCompare(b.name));
-  if (parts.length === 0) return context.warn(`Nothing found in stack: ${name}`);
+  if (parts.length === 0) {
+    context.warn(`Nothing found in stack: ${name}`);
+    return true;
+  }
+  const hooked = detach ? [] : await tasksWithHooks(context, name);
   let failed = false;
   for (const part of parts) {
     context.print(`Removing ${part.kind} ${part.name}`);
@@ -48,29 +53,28 @@ export async function removeStack(context: Context, name: string, detach: boolea
   }
   if (failed) throw new Exit(1);
   if (!detach) await waitForTasks(context, name);
+  return await reportHooks(context, hooked);
 }
 
-/** Removes these services of a stack, with the jobs of their hooks. The next deployment of them brings them back. */
+/** Removes these services of a stack, with the jobs of their hooks. The next deployment of them brings them back. Returns as {@link removeStack} does. */
 export async function removeServices(
   context: Context,
   stack: string,
   keys: string[],
   detach: boolean,
-): Promise<void> {
+): Promise<boolean> {
   const names = (await findServices(context.client, stack, keys)).map(({ Spec }) => Spec.Name);
   const services = (await findServices(context.client, stack, [])).filter(
     ({ Spec }) => names.includes(Spec.Name) || names.includes(factsIn(Spec.Labels).preStartOf ?? ""),
   );
+  const ids = services.map(({ ID }) => ID);
+  const hooked = detach ? [] : await tasksWithHooks(context, stack, ids);
   for (const { ID, Spec } of services) {
     context.print(`Removing service ${Spec.Name}`);
     await context.client.call("DELETE /services/:id", { params: { id: ID } });
   }
-  if (!detach)
-    await waitForTasks(
-      context,
-      stack,
-      services.map(({ ID }) => ID),
-    );
+  if (!detach) await waitForTasks(context, stack, ids);
+  return await reportHooks(context, hooked);
 }
 
 const order = (kind: string) => ["service", "secret", "config", "network"].indexOf(kind);

@@ -3,7 +3,7 @@ import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
 import { invalid } from "@creel/shared/errors";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { FACT_LABELS } from "@creel/shared/stack";
+import { FACT_LABELS, STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
@@ -14,14 +14,18 @@ import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import { polled } from "../../live/follow.ts";
 import { environment } from "../../options/key-values.ts";
+import { collectPorts, type PublishedPort } from "../../options/ports.ts";
 import { shellWords } from "../../options/shell-words.ts";
 import { readTextFile } from "../../options/text-files.ts";
 import { collect } from "../../options/values.ts";
 import { copyOutput, exitForFailure, forwardSignals, ignoreDisconnect } from "../container/foreground.ts";
 import { followSize, forwardInput, resize } from "../container/terminal.ts";
+import { portConfigs } from "../service/spec.ts";
 import { type CommandOptions, commandOptions, hasTerminal } from "./exec.ts";
 import { pullOption } from "./images.ts";
+import { withMounts } from "./run-mounts.ts";
 import { filesInUse, type RunSpecOptions, specToRun } from "./run-spec.ts";
+import { openedPorts } from "./summary.ts";
 
 const POLL_MS = 50;
 /** How long a task may be without a node, and how long its end may take to reach the managers. */
@@ -31,7 +35,14 @@ const ENDED = ["complete", "failed", "rejected", "shutdown", "orphaned"];
 const MAX_NAME = 63;
 
 type RunOptions = CommandOptions &
-  RunSpecOptions & { entrypoint?: string; detach?: boolean; envFromFile?: string[] };
+  RunSpecOptions & {
+    entrypoint?: string;
+    detach?: boolean;
+    envFromFile?: string[];
+    volume?: string[];
+    publish?: PublishedPort[];
+    servicePorts?: boolean;
+  };
 
 /** `creel stack run` */
 export function run(command: Command, bind: Bind): void {
@@ -46,6 +57,17 @@ export function run(command: Command, bind: Bind): void {
       "print the task's service, and leave it running; it is removed a minute after its end",
     )
     .option("--env-from-file <path>", "file with environment variables", collect)
+    .option(
+      "-v, --volume <source:target>",
+      "also mount a volume, a path of the stack, or a copy of yours",
+      collect,
+    )
+    .option(
+      "--publish <port>",
+      "publish a port on every node: [HOST_IP:][PORT:]TARGET[/PROTOCOL]",
+      collectPorts,
+    )
+    .option("-P, --service-ports", "publish the service's ports, which it must not have itself meanwhile")
     .option("--build", "run the service as the files describe it now, not as it was deployed")
     .addOption(new Option("--rm").hideHelp())
     .option("--no-deps", "do not deploy the services that it depends on, if the stack lacks them")
@@ -55,6 +77,7 @@ export function run(command: Command, bind: Bind): void {
     command,
     "creel stack run web ./manage.py shell",
     "creel stack run -T db pg_dump -h db app > app.sql",
+    "creel stack run -v ./dump.sql:/dump.sql db psql -h db -f /dump.sql",
   );
 }
 
@@ -66,11 +89,13 @@ async function runOnce(context: Context, key: string, words: string[], o: RunOpt
     ...(o.envFromFile ?? []).flatMap((path) => variablesIn(context, path, files)),
     ...(o.env ?? []),
   ].map((each) => (files?.lookup(each) === undefined ? each : `${each}=${files.lookup(each)}`));
-  const spec = oneOff(await specToRun(context, key, files?.model.services[key], o), key, words, {
-    ...o,
-    env,
-  });
+  const service = await specToRun(context, key, files?.model.services[key], o);
+  const mounting = o.volume
+    ? await withMounts(context, { stack: service.Labels?.[STACK_LABEL] ?? "", key, files }, service, o.volume)
+    : service;
+  const spec = oneOff(mounting, key, words, { ...o, env });
   const { ID } = await client.call("POST /services/create", { query: { resolveImage: "never" }, body: spec });
+  for (const line of openedPorts([], [spec])) context.warn(line);
   const interrupt = new AbortController();
   const stop = () => interrupt.abort();
   let staysRunning = false;
@@ -118,9 +143,9 @@ function variablesIn({ warn }: Context, path: string, files: LoadedStack | undef
   return [...found].map(([name, value]) => (value === null ? name : `${name}=${value}`));
 }
 
-/** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets no requests. */
+/** A job with the service's image, files, volumes and networks, but without its names, ports and labels, so that it gets none of its requests. */
 function oneOff(
-  { Name, Labels, TaskTemplate: task }: ServiceSpec,
+  { Name, Labels, EndpointSpec, TaskTemplate: task }: ServiceSpec,
   key: string,
   words: string[],
   o: RunOptions,
@@ -132,10 +157,12 @@ function oneOff(
   const labels = { ...Object.fromEntries(kept), [FACT_LABELS.runOf]: key };
   const suffix = `-run-${randomBytes(3).toString("hex")}`;
   const Command = o.entrypoint === undefined ? container.Command : shellWords(o.entrypoint);
+  const Ports = [...((o.servicePorts && EndpointSpec?.Ports) || []), ...portConfigs(o.publish ?? [])];
   return {
     Name: Name.slice(0, MAX_NAME - suffix.length) + suffix,
     Labels: labels,
     Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    ...(Ports.length > 0 && { EndpointSpec: { Ports } }),
     TaskTemplate: {
       ...task,
       RestartPolicy: { Condition: "none" },

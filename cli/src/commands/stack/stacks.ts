@@ -1,4 +1,4 @@
-import { type Command, Option } from "commander";
+import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
@@ -7,34 +7,9 @@ import { formatList, type ListOptions, listOptions } from "../../output/listing.
 import { compareNatural } from "../../output/natural-order.ts";
 import { serviceView } from "../service/list.ts";
 import { printTasks, type TaskListOptions, taskListOptions } from "../service/tasks.ts";
-import { collectFiles, type FileOptions, loadFiles, projectOf, projectOptions } from "./files.ts";
+import { projectOf } from "./files.ts";
 
 const STACK_HELP = "default: that of the compose file in this folder";
-
-type ConfigOptions = FileOptions & {
-  composeFile?: string[];
-  skipInterpolation?: boolean;
-  interpolate: boolean;
-  format: "yaml" | "json";
-};
-
-export function config(command: Command, bind: Bind): void {
-  projectOptions(command)
-    .option("-c, --compose-file <path>", "the same as --file", collectFiles)
-    .option("--skip-interpolation", "do not replace variables")
-    .addOption(new Option("--no-interpolate").hideHelp())
-    .addOption(new Option("--format <format>", "how to write it").choices(["yaml", "json"]).default("yaml"))
-    .action(
-      bind(async (context: Context, o: ConfigOptions) => {
-        const raw = o.skipInterpolation ?? !o.interpolate;
-        const file = o.composeFile ? [...o.composeFile, ...(o.file ?? [])] : o.file;
-        const { model } = loadFiles(context, { ...o, file }, { raw });
-        const { render } = await import("../../compose/render.ts");
-        process.stdout.write(render(model, raw, o.format));
-      }),
-    );
-  examples(command, "creel stack config", "creel stack config -c compose.yaml -c production.yaml");
-}
 
 export function ls(command: Command, bind: Bind): void {
   command.option("--format <format>", "table, table TEMPLATE, json, or a Go template for each").action(

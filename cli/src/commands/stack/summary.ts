@@ -108,7 +108,8 @@ export function summaryOf(
   return { Differences, Ports, Data, NeedsConsent: Differences.length > 0 || isHardToUndo };
 }
 
-function openedPorts(current: Spec[], coming: Spec[]): string[] {
+/** A line for each port that the coming specs publish, and the current ones do not. */
+export function openedPorts(current: Spec[], coming: Spec[]): string[] {
   const textsOf = ({ Name, EndpointSpec }: Spec) =>
     (EndpointSpec?.Ports ?? []).map(({ PublishedPort, TargetPort, Protocol, PublishMode, HostIP }) => {
       const port = PublishedPort

@@ -4,17 +4,22 @@ import { clusterName, type StackNames } from "./names.ts";
 import { serviceSpec } from "./service.ts";
 import { type FileSpec, NAMESPACE, type NetworkSpec, type StackSpecs } from "./specs.ts";
 
-/** Converts a loaded stack to the API's format, with `name` as its name in the cluster. */
-export function stackSpecs(name: string, { model, contents }: LoadedStack): StackSpecs {
-  const labels = (own: Record<string, string> = {}) => ({ ...own, [NAMESPACE]: name });
-  const names: StackNames = {
+/** What a stack's objects are called in the cluster, and their labels. */
+export function stackNames(name: string, model: Model): StackNames {
+  return {
     stack: name,
-    labels,
+    labels: (own = {}) => ({ ...own, [NAMESPACE]: name }),
     of: (kind, key) => {
       if (model[kind][key]?.external) return externalName(model[kind], key);
       return model[kind][key]?.name ?? (kind === "networks" ? clusterName(name, key) : `${name}_${key}`);
     },
   };
+}
+
+/** Converts a loaded stack to the API's format, with `name` as its name in the cluster. */
+export function stackSpecs(name: string, { model, contents }: LoadedStack): StackSpecs {
+  const names = stackNames(name, model);
+  const { labels } = names;
   const networks = usedNetworks(model);
   const ownNetworks = networks.filter((key) => !model.networks[key]?.external);
   const files = (kind: "secrets" | "configs") =>

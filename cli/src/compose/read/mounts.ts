@@ -41,7 +41,8 @@ const readLongForm = object<Mount>(
 export const mounts: Reader<Mount[]> = (node, scope) => {
   const all = allMounts(node, scope);
   const cleaned = (target: string) => target.replace(/(?<=.)\/$/, "");
-  return all && [...new Map(all.map((mount) => [cleaned(mount.target), mount])).values()];
+  const keyOf = (mount: Mount | string) => (typeof mount === "string" ? mount : cleaned(mount.target));
+  return all && [...new Map(all.map((mount) => [keyOf(mount), mount])).values()];
 };
 
 const allMounts: Reader<Mount[]> = list((node, scope) => {
@@ -57,7 +58,8 @@ const allMounts: Reader<Mount[]> = list((node, scope) => {
     return withAbsoluteSource(mount, scope);
   }
   const spec = text(node, scope);
-  if (spec === undefined) return undefined;
+  // the colons of ${A:-b} separate nothing
+  if (spec === undefined || scope.hasVariable(spec)) return undefined;
   const read = parseShortForm(spec);
   return typeof read === "string" ? scope.fail(node, `"${spec}": ${read}`) : withAbsoluteSource(read, scope);
 });
@@ -83,7 +85,7 @@ export const tmpfs: Reader<string[]> = oneOrList((node, scope) => {
 });
 
 /** `[SOURCE:]TARGET[:OPTIONS]`; returns an error message if it is invalid. */
-function parseShortForm(spec: string): Mount | string {
+export function parseShortForm(spec: string): Mount | string {
   // the colon of a drive, as in C:\data, separates nothing
   const parts = spec.split(/(?<!^[a-zA-Z](?=:\\)):/);
   if (parts.some((part) => part === "")) return "an empty part between colons";

@@ -20,7 +20,7 @@ const longFormSchema = object<Port & { app_protocol?: string; name?: string }>(
 /** Ports in short and long form; a range becomes one port each. */
 export const ports: Reader<Port[]> = (node, scope) => {
   if (node.kind !== "list") return scope.fail(node, "must be a list");
-  return node.items.flatMap((item, i) => readPorts(item, scope.child(i, item.position)));
+  return node.items.flatMap((item, i) => scope.child(i, item.position).read(readPorts, item) as Port[]);
 };
 
 function readPorts(node: Node, scope: Scope): Port[] {

@@ -1,5 +1,6 @@
 import { isAbsolute, posix, resolve } from "node:path";
 import { didYouMean, Problems, type SourcePosition } from "../problems.ts";
+import { variablesIn } from "../variables.ts";
 import { type Dict, type Node, type Scalar, toPlain } from "../yaml/node.ts";
 
 /** What paths in a file are resolved against. */
@@ -9,6 +10,8 @@ export interface BasePath {
   home?: string | undefined;
   /** Receives the paths that are written relative to the folder or to `~`. */
   localPaths?: Map<string, string>;
+  /** Variables were not substituted. */
+  keepsVariables?: boolean;
 }
 
 /** What a reader receives besides the node. */
@@ -36,6 +39,7 @@ export class Scope {
   /** Makes a path absolute. */
   resolve(path: string): string {
     const { folder, home } = this.#base;
+    if (path.startsWith("$") && this.hasVariable(path)) return path;
     return resolve(folder, home && /^~(?=\/|$)/.test(path) ? home + path.slice(1) : path);
   }
 
@@ -56,6 +60,19 @@ export class Scope {
     const value = read(node, new Scope(problems, this.#base, this.positions, this.path));
     for (const warning of problems.warnings) this.problems.warnings.add(warning);
     return { value, error: problems.lines[0] };
+  }
+
+  /** Whether a text has a variable that was not substituted. */
+  hasVariable(value: string): boolean {
+    return Boolean(this.#base.keepsVariables) && variablesIn(value).length > 0;
+  }
+
+  /** Reads a value. One that cannot be read because of such a variable stays a text. */
+  read<T>(read: Reader<T>, node: Node): T | string | undefined {
+    if (!isText(node) || !this.hasVariable(node.value)) return read(node, this);
+    const problems = new Problems();
+    const value = read(node, new Scope(problems, this.#base, this.positions, this.path));
+    return value === undefined || problems.lines.length + problems.warnings.size > 0 ? node.value : value;
   }
 
   fail(node: Node, message: string, hint = ""): undefined {
@@ -141,7 +158,7 @@ export function list<T>(item: Reader<T>): Reader<T[]> {
   return (node, scope) => {
     if (node.kind !== "list") return scope.fail(node, `must be a list, not ${describeNode(node)}`);
     return node.items.flatMap((each, i) => {
-      const value = item(each, scope.child(i, each.position));
+      const value = scope.child(i, each.position).read(item, each) as T | undefined;
       return value === undefined ? [] : [value];
     });
   };
@@ -164,7 +181,8 @@ export function dictOf<T>(value: Reader<T>, missing?: () => T): Reader<Record<st
     const found: [string, T][] = [];
     for (const [key, entry] of node.entries) {
       const inner = scope.child(key, entry.position);
-      const read = missing && isNull(entry.node) ? missing() : value(entry.node, inner);
+      const read =
+        missing && isNull(entry.node) ? missing() : (inner.read(value, entry.node) as T | undefined);
       if (read !== undefined) found.push([key, read]);
     }
     return Object.fromEntries(found);
@@ -206,7 +224,7 @@ export function object<T extends object>(keys: Keys, o: ObjectOptions = {}): Rea
     for (const [key, entry] of node.entries) {
       const inner = scope.child(key, entry.position);
       if (Object.hasOwn(keys, key)) {
-        const value = isNull(entry.node) ? undefined : keys[key]!(entry.node, inner);
+        const value = isNull(entry.node) ? undefined : inner.read(keys[key]!, entry.node);
         if (value !== undefined) found.push([key, value]);
       } else if (key.startsWith("x-")) found.push([key, toPlain(entry.node)]);
       else reportUnknownKey(key, entry.position, scope, keys, o);

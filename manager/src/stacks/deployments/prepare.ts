@@ -56,7 +56,7 @@ function make(round: Round, { kind, name, details }: StackChange): void {
   if (kind === "network") {
     const spec = content.networks.find((each) => each.name === name);
     if (!view.networkByName(name)) request(round, { $case: "createNetwork", value: { spec } });
-    const network = spec && updatedNetwork(view, spec);
+    const network = spec && updatedNetwork(view, spec)?.network;
     if (network) round.actions.push({ kind: { $case: "putNetwork", value: { network } } });
     return;
   }

@@ -59,23 +59,23 @@ export function removeFirst(round: Round, { id, spec }: Service, by: string, wha
   // noted in a round of its own, so that no new leader finds the service gone without its spec
   if (displaced.some((each) => each.spec?.name === spec?.name))
     request(round, { $case: "removeService", value: id });
-  else displaced.push({ spec, by });
+  else displaced.push({ id, spec, by });
   round.warnings.push(`service ${spec?.name} is removed first, as ${by} takes over its ${what}`);
 }
 
 /** Whether a service that was removed for this step still has a task, which may yet end in time. */
 export function isStillStopping(round: Round, step: DeploymentStep): boolean {
   const { view, now, deployment } = round;
-  const removed = deployment.displaced.flatMap(({ spec, by }) =>
-    by === step.service ? (spec?.task?.container ?? []) : [],
-  );
+  const removed = deployment.displaced.filter(({ by }) => by === step.service);
   if (removed.length === 0) return false;
-  const end = step.appliedAt + STOPPING_MS + maxOf(removed.map((each) => each.stopGracePeriod));
-  const isStopping = view
-    .nodes()
-    .flatMap((node) => (isDown(node) ? [] : view.recordsOnNode(node.id)))
-    .filter((task) => occupiesNode(task) && !view.service(task.serviceId))
-    .some(({ spec }) => removed.some(({ image }) => image === spec.container?.image));
+  const grace = maxOf(removed.map(({ spec }) => spec?.task?.container?.stopGracePeriod ?? 0));
+  const end = step.appliedAt + STOPPING_MS + grace;
+  const isStopping = removed
+    .flatMap(({ id }) => (view.service(id) ? [] : view.recordsOfService(id)))
+    .some((task) => {
+      const node = view.node(task.nodeId);
+      return occupiesNode(task) && node !== undefined && !isDown(node);
+    });
   if (!isStopping || now >= end) return false;
   round.wakeAt = Math.min(round.wakeAt, end);
   return true;

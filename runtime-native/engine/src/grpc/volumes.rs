@@ -21,6 +21,12 @@ impl volumes_server::Volumes for Service<Volumes> {
         empty()
     }
 
+    async fn label(&self, request: Request<proto::LabelVolumeRequest>) -> Reply<proto::Empty> {
+        let volumes = self.0.clone();
+        run(async move { volumes.label(request.into_inner()).await }).await?;
+        empty()
+    }
+
     async fn list(&self, request: Request<proto::ListVolumesRequest>) -> Reply<proto::ListVolumesReply> {
         Ok(Response::new(self.0.list(request.into_inner()).await?))
     }

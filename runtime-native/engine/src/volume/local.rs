@@ -9,7 +9,7 @@ use creel_storage::{ErrorKind, StorageError};
 use super::driver::VolumeDriver;
 use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result, storage_error};
-use crate::proto::Volume;
+use crate::proto::{LabelVolumeRequest, Volume};
 
 /// The name of the driver.
 pub(super) const NAME: &str = "local";
@@ -25,6 +25,11 @@ impl Local {
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.inspect(name).is_ok()
+    }
+
+    pub(super) async fn label(&self, request: LabelVolumeRequest) -> Result<()> {
+        self.with_store(&request.name, |store, name| store.label(name, request.labels))
+            .await
     }
 
     /// Unmounts volumes without users.

@@ -10,12 +10,13 @@ mod records;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::blocking::blocking;
 use crate::error::{EngineError, ErrorCode, Result};
 use crate::events::Events;
 use crate::ids;
 use crate::name_locks::NameLocks;
 use crate::plugin::PluginAccess;
-use crate::proto::Volume;
+use crate::proto::{LabelVolumeRequest, Volume};
 
 use local::Local;
 use records::Records;
@@ -86,6 +87,17 @@ impl Volumes {
     /// The volume of this name.
     pub async fn inspect(&self, name: &str) -> Result<Volume> {
         self.locate(name).await.inspect(name).await
+    }
+
+    /// Sets labels of a volume. Those of a plugin's volume are in this node's record.
+    pub async fn label(&self, request: LabelVolumeRequest) -> Result<()> {
+        let _changing = self.changing.lock(&request.name).await;
+        let Some(mut volume) = self.records.get(&request.name) else {
+            return self.local.label(request).await;
+        };
+        volume.labels.extend(request.labels);
+        let records = self.records.clone();
+        blocking(move || records.put(volume)).await
     }
 
     /// The name of a volume that this node has of a plugin, if there is one.

@@ -56,8 +56,6 @@ export interface VolumeComparison {
   otherDriver: boolean;
   /** names */
   otherOptions: string[];
-  /** names */
-  otherLabels: string[];
 }
 
 export interface ImageHistories {
@@ -565,7 +563,7 @@ export const VolumeComparisons: MessageFns<VolumeComparisons> = {
 };
 
 function createBaseVolumeComparison(): VolumeComparison {
-  return { name: "", otherDriver: false, otherOptions: [], otherLabels: [] };
+  return { name: "", otherDriver: false, otherOptions: [] };
 }
 
 export const VolumeComparison: MessageFns<VolumeComparison> = {
@@ -578,9 +576,6 @@ export const VolumeComparison: MessageFns<VolumeComparison> = {
     }
     for (const v of message.otherOptions) {
       writer.uint32(26).string(v!);
-    }
-    for (const v of message.otherLabels) {
-      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -622,14 +617,6 @@ export const VolumeComparison: MessageFns<VolumeComparison> = {
             message.otherOptions.push(reader.string());
             continue;
           }
-          case 4: {
-            if (tag !== 34) {
-              break;
-            }
-
-            message.otherLabels.push(reader.string());
-            continue;
-          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -655,11 +642,6 @@ export const VolumeComparison: MessageFns<VolumeComparison> = {
         : globalThis.Array.isArray(object?.other_options)
         ? object.other_options.map((e: any) => globalThis.String(e))
         : [],
-      otherLabels: globalThis.Array.isArray(object?.otherLabels)
-        ? object.otherLabels.map((e: any) => globalThis.String(e))
-        : globalThis.Array.isArray(object?.other_labels)
-        ? object.other_labels.map((e: any) => globalThis.String(e))
-        : [],
     };
   },
 
@@ -674,9 +656,6 @@ export const VolumeComparison: MessageFns<VolumeComparison> = {
     if (message.otherOptions?.length) {
       obj.otherOptions = message.otherOptions;
     }
-    if (message.otherLabels?.length) {
-      obj.otherLabels = message.otherLabels;
-    }
     return obj;
   },
 
@@ -688,7 +667,6 @@ export const VolumeComparison: MessageFns<VolumeComparison> = {
     message.name = object.name ?? "";
     message.otherDriver = object.otherDriver ?? false;
     message.otherOptions = object.otherOptions?.map((e) => e) || [];
-    message.otherLabels = object.otherLabels?.map((e) => e) || [];
     return message;
   },
 };

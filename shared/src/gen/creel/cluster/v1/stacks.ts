@@ -134,6 +134,8 @@ export interface DisplacedService {
     | undefined;
   /** name */
   by: string;
+  /** by which its tasks are known when it is gone */
+  id: string;
 }
 
 export interface StackChange {
@@ -1406,7 +1408,7 @@ export const Commit: MessageFns<Commit> = {
 };
 
 function createBaseDisplacedService(): DisplacedService {
-  return { spec: undefined, by: "" };
+  return { spec: undefined, by: "", id: "" };
 }
 
 export const DisplacedService: MessageFns<DisplacedService> = {
@@ -1416,6 +1418,9 @@ export const DisplacedService: MessageFns<DisplacedService> = {
     }
     if (message.by !== "") {
       writer.uint32(18).string(message.by);
+    }
+    if (message.id !== "") {
+      writer.uint32(26).string(message.id);
     }
     return writer;
   },
@@ -1449,6 +1454,14 @@ export const DisplacedService: MessageFns<DisplacedService> = {
             message.by = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1465,6 +1478,7 @@ export const DisplacedService: MessageFns<DisplacedService> = {
     return {
       spec: isSet(object.spec) ? ServiceSpec.fromJSON(object.spec) : undefined,
       by: isSet(object.by) ? globalThis.String(object.by) : "",
+      id: isSet(object.id) ? globalThis.String(object.id) : "",
     };
   },
 
@@ -1475,6 +1489,9 @@ export const DisplacedService: MessageFns<DisplacedService> = {
     }
     if (message.by !== "") {
       obj.by = message.by;
+    }
+    if (message.id !== "") {
+      obj.id = message.id;
     }
     return obj;
   },
@@ -1488,6 +1505,7 @@ export const DisplacedService: MessageFns<DisplacedService> = {
       ? ServiceSpec.fromPartial(object.spec)
       : undefined;
     message.by = object.by ?? "";
+    message.id = object.id ?? "";
     return message;
   },
 };

@@ -627,6 +627,16 @@ export interface Volume_OptionsEntry {
   value: string;
 }
 
+export interface LabelVolumeRequest {
+  name: string;
+  labels: { [key: string]: string };
+}
+
+export interface LabelVolumeRequest_LabelsEntry {
+  key: string;
+  value: string;
+}
+
 export interface VolumeRef {
   name: string;
 }
@@ -8362,6 +8372,206 @@ export const Volume_OptionsEntry: MessageFns<Volume_OptionsEntry> = {
   },
 };
 
+function createBaseLabelVolumeRequest(): LabelVolumeRequest {
+  return { name: "", labels: {} };
+}
+
+export const LabelVolumeRequest: MessageFns<LabelVolumeRequest> = {
+  encode(message: LabelVolumeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    globalThis.Object.entries(message.labels).forEach(([key, value]: [string, string]) => {
+      LabelVolumeRequest_LabelsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LabelVolumeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLabelVolumeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = LabelVolumeRequest_LabelsEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.labels[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): LabelVolumeRequest {
+    return {
+      name: isSet(object.name) ? globalThis.String(object.name) : "",
+      labels: isObject(object.labels)
+        ? (globalThis.Object.entries(object.labels) as [string, any][]).reduce(
+          (acc: { [key: string]: string }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: globalThis.String(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
+    };
+  },
+
+  toJSON(message: LabelVolumeRequest): unknown {
+    const obj: any = {};
+    if (message.name !== "") {
+      obj.name = message.name;
+    }
+    if (message.labels) {
+      const entries = globalThis.Object.entries(message.labels) as [string, string][];
+      if (entries.length > 0) {
+        obj.labels = {};
+        entries.forEach(([k, v]) => {
+          obj.labels[k] = v;
+        });
+      }
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<LabelVolumeRequest>): LabelVolumeRequest {
+    return LabelVolumeRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LabelVolumeRequest>): LabelVolumeRequest {
+    const message = createBaseLabelVolumeRequest();
+    message.name = object.name ?? "";
+    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseLabelVolumeRequest_LabelsEntry(): LabelVolumeRequest_LabelsEntry {
+  return { key: "", value: "" };
+}
+
+export const LabelVolumeRequest_LabelsEntry: MessageFns<LabelVolumeRequest_LabelsEntry> = {
+  encode(message: LabelVolumeRequest_LabelsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LabelVolumeRequest_LabelsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLabelVolumeRequest_LabelsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): LabelVolumeRequest_LabelsEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? globalThis.String(object.value) : "",
+    };
+  },
+
+  toJSON(message: LabelVolumeRequest_LabelsEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== "") {
+      obj.value = message.value;
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<LabelVolumeRequest_LabelsEntry>): LabelVolumeRequest_LabelsEntry {
+    return LabelVolumeRequest_LabelsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LabelVolumeRequest_LabelsEntry>): LabelVolumeRequest_LabelsEntry {
+    const message = createBaseLabelVolumeRequest_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
 function createBaseVolumeRef(): VolumeRef {
   return { name: "" };
 }
@@ -10329,6 +10539,16 @@ export const VolumesService = {
     responseSerialize: (value: Volume): Buffer => Buffer.from(Volume.encode(value).finish()),
     responseDeserialize: (value: Buffer): Volume => Volume.decode(value),
   },
+  /** Sets these labels of a volume that exists. Its other labels and its content stay. */
+  label: {
+    path: "/creel.engine.v1.Volumes/Label" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: LabelVolumeRequest): Buffer => Buffer.from(LabelVolumeRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): LabelVolumeRequest => LabelVolumeRequest.decode(value),
+    responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
+    responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
+  },
 } as const;
 
 export interface VolumesServer extends UntypedServiceImplementation {
@@ -10336,6 +10556,8 @@ export interface VolumesServer extends UntypedServiceImplementation {
   remove: handleUnaryCall<RemoveVolumeRequest, Empty>;
   list: handleUnaryCall<ListVolumesRequest, ListVolumesReply>;
   inspect: handleUnaryCall<VolumeRef, Volume>;
+  /** Sets these labels of a volume that exists. Its other labels and its content stay. */
+  label: handleUnaryCall<LabelVolumeRequest, Empty>;
 }
 
 export interface VolumesClient extends Client {
@@ -10392,6 +10614,19 @@ export interface VolumesClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Volume) => void,
+  ): ClientUnaryCall;
+  /** Sets these labels of a volume that exists. Its other labels and its content stay. */
+  label(request: LabelVolumeRequest, callback: (error: ServiceError | null, response: Empty) => void): ClientUnaryCall;
+  label(
+    request: LabelVolumeRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  label(
+    request: LabelVolumeRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: Empty) => void,
   ): ClientUnaryCall;
 }
 

@@ -1,0 +1,160 @@
+// The mounts of `creel stack run -v`. They show a task the stack's data, or a copy of the client's files, and change neither.
+import { existsSync } from "node:fs";
+import { relative, sep } from "node:path";
+import type { ServiceSpec } from "@creel/shared/api/services";
+import { invalid } from "@creel/shared/errors";
+import { mountsOf } from "../../compose/convert/mounts.ts";
+import { usePlaces, Values } from "../../compose/convert/places.ts";
+import type { MountSpec, StackServiceSpec } from "../../compose/convert/specs.ts";
+import { stackNames } from "../../compose/convert/stack.ts";
+import type { LoadedStack } from "../../compose/load.ts";
+import type { Model, Mount } from "../../compose/model.ts";
+import type { ClusterPaths } from "../../compose/paths/known.ts";
+import { type Place, placePaths } from "../../compose/paths/places.ts";
+import { Problems } from "../../compose/problems.ts";
+import { parseShortForm } from "../../compose/read/mounts.ts";
+import { Scope } from "../../compose/read/schema.ts";
+import type { Context } from "../../context.ts";
+import { clusterPaths } from "./cluster-paths.ts";
+import { fetchObjects } from "./objects.ts";
+import { askForPaths, sendValues } from "./prepare.ts";
+
+/** The spec with these further mounts, each in place of one with the same target. `files`: those of the project, if they are at hand. */
+export async function withMounts(
+  context: Context,
+  { stack, key, files }: { stack: string; key: string; files: LoadedStack | undefined },
+  spec: ServiceSpec,
+  given: string[],
+): Promise<ServiceSpec> {
+  const project = projectWith(key, given, files);
+  const { model } = project;
+  const mounts = model.services[key]?.volumes ?? [];
+  const paths = await askForPaths(context, stack, project);
+  if (!paths) throw invalid("for creel stack run, all managers need release 0.3.0 or newer");
+  for (const { type, source } of mounts) {
+    if (type !== "volume" || !source || Object.hasOwn(model.volumes, source)) continue;
+    const own = `${stack}_${source}`;
+    model.volumes[source] = { external: true, name: paths.Volumes.includes(own) ? own : source };
+  }
+  // no deployment records these paths, so the task needs constraints to find them
+  const Memory = paths.Memory && { ...paths.Memory, Recording: false };
+  const cluster = clusterPaths(
+    stack,
+    { ...paths, Memory },
+    (await fetchObjects(context.client, stack)).services,
+  );
+  const places = placesOf(stack, project, key, cluster);
+
+  const { ContainerSpec: container, Placement } = spec.TaskTemplate;
+  const own = mounts.map((mount) => {
+    const place = mount.type === "bind" ? places.get(mount.source ?? "") : undefined;
+    if (!place) return mount;
+    const isCopy = !place.record.Volume && !place.record.NodePath;
+    context.warn(`${place.shown} ${place.note}${isCopy && !mount.read_only ? READ_ONLY : ""}`);
+    return isCopy ? { ...mount, read_only: true } : mount;
+  });
+  const added = {
+    Mode: {},
+    TaskTemplate: {
+      Placement: { Constraints: Placement?.Constraints ?? [] },
+      ContainerSpec: { Mounts: mountsOf({ volumes: own }, model, stackNames(stack, model)) as MountSpec[] },
+    },
+  } as StackServiceSpec;
+  const values = new Values(stack);
+  usePlaces(added, places, values);
+  await sendValues(context, values, 0);
+
+  const { Mounts = [], SentFiles = [] } = added.TaskTemplate.ContainerSpec;
+  const targets = [...Mounts, ...SentFiles].map(({ Target }) => cleaned(Target));
+  const stays = ({ Target }: { Target?: string | null }) => !targets.includes(cleaned(Target ?? ""));
+  const sent = [...(container.SentFiles ?? []).filter(stays), ...SentFiles];
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...spec.TaskTemplate,
+      Placement: { ...Placement, Constraints: added.TaskTemplate.Placement?.Constraints },
+      ContainerSpec: {
+        ...container,
+        Mounts: [
+          ...(container.Mounts ?? []).filter(stays),
+          ...(Mounts as NonNullable<typeof container.Mounts>),
+        ],
+        SentFiles: sent.length > 0 ? sent : undefined,
+      },
+    },
+  };
+}
+
+const READ_ONLY =
+  ", and is read-only, as nothing comes back from a node: for results use a pipe, or a volume and creel volume cp";
+
+const cleaned = (target: string): string => target.replace(/(?<=.)\/$/, "");
+
+/** The project as if it had one service with only these mounts. Relative paths begin at the current folder. */
+function projectWith(key: string, given: string[], files: LoadedStack | undefined): LoadedStack {
+  const folder = files?.folder ?? process.cwd();
+  const localPaths = new Map<string, string>();
+  const home = process.env.HOME ?? process.env.USERPROFILE;
+  const scope = new Scope(new Problems(), { folder: process.cwd(), home, localPaths });
+  const volumes = given.map((text): Mount => {
+    const mount = parseShortForm(text);
+    if (typeof mount === "string") throw invalid(`--volume ${text}: ${mount}`);
+    if (mount.type !== "bind" || !mount.source) return mount;
+    const source = scope.resolveSource(mount.source);
+    // the stack's record has them from the project's folder
+    if (mount.source.startsWith(".")) localPaths.set(source, relative(folder, source).split(sep).join("/"));
+    return { ...mount, source };
+  });
+  const model: Model = {
+    services: { [key]: { volumes } },
+    volumes: { ...files?.model.volumes },
+    networks: {},
+    secrets: {},
+    configs: {},
+  };
+  return {
+    model,
+    folder,
+    localPaths,
+    contents: { secrets: new Map(), configs: new Map() },
+    files: [],
+    nameInEnvFile: undefined,
+    lookup: () => undefined,
+    inactive: [],
+    variables: new Map(),
+    positions: new Map(),
+    warnings: [],
+    ignored: new Map(),
+  };
+}
+
+/** Where the paths are. Data is mounted as it is, and none is created: a volume that no stack records would be lost from sight. */
+function placesOf(
+  stack: string,
+  project: LoadedStack,
+  key: string,
+  cluster: ClusterPaths,
+): Map<string, Place> {
+  const isOnNode = (path: string) => cluster.Nodes.some(({ Paths }) => Paths?.includes(path));
+  const volumes = (project.model.services[key]?.volumes ?? []).map((mount) => {
+    const { type, source = "" } = mount;
+    if (type !== "bind" || isOnNode(source)) return mount;
+    if (!project.localPaths.has(source) && existsSync(source)) project.localPaths.set(source, source);
+    // what is only read is sent as a copy, unless the stack has it as data
+    return { ...mount, read_only: true };
+  });
+  const model = { ...project.model, services: { [key]: { volumes } } };
+  const places = placePaths(stack, { ...project, model }, cluster);
+  for (const [path, place] of places) {
+    const { Volume } = place.record;
+    if (!Volume) continue;
+    if (cluster.Volumes.includes(Volume))
+      places.set(path, { ...place, files: [], note: `is the stack's data in volume ${Volume}` });
+    else if (place.users.length === 0) places.delete(path);
+    else
+      throw invalid(
+        `--volume: ${place.shown} is neither here nor on a node, and the stack has no data there`,
+      );
+  }
+  return places;
+}
