@@ -9,6 +9,8 @@ import { until } from "../../src/wait.ts";
 import { BINDS, FURTHER, program, RELEASES, type Release, WITHOUT_LEADER } from "./release-table.ts";
 
 const PAUSE_MS = 100;
+/** More cases would starve the managers, which share the processor with all tasks and clients. */
+const AT_ONCE = 8;
 const DATABASE_PORT = 5500;
 
 type AccessLogEntry = { Path: string; Status: number; Cause?: string; Task?: string };
@@ -108,8 +110,15 @@ describe("a release", function () {
   function sideBySide(cases: Record<string, () => Promise<void>>): void {
     const running = new Map<string, Promise<void>>();
     before(async () => {
-      for (const [title, run] of Object.entries(cases)) running.set(title, run());
-      await Promise.allSettled(running.values());
+      const waiting = Object.entries(cases);
+      const runEach = async () => {
+        for (let next = waiting.shift(); next; next = waiting.shift()) {
+          const [title, run] = next;
+          running.set(title, run());
+          await Promise.allSettled([running.get(title)]);
+        }
+      };
+      await Promise.all(Array.from({ length: AT_ONCE }, runEach));
     });
     for (const title of Object.keys(cases)) it(title, () => running.get(title));
   }
