@@ -3,6 +3,7 @@ import { Exit, errorText } from "./error.ts";
 import type { GlobalOptions } from "./global-options.ts";
 import { Client } from "./rest/client.ts";
 import { resolveHost } from "./rest/host.ts";
+import type { StackEnvironment } from "./stack-environment.ts";
 import { terminalText } from "./terminal-text.ts";
 
 /** What a command's action receives. */
@@ -11,6 +12,8 @@ export interface Context {
   readonly client: Client;
   readonly globalOptions: GlobalOptions;
   readonly program: Command;
+  /** The environment that `-e` names. */
+  readonly environment?: StackEnvironment | undefined;
   /** Set by `creel plan`: changes are recorded, not made, so there is nothing to wait for. */
   readonly planning?: boolean;
   /** Prints a line on standard output, without what would control a terminal. */
@@ -19,7 +22,11 @@ export interface Context {
   warn(line: string): void;
 }
 
-export function makeContext(globalOptions: GlobalOptions, program: Command): Context {
+export function makeContext(
+  globalOptions: GlobalOptions,
+  program: Command,
+  environment?: StackEnvironment,
+): Context {
   let client: Client | undefined;
   return {
     get client() {
@@ -28,6 +35,7 @@ export function makeContext(globalOptions: GlobalOptions, program: Command): Con
     },
     globalOptions,
     program,
+    environment,
     print: (line) => void process.stdout.write(`${terminalText(line)}\n`),
     warn: (line) => void process.stderr.write(`${terminalText(line)}\n`),
   };

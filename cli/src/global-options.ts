@@ -2,6 +2,7 @@
 export interface GlobalOptions {
   host?: string;
   context?: string;
+  environment?: string;
   tls?: boolean;
   tlsverify?: boolean;
   tlscacert?: string;

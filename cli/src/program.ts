@@ -16,6 +16,7 @@ export function makeProgram(): Command {
     .description("run containers and services on one machine or a cluster")
     .option("-H, --host <address>", "address of the daemon: ssh://USER@HOST, unix://PATH or tcp://HOST:PORT")
     .option("-c, --context <name>", "context to use (see creel context)")
+    .option("-e, --environment <name>", "environment in creel.yaml: its context, stack and files")
     .option("--config <dir>", "folder of contexts, credentials and config.json (default: ~/.docker)")
     .option("-D, --debug", "print each request and each call of ssh")
     .addOption(
@@ -48,9 +49,12 @@ export function makeProgram(): Command {
     async (...args) => {
       const { makeContext } = await import("./context.ts");
       const { withFullNames } = await import("./short-names.ts");
-      const context = makeContext(program.opts<GlobalOptions>(), program);
       // commander's last argument is the command
-      await action(context, ...(await withFullNames(context, args.at(-1) as Command, args)));
+      const command = args.at(-1) as Command;
+      let context = makeContext(program.opts<GlobalOptions>(), program);
+      if ((command.opts().environment ?? context.globalOptions.environment) !== undefined)
+        context = await (await import("./commands/stack/environment.ts")).enterEnvironment(context, command);
+      await action(context, ...(await withFullNames(context, command, args)));
     };
   for (const entry of topLevelCommands) addCommand(program, entry, bind).helpGroup("Commands:");
   addHelp(program);

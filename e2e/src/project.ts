@@ -10,8 +10,8 @@ import type { Result } from "./cli.ts";
 /** A folder with a compose file that only the client has, and `creel` run in it. */
 export class Project {
   readonly dir: string;
-  /** The manager that the commands go to. */
-  node = "node1";
+  /** The manager that the commands go to; undefined if their contexts say that. */
+  node: string | undefined = "node1";
   readonly #lab: Lab;
 
   /** `host`: a node that has the folder too. */
@@ -36,7 +36,8 @@ export class Project {
   /** Starts a command; the caller ends it. */
   start(...args: string[]): ChildProcess {
     const env = { ...process.env, DOCKER_CONFIG: join(this.#lab.dir, "projects", ".docker") };
-    return spawn(join(root, "bin/creel"), ["-H", `unix://${this.#lab.socket(this.node)}`, ...args], {
+    const host = this.node === undefined ? [] : ["-H", `unix://${this.#lab.socket(this.node)}`];
+    return spawn(join(root, "bin/creel"), [...host, ...args], {
       cwd: this.dir,
       env,
     });

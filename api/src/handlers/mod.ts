@@ -31,6 +31,7 @@ import { registryHandlers } from "./registry.ts";
 import { secretAndConfigHandlers } from "./secrets-and-configs.ts";
 import { serviceLogHandlers } from "./service-logs.ts";
 import { serviceHandlers } from "./services.ts";
+import { stackImageHandlers } from "./stack-images.ts";
 import { stackHandlers } from "./stacks.ts";
 import { statusHandlers } from "./status.ts";
 import { swarmHandlers } from "./swarm.ts";
@@ -68,6 +69,7 @@ export function registerHandlers(rest: RestTable, context: ApiContext): void {
   nodeHandlers(rest, context);
   serviceHandlers(rest, context, lookups);
   stackHandlers(rest, context, lookups);
+  stackImageHandlers(rest, context);
   portForwardHandlers(rest, context);
   httpRouteHandlers(rest, context);
   serviceLogHandlers(rest, context);

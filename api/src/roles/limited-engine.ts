@@ -106,6 +106,10 @@ function deployerImages(
     resolve: images.resolve,
     login: images.login,
     load: (...call) => limitedLoad(images, take, ...call),
+    async *save(request, options) {
+      for (const ref of request.refs) await inspect({ ref });
+      yield* images.save(request, options);
+    },
     getManifest: async (request, options) => {
       await inspect(request);
       return await images.getManifest(request, options);

@@ -7,7 +7,8 @@ import { parseEnvFile } from "./env-file.ts";
 import type { Environment } from "./environment.ts";
 import { Problems } from "./problems.ts";
 
-const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
+/** The names of a project's compose file, in the order in which they are tried. */
+export const COMPOSE_FILES = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 const overrideOf = (file: string): string => file.replace(/(\.ya?ml)$/, ".override$1");
 
 type Place = Pick<Environment, "env" | "folder">;

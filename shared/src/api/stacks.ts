@@ -1,3 +1,4 @@
+import type { Tar } from "./common.ts";
 import { NetworkCreateSchema } from "./networks.ts";
 import type { PlanResponse } from "./plan.ts";
 import { maybe, Nanos, type Static, Type } from "./schema.ts";
@@ -193,6 +194,8 @@ export interface StackApi {
   };
   /** Tells which nodes have these paths. */
   "POST /creel/stacks/:name/paths": { body: Static<typeof PathsSchema>; response: StackPaths };
+  /** Returns an image that a service of the stack runs, as `docker save` does. `image`: as in the service's spec. */
+  "GET /creel/stacks/:name/image": { query: { image: string }; media: Tar };
   /** Returns one deployment. */
   "GET /creel/stacks/:name/deployments/:number": { response: Deployment };
   /** Ends a stack's deployments, and removes its history. Its objects stay. */

@@ -28,6 +28,7 @@ import { stackFilter } from "./objects.ts";
 import { checkOrphans, orphansOf } from "./orphans.ts";
 import { askForPaths, author, type Prepared, prepare, sendValues } from "./prepare.ts";
 import { probationOption } from "./probation-option.ts";
+import { promote } from "./promote.ts";
 import { prunes, type ScopeOptions, scopeOf, warnOfIgnored } from "./scope.ts";
 import { announce, headingOf, recordOf, sourceOf, summaryLines, summaryOf } from "./summary.ts";
 
@@ -37,6 +38,7 @@ type UpOptions = FileOptions &
   ScopeOptions & {
     scale?: string[];
     deps?: boolean;
+    from?: string;
     json?: boolean;
     probation?: number;
     /** The command is `stack deploy`. */
@@ -74,6 +76,7 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
   deployOptions(
     projectOptions(command.argument("[service...]", "only these services, and those that they depend on")),
   )
+    .option("--from <environment>", "take the very images that this environment runs, and build nothing")
     .option("--no-deps", "leave the services that the named ones depend on as they are")
     .action(
       bind(async (context: Context, services: string[], o: UpOptions) => {
@@ -85,6 +88,7 @@ function defineUp(command: Command, bind: Bind, isPlan: boolean): void {
     command,
     "creel up",
     "creel up web",
+    "creel up -e production --from staging",
     "creel up -f compose.yaml -f production.yaml --project shop --prune",
   );
 }
@@ -139,6 +143,7 @@ async function run(
   const isTold = isPlan ? !o.json : !o.quiet && !o.isLikeDocker;
   if (isTold) (isPlan ? context.print : context.warn)(heading);
   if (!paths) {
+    if (o.from !== undefined) throw invalid("for --from, all managers need release 0.3.0 or newer");
     const { deployByClient } = await import("./older-managers/deploy.ts");
     const deployIt = (each: Context) => deployByClient(each, name, stack, named, { ...o, prune });
     return await (isPlan ? planRequests(context, deployIt, o) : deployIt(context));
@@ -147,7 +152,9 @@ async function run(
     named.length === 0
       ? Object.keys(services)
       : [...(o.deps === false ? new Set(named) : withDependencies(named, services))];
-  const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan });
+  const promotion =
+    o.from === undefined ? undefined : await promote(context, stack, keys, { ...o, from: o.from, isPlan });
+  const prepared = await prepare(context, name, stack, keys, paths, { ...o, isPlan, promotion });
   const scope = scopeOf(context, { name, stack, named, paths }, prepared, o);
   const keepsName =
     stack.nameInEnvFile &&
@@ -163,7 +170,10 @@ async function run(
     prune ? [] : checkOrphans(context, name, stack, prepared),
   );
   if (!isPlan) await announce(context, isTold ? undefined : heading, summary, o);
-  const [Values, Commit] = await Promise.all([sendValues(context, prepared.values), commitOf(stack.folder)]);
+  const [Values, Commit] = await Promise.all([
+    sendValues(context, prepared.values),
+    promotion?.commit ?? commitOf(stack.folder),
+  ]);
   const request = {
     params: { name },
     body: {

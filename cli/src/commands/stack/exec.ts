@@ -11,9 +11,8 @@ export type CommandOptions = FileOptions & Pick<ExecOptions, "env" | "user" | "w
 
 /** Adds the options that `stack exec` and `stack run` share. As with docker compose, input and a terminal are the default. */
 export function commandOptions(command: Command): Command {
-  return projectOptions(command)
+  return projectOptions(command.option("-e, --env <name=value>", "environment variable", collect))
     .passThroughOptions()
-    .option("-e, --env <name=value>", "environment variable", collect)
     .option("-u, --user <user>", "user and optional group, by name or id")
     .option("-w, --workdir <dir>", "working directory")
     .option("-T, --no-TTY", "allocate no terminal, although this is one")

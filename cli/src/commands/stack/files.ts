@@ -6,6 +6,8 @@ import type { Command } from "commander";
 import { findFiles } from "../../compose/find-files.ts";
 import { type LoadedStack, type LoadOptions, loadStack, projectName } from "../../compose/load.ts";
 import type { Context } from "../../context.ts";
+import { loadEnvironment, refuseToGuess } from "../../environments/load.ts";
+import { environmentOption } from "../../environments/option.ts";
 import { collect } from "../../options/values.ts";
 import { stackFilter } from "./objects.ts";
 
@@ -28,7 +30,7 @@ export function collectFiles(value: string, before: string[] | undefined): strin
 
 /** Adds the options that select a stack. `fileFlags`: for commands whose -f means something else. */
 export function projectOptions(command: Command, fileFlags = "-f, --file"): Command {
-  return command
+  return environmentOption(command)
     .option(
       `${fileFlags} <path>`,
       "compose file; later files override earlier ones; - for standard input",
@@ -52,6 +54,12 @@ export function projectOptions(command: Command, fileFlags = "-f, --file"): Comm
 
 /** Reads the stack's files and prints warnings. */
 export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = {}): LoadedStack {
+  if (context.environment) {
+    const stack = loadEnvironment(context.environment, { profiles: o.profile, ...more });
+    if (!more.namesOnly) for (const warning of stack.warnings) context.warn(warning);
+    return stack;
+  }
+  if (!o.file) refuseToGuess(o.projectDirectory);
   const { paths, folder, envFiles, ownEnvFile, warnings } = findFiles(o, {
     env: process.env,
     folder: process.cwd(),
@@ -73,8 +81,12 @@ export function loadFiles(context: Context, o: FileOptions, more: LoadOptions = 
   return { ...stack, isNameFromFurtherFile };
 }
 
-/** The name of the stack that a command means: that of --project, or that of the files. */
+/** The name of the stack that a command means: that of its environment, of --project, or of the files. */
 export async function projectOf(context: Context, o: FileOptions): Promise<string> {
+  const { environment } = context;
+  if (environment && (o.project ?? environment.stack) !== environment.stack)
+    throw invalid(`environment ${environment.name} is the stack ${environment.stack}, not ${o.project}`);
+  if (environment) return environment.stack;
   return o.project === undefined
     ? await stackName(context, loadFiles(context, o, { namesOnly: true }), undefined)
     : validStackName(o.project);
@@ -85,10 +97,12 @@ export async function projectOf(context: Context, o: FileOptions): Promise<strin
  * did not take the name from `.env`, keeps its own: under another one it would not find its volumes.
  */
 export async function stackName(
-  { client, warn }: Context,
+  { client, warn, environment }: Context,
   stack: LoadedStack,
   given: string | undefined,
 ): Promise<string> {
+  if (environment) return environment.stack;
+  if (given === undefined) refuseToGuess(stack.folder);
   const chosen = given ?? (process.env.COMPOSE_PROJECT_NAME || undefined);
   const [own, wanted] = [projectName(stack), stack.nameInEnvFile];
   if (chosen !== undefined || wanted === undefined || wanted === own || own === "")

@@ -4,6 +4,7 @@ import { Option } from "commander";
 import type { StackObjects } from "../../compose/changes.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
+import type { Promotion } from "../../environments/promotion.ts";
 import { DaemonError } from "../../error.ts";
 import { clientWithAuth } from "../image/pull.ts";
 
@@ -22,6 +23,8 @@ export interface ImageOptions {
   withRegistryAuth?: boolean;
   /** No image gets a tag, so that none changes its meaning. */
   isPlan?: boolean;
+  /** The images of another environment, which come first. */
+  promotion?: Promotion | undefined;
 }
 
 /** What a tag means now. `taggedAt`: when it got the tag on a node, in seconds; 0 if it has none there. */
@@ -60,6 +63,12 @@ export class ImageLookups {
   /** The image of a service with its digest; without it if it is not to be resolved, or cannot be. */
   async pin(service: string, image: string, pullPolicy?: string): Promise<string> {
     const { resolveImage = "always" } = this.#o;
+    const promoted = this.#o.promotion?.pinned(service, withDefaultTag(image));
+    if (promoted) {
+      // for its volumes and platforms
+      await this.resolve(promoted, "missing");
+      return promoted;
+    }
     const byId = await this.#pinId(service, image);
     if (byId) return byId;
     const tag = withDefaultTag(image);

@@ -99,7 +99,7 @@ export async function prepare(
   await warnOfTraefikLabels(context, model, keys);
 
   const lookups = new ImageLookups(context, objects.services, o);
-  const built = await buildImages(context, name, stack, keys, lookups, o);
+  const built = o.promotion?.built ?? (await buildImages(context, name, stack, keys, lookups, o));
   const imageOf = (key: string) => imageName(name, key, model.services[key]!.image);
   const images = await Promise.all(
     keys.map((key) =>

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";
 import type { Context } from "../../context.ts";
+import { environmentOption } from "../../environments/option.ts";
 import { filterOption, filterQuery } from "../../options/filters.ts";
 import { formatList, type ListOptions, listOptions } from "../../output/listing.ts";
 import { compareNatural } from "../../output/natural-order.ts";
@@ -39,7 +40,9 @@ export function ls(command: Command, bind: Bind): void {
 }
 
 export function services(command: Command, bind: Bind): void {
-  listOptions(filterOption(command.argument("[stack]", STACK_HELP), "id, label, mode, name")).action(
+  listOptions(
+    filterOption(environmentOption(command).argument("[stack]", STACK_HELP), "id, label, mode, name"),
+  ).action(
     bind(async (context: Context, project: string | undefined, o: ListOptions & { filter?: string[] }) => {
       const { client, print, warn } = context;
       const name = await projectOf(context, { project });
@@ -59,7 +62,7 @@ export function services(command: Command, bind: Bind): void {
 }
 
 export function ps(command: Command, bind: Bind): void {
-  taskListOptions(command.argument("[stack]", STACK_HELP)).action(
+  taskListOptions(environmentOption(command).argument("[stack]", STACK_HELP)).action(
     bind(async (context: Context, project: string | undefined, o: TaskListOptions) => {
       const filter = inStack(await projectOf(context, { project }), o.filter);
       await printTasks(context, {}, { ...o, filter });

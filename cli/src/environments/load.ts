@@ -1,0 +1,46 @@
+// The compose files of an environment.
+import { readFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import { invalid } from "@creel/shared/errors";
+import { type LoadedStack, type LoadOptions, loadStack } from "../compose/load.ts";
+import type { StackEnvironment } from "../stack-environment.ts";
+import { ENVIRONMENTS_FILE, findEnvironments } from "./file.ts";
+
+/** The shell's variables that choose what an environment chooses itself. */
+const CHOOSING = /^COMPOSE_(FILE|ENV_FILES|PROFILES|PROJECT_NAME)$/;
+
+/** Reads an environment's files, and no others: neither an override file nor `.env`. */
+export function loadEnvironment(
+  environment: StackEnvironment,
+  more: LoadOptions,
+  { env, folder }: { env: NodeJS.ProcessEnv; folder: string } = { env: process.env, folder: process.cwd() },
+): LoadedStack {
+  const { name, stack: project, files, envFiles, profiles, variables } = environment;
+  const ofShell = Object.entries(env).filter(([variable]) => !CHOOSING.test(variable));
+  const paths = new Set<string>();
+  const read = (path: string): Buffer => {
+    const data = readFileSync(path);
+    paths.add(path);
+    return data;
+  };
+  const stack = loadStack(
+    files.map((file) => relative(folder, file)),
+    { read, folder, env: { ...Object.fromEntries(ofShell), ...variables } },
+    { ...more, project, envFiles, profiles: [...profiles, ...(more.profiles ?? [])] },
+  );
+  const dotEnv = join(stack.folder, ".env");
+  if (paths.has(dotEnv) && !envFiles.includes(dotEnv))
+    stack.warnings.push(
+      `WARNING: the compose files name .env, so environment ${name} gets values from it: give it an env_file of its own, or list .env under its env_files`,
+    );
+  return { ...stack, nameInEnvFile: undefined };
+}
+
+/** Throws if the folder's project has environments: a command that names none would have to guess its files or its stack. */
+export function refuseToGuess(folder = "."): void {
+  const names = [...(findEnvironments(folder)?.keys() ?? [])];
+  if (names.length > 0)
+    throw invalid(
+      `${ENVIRONMENTS_FILE} has the environments ${names.join(", ")}: name one, such as --environment ${names[0]}`,
+    );
+}

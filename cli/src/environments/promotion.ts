@@ -1,0 +1,72 @@
+// Which image each service gets from `creel up --from`.
+import type { Commit } from "@creel/shared/api/stacks";
+import { invalid } from "@creel/shared/errors";
+import { digestOf, repositoryOf, withDefaultTag, withoutDigest } from "@creel/shared/image-reference";
+import { clusterName, imageName } from "../compose/convert/names.ts";
+import type { Model } from "../compose/model.ts";
+
+/** What a deployment takes from another environment. */
+export interface Promotion {
+  /** In place of builds, by the key of each service. */
+  built: Map<string, { id: string; inputs: undefined }>;
+  /** The image with its digest that a tag means for a service; undefined if the other environment does not run it. */
+  pinned(service: string, tag: string): string | undefined;
+  /** What the images were deployed from. */
+  commit: Commit | undefined;
+}
+
+/** What the environment runs that images are taken from. */
+export interface Source {
+  name: string;
+  stack: string;
+  /** By the name of each service. */
+  images: ReadonlyMap<string, string>;
+}
+
+/** The images of a promotion, each with its digest and by the key of its service. */
+export interface Choice {
+  /** Those that `creel up` would build. */
+  built: Map<string, string>;
+  /** Those that the files name. */
+  named: Map<string, string>;
+  warnings: string[];
+}
+
+/** Chooses the images of the services with these keys. Throws if one would have to be built, or be another than the files name. */
+export function chooseImages(source: Source, stack: string, { services }: Model, keys: string[]): Choice {
+  const choice: Choice = { built: new Map(), named: new Map(), warnings: [] };
+  const runs = (key: string) => source.images.get(clusterName(source.stack, key));
+  const nameOf = (key: string) => withDefaultTag(imageName(stack, key, services[key]?.image));
+  const builders = Object.keys(services).filter((key) => services[key]?.build);
+  const buildOf = (key: string) => JSON.stringify([services[key]?.build, services[key]?.platform]);
+  const pinned = (key: string, image: string): string => {
+    if (digestOf(image)) return image;
+    throw invalid(
+      `${key} runs ${image} without a digest in ${source.name}, so its nodes may have different images: deploy ${source.name} again`,
+    );
+  };
+  for (const key of keys) {
+    const builder = builders.includes(key) ? key : builders.find((each) => nameOf(each) === nameOf(key));
+    if (builder !== undefined) {
+      // a service that only this environment has takes the image of one with the same build
+      const alike = builders.filter((each) => buildOf(each) === buildOf(builder));
+      const image = [key, ...alike].map(runs).find(Boolean);
+      if (!image)
+        throw invalid(
+          `${source.name} runs no image of ${key}, and --from builds nothing: deploy ${key} there first, or name the other services`,
+        );
+      choice.built.set(key, pinned(key, image));
+      continue;
+    }
+    const wanted = nameOf(key);
+    const isWanted = (image: string) => image === wanted || withDefaultTag(withoutDigest(image)) === wanted;
+    const image = runs(key) ?? [...source.images.values()].find(isWanted);
+    if (image && isWanted(image)) choice.named.set(key, pinned(key, image));
+    else if (image && repositoryOf(image) === repositoryOf(wanted))
+      throw invalid(
+        `${source.name} runs ${withoutDigest(image)} as ${key}, but the files name ${wanted}: make them agree, or name the other services with --no-deps`,
+      );
+    else choice.warnings.push(`${source.name} does not run ${wanted}, so ${key} gets it as without --from`);
+  }
+  return choice;
+}

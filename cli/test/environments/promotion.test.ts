@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import type { Model } from "../../src/compose/model.ts";
+import { type Choice, chooseImages } from "../../src/environments/promotion.ts";
+
+const RUNNING = {
+  test_web: "test_web:latest@sha256:1",
+  test_db: "postgres:17@sha256:2",
+  test_mail: "mailpit:latest@sha256:3",
+  test_loose: "redis:7",
+};
+
+function choose(services: Model["services"]): Choice {
+  const source = { name: "staging", stack: "test", images: new Map(Object.entries(RUNNING)) };
+  return chooseImages(source, "prod", { services } as Model, Object.keys(services));
+}
+
+describe("a promotion", () => {
+  const build = { context: "/app" };
+  it("gives services the images that they run in the other environment", () => {
+    const { built, named, warnings } = choose({
+      web: { build, image: "app" },
+      nightly: { build },
+      worker: { image: "app:latest" },
+      db: { image: "postgres:17" },
+      replica: { image: "postgres:17" },
+    });
+    const [web, db] = [RUNNING.test_web, RUNNING.test_db];
+    assert.deepEqual(Object.fromEntries(built), { web, nightly: web, worker: web });
+    assert.deepEqual(Object.fromEntries(named), { db, replica: db });
+    assert.deepEqual(warnings, []);
+  });
+  it("leaves another program as the files name it", () => {
+    const { named, warnings } = choose({ mail: { image: "postfix" } });
+    assert.equal(named.size, 0);
+    assert.match(warnings.join(), /staging does not run postfix:latest/);
+  });
+  it("refuses to build, to change a tag, and an image that has no digest", () => {
+    assert.throws(() => choose({ web: { build }, api: { build: { context: "/api" } } }), /no image of api/);
+    assert.throws(() => choose({ db: { image: "postgres:16" } }), /runs postgres:17 as db/);
+    assert.throws(() => choose({ loose: { image: "redis:7" } }), /without a digest/);
+  });
+});
