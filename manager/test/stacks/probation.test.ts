@@ -9,6 +9,8 @@ import { Cluster, service } from "./cluster.ts";
 
 type Options = NonNullable<Parameters<typeof service>[2]>;
 const SEED = Number(process.env.CREEL_TEST_SEED ?? 1);
+/** With this seed, the rollback is stored, and the failure of the deployment is not. */
+const LOSES_LEADER_IN_UNDO = 503540378;
 const GIB = 2 ** 30;
 const replicas = (count: number): Options => ({ mode: { $case: "replicated", value: { replicas: count } } });
 const web = (version: number, more: Options = {}) =>
@@ -102,7 +104,7 @@ describe("a probation", function () {
 
   for (const failureAction of ["", "pause", "rollback"]) {
     it(`leaves the very same old tasks serving when a new one ends, with the failure action "${failureAction}"`, () => {
-      for (let seed = SEED; seed < SEED + 5; seed++) {
+      for (const seed of [SEED, SEED + 1, SEED + 2, SEED + 3, SEED + 4, LOSES_LEADER_IN_UNDO]) {
         const sim = new Site(seed);
         const update = { update: { parallelism: 1, failureAction } };
         sim.up([web(1, update)]);

@@ -59,6 +59,7 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
     mayGetPorts: deployment.steps.some(({ state }) => state === "waiting" || state === "due"),
     ...((planning || probation?.passed) && { steadyMs: 0 }),
   });
+  if (judged.state === "rolled-back") judged.cause &&= withFailedTask(round, step, service, judged.cause);
   const deferred = room.deferred.filter(({ serviceId }) => serviceId === service.id);
   const awaitsRoom =
     judged.state === "stuck" && judged.cause?.code === "no-place" && (room.isComing || deferred.length > 0);
@@ -91,6 +92,18 @@ export function progressOf(round: Round, step: DeploymentStep, service: Service,
   }
   round.wakeAt = Math.min(round.wakeAt, now + TICK_MS);
   return { ...progress, failure: earlyFailure(round, step, service, verdict) ?? failureOf(service, verdict) };
+}
+
+/** A leader may be lost after it has begun the rollback, and before it has stored why. */
+function withFailedTask(
+  { view }: Round,
+  step: DeploymentStep,
+  { id }: Service,
+  cause: VerdictCause,
+): VerdictCause {
+  if (cause.task) return cause;
+  const task = view.recordsOfService(id).find((each) => hasFailed(each) && each.updatedAt >= step.appliedAt);
+  return task ? { ...cause, task, text: `${cause.text}; ${endCause(view, task).text}` } : cause;
 }
 
 /** A service on probation, with the tasks that have to wait for room until it has passed. */
