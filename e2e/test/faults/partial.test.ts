@@ -38,7 +38,7 @@ interface Row {
   name: string;
   managers: 1 | 3;
   begin(lab: Lab, leading: string): Repair;
-  /** It lasts so long; by default until its alert has come. */
+  /** It lasts so long, and until its alert has begun; by default until its alert has come. */
   ms?: number;
   /** The summary and the causes of the only alert. */
   alert: RegExp;
@@ -179,6 +179,8 @@ describe("faults that leave the machines running, under a database and its clien
   let ledger: Ledger;
   let hooks: Webhooks;
   const cli = (node = "node1") => creel(fixture.lab, node);
+  const list = () =>
+    fixture.lab.rest("node1").get<{ Receivers: { Name: string }[]; Firing: Alert[] }>("/creel/alerts");
   const allIsWell = () =>
     until("all is well", async () => (await cli().run(["status"])).code === 0, 120_000, 1_000);
 
@@ -262,8 +264,6 @@ describe("faults that leave the machines running, under a database and its clien
     await ledger?.client.stop();
   });
   afterEach(async () => {
-    const list = () =>
-      fixture.lab.rest("node1").get<{ Receivers: { Name: string }[]; Firing: Alert[] }>("/creel/alerts");
     for (const { Name } of (await until("the receivers", list)).Receivers)
       await cli().ok("alert", "rm", Name);
     await until("the alerts are forgotten", async () => (await list()).Firing.length === 0);
@@ -297,8 +297,10 @@ describe("faults that leave the machines running, under a database and its clien
         };
         await until("creel status names the fault", namesIt, PROMISED_MS, 1_000);
         note(`known after ${seconds(performance.now() - begun)}`);
-        if (ms) await delay(left(ms));
-        else await until("an alert", async () => alertsAt(path).length > 0, left(PROMISED_MS));
+        if (ms) {
+          await until("an alert begins", async () => (await list()).Firing.length > 0, left(PROMISED_MS));
+          await delay(left(ms));
+        } else await until("an alert", async () => alertsAt(path).length > 0, left(PROMISED_MS));
         const committed = ledger.client.committed.length;
         if (isServed)
           await until("rows are committed", async () => ledger.client.committed.length > committed + 3);
