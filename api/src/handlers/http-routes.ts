@@ -17,6 +17,7 @@ import type { ApiContext } from "../context.ts";
 import { flag, integer, text } from "../http/query.ts";
 import type { RestTable } from "../http/rest-table.ts";
 import { findNode } from "../map/find.ts";
+import { routesServing } from "../map/host-routes.ts";
 import { bodyOf } from "../schema/body.ts";
 
 const MAX_TAIL = 1_000;
@@ -67,13 +68,16 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
     const host = routeHost(name) ?? refuse(name, "a host name");
     if (Allow && Allow.length > MAX_SUBNETS) refuse("…", `a list of at most ${MAX_SUBNETS} subnets`);
     const allow = Allow?.map((it) => subnet(it) ?? refuse(it, "an address or a subnet")) ?? [];
-    const named = (await (await cluster.requireManager()).features.sites.list(false)).filter(
-      ({ Host, Path }) => Host === host && (path === undefined || Path === path || `${Path}/` === path),
+    const all = await (await cluster.requireManager()).features.sites.list(false);
+    // the host may have got routes of its own since its maintenance began
+    const earlier = On ? [] : all.filter(({ HostsInMaintenance }) => HostsInMaintenance?.includes(host));
+    const named = [...routesServing(all, host), ...earlier].filter(
+      ({ Path }) => path === undefined || Path === path || `${Path}/` === path,
     );
     const ids = [...new Set(named.map(({ ID }) => ID))];
     if (ids.length === 0) throw new CreelError("no_such_route", { host: host + (path ?? ""), more: "" });
-    await cluster.control({ kind: { $case: "setMaintenance", value: { routes: ids, on: On, allow } } });
-    return { Routes: ids };
+    await cluster.control({ kind: { $case: "setMaintenance", value: { routes: ids, on: On, allow, host } } });
+    return { Routes: [...new Set(named.map(({ Path }) => host + Path))] };
   });
 
   rest.add("POST /creel/routes/pause", "admin:route", async ({ body }, reply) => {
@@ -103,8 +107,9 @@ export function httpRouteHandlers(rest: RestTable, { cluster, clock }: ApiContex
   rest.add("POST /creel/routes/dns", "admin:route", async ({ body }) => {
     const { Name, Provider, Env, Resolvers } = readDnsDomain(body);
     const value = { name: Name, provider: Provider, environment: Env ?? {}, resolvers: Resolvers ?? [] };
+    const doubts = await (await cluster.requireManager()).features.sites.checkDnsProvider(Provider);
     const { id, warnings } = await cluster.control({ kind: { $case: "setDnsDomain", value } });
-    return { Name: id, Warnings: warnings };
+    return { Name: id, Warnings: [...doubts, ...warnings] };
   });
 
   rest.add("DELETE /creel/routes/dns/:name", "admin:route", async ({ params }, reply) => {

@@ -15,6 +15,7 @@ export function limitedRoutes(routes: Served["sites"], scope: Scope): Served["si
   return {
     list: (check) => routes.list(check),
     proxies: () => routes.proxies(),
+    checkDnsProvider: (provider) => routes.checkDnsProvider(provider),
     async why(host) {
       const explained = await routes.why(host);
       await checkOwns(explained.id);

@@ -1,4 +1,5 @@
 // Gives a load balancer the time to notice that a node wants no more traffic.
+import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Command } from "commander";
 import type { DaemonError } from "../error.ts";
@@ -8,6 +9,8 @@ import { troubleOf } from "./nodes.ts";
 
 /** Three checks at the usual interval. */
 const DEFAULT_WAIT_MS = 30_000;
+/** How much longer than the wait a pause lasts if the command is interrupted. */
+const SPARE_MS = 60_000;
 
 export interface BalancerOptions {
   /** In nanoseconds. */
@@ -27,7 +30,7 @@ export function balancerWaitMs({ balancerWait }: BalancerOptions): number {
 }
 
 /** The ids of the nodes that a balancer asks whether they are ready. */
-export async function balancedNodes(client: Client): Promise<string[]> {
+async function balancedNodes(client: Client): Promise<string[]> {
   const proxies = await client.call("GET /creel/routes/proxies").catch((error: DaemonError) => {
     // Managers of older releases have no routes.
     if (error.status !== 404 && error.status !== 501) throw error;
@@ -50,4 +53,30 @@ export async function canBePaused(client: Client, nodeId: string): Promise<boole
 export async function pauseTraffic(client: Client, nodeId: string, ms: number): Promise<void> {
   const Seconds = Math.min(Math.ceil(ms / 1000), 86_400);
   await client.call("POST /creel/routes/pause", { body: { NodeID: nodeId, Seconds } });
+}
+
+/** If a balancer sends traffic to the node, turns it away and waits for it to notice. Then calls `drain`. */
+export async function turnAwayBefore(
+  client: Client,
+  { ID: id, Description, Status }: Node,
+  waitMs: number,
+  say: (line: string) => void,
+  drain: () => Promise<unknown>,
+): Promise<void> {
+  const isBalanced = waitMs > 0 && Status.State === "ready" && (await balancedNodes(client)).includes(id);
+  if (!isBalanced) return void (await drain());
+  const isPaused = await pauseTraffic(client, id, waitMs + SPARE_MS).then(
+    () => true,
+    (error: DaemonError) => {
+      if (error.status !== 409) throw error;
+      return false;
+    },
+  );
+  // While a manager of an older release knows no pauses, only the drain turns the balancer away.
+  if (!isPaused) await drain();
+  say(`Waiting for the load balancer to notice that ${Description.Hostname} is not ready`);
+  await delay(waitMs);
+  if (!isPaused) return;
+  await drain();
+  await pauseTraffic(client, id, 0);
 }

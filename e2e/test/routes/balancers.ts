@@ -31,6 +31,7 @@ export function balancers(edge: Edge): void {
       const lines = [
         ...["global", "maxconn 100", "defaults", "mode tcp"],
         ...["client", "server", "connect"].map((name) => `timeout ${name} 60s`),
+        "timeout check 60s",
         ...["listen text", "bind :8081", `server two ${two}:80 send-proxy`],
         ...["listen binary", "bind :8082", `server two ${two}:443 send-proxy-v2`],
         ...["listen nameless", "bind :8083", "mode http", `server two ${two}:443 ssl verify none`],
@@ -62,7 +63,7 @@ export function balancers(edge: Edge): void {
     it("take the PROXY protocol, and further X-Forwarded fields, only from trusted addresses", async () => {
       const socket = connect(80, first());
       socket.write("PROXY TCP4 192.0.2.7 192.0.2.8 1 80\r\nGET / HTTP/1.0\r\nHost: plain.internal\r\n\r\n");
-      assert.match(await text(socket), /^HTTP\/1.. 400/);
+      assert.match(await text(socket), /^HTTP\/1.. 400.*only from the cluster's trusted proxies/s);
       await trust(first());
       for (const [port, scheme] of [
         [8081, "http"],
@@ -103,7 +104,7 @@ export function balancers(edge: Edge): void {
       assert.equal((await seen(first(), "http://plain.internal/")).site, "site");
     });
 
-    it("turn it away during a pause, and before a node is retired", async () => {
+    it("turn it away during a pause, and before a node is drained or retired", async () => {
       const [one, two] = edge.addresses;
       const node = () =>
         curl(one, "http://unknown.example:8084/").then((it) => /^x-node: (\w+)/m.exec(it)?.[1]);
@@ -115,13 +116,20 @@ export function balancers(edge: Edge): void {
       await pause(0);
       await until("HAProxy takes node2 again", async () => (await node()) === "two");
       await own().ok("service", "rm", "site");
+      const drained = own().ok("node", "update", "--availability", "drain", "--balancer-wait", "1s", "node2");
+      await readiness(two, 503);
+      await drained;
+      await until("HAProxy leaves the drained node", async () => (await node()) === "one");
+      assert.equal((await ask(two, "http://unknown.example/")).status, 200, "a drained node serves on");
+      await own().ok("node", "update", "--availability", "active", "node2");
+      await until("HAProxy takes the active node", async () => (await node()) === "two");
       const retired = own().ok("node", "retire", "-y", "--balancer-wait", "3s", "node2");
       await readiness(two, 503);
       assert.match(
         await retired,
-        /Waiting for the load balancer to notice that node2 is not ready\n.*is retired/s,
+        /Waiting for the load balancer to notice that node2 is not ready\nMoving the tasks.*is retired/s,
       );
-      assert.equal(await node(), "one");
+      await until("HAProxy leaves the retired node", async () => (await node()) === "one");
       await readiness(one, 200);
     });
   });

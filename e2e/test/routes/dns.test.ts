@@ -88,7 +88,10 @@ RFC2136_SEQUENCE_INTERVAL=1\nRFC2136_POLLING_INTERVAL=1\n`,
     );
     await project.ok("route", "dns", "rm", "docs.example.org");
     assert.match(await project.fails("route", "dns", "rm", "docs.example.org"), /is not among the domains/);
-    assert.match(await project.fails("route", "dns", "add", "a b", "--provider", "x"), /is not a domain/);
+    assert.match(
+      await project.fails("route", "dns", "add", "a b", "--provider", "rfc2136"),
+      /is not a domain/,
+    );
   });
 
   it("are served with the labels that route convert prints, and certified by HTTP outside of those domains", async () => {

@@ -96,6 +96,30 @@ export function lenience(edge: Edge): void {
       }
     });
 
+    it("the reason for refusing what is no request, also after one that is", async () => {
+      const good = "GET /.creel/ready HTTP/1.1\r\nHost: a\r\n";
+      const rows: [number, string, RegExp][] = [
+        [80, "hello\r\n\r\n", /^HTTP\/1.1 400 .*does not begin with a line such as/s],
+        [80, `${good}X A: b\r\n\r\n`, /^HTTP\/1.1 400 .*a field of its header is broken/s],
+        [80, `${good}Cookie: ${"a".repeat(70_000)}\r\n\r\n`, /^HTTP\/1.1 431 .*more than 64 KiB/s],
+        [80, `GET /${"a".repeat(70_000)} HTTP/1.1\r\n\r\n`, /^HTTP\/1.1 414 .*URL is longer/s],
+        [443, `${good}\r\n`, /^HTTP\/1.1 400 .*This port speaks HTTPS/s],
+      ];
+      for (const [port, sent, expected] of rows) {
+        const socket = connect(port, edge.addresses[0]);
+        socket.write(sent);
+        assert.match(await text(socket), expected);
+      }
+      const reused = connect(80, edge.addresses[0]);
+      reused.write(`${good}\r\n`);
+      await once(reused, "readable");
+      reused.write("hello\r\n\r\n");
+      assert.match(await text(reused), /is ready.*HTTP\/1.1 400 .*does not begin with/s);
+      const session = connectHttp2(`http://${edge.addresses[0]}`, { maxSendHeaderBlockLength: 1 << 20 });
+      const stream = session.request({ ":authority": "plain.internal", cookie: "a".repeat(70_000) });
+      assert.match(await text(stream).finally(() => session.destroy()), /more than 64 KiB/);
+    });
+
     it("only what comes within the route's timeouts", async () => {
       const stall = async (address: string) => {
         const socket = connect(80, address);

@@ -218,6 +218,25 @@ describe("routes with rules", function () {
     await everywhere(fixture.lab, "http://plain.internal/", 200);
   });
 
+  it("put a host into maintenance with the paths that its wildcard serves, and no other host", async () => {
+    assert.match(
+      await own().ok("route", "maintenance", "on", "a.wild.internal"),
+      /^a.wild.internal\/ is in/m,
+    );
+    for (const path of ["/", "/api"])
+      await everywhere(fixture.lab, `https://a.wild.internal${path}`, 503, { ca });
+    await everywhere(fixture.lab, "https://b.wild.internal/", 200, { ca });
+    assert.match(await own().ok("route", "ls"), /^\*.wild.internal\/ .*in maintenance for a.wild.internal/m);
+    await own().ok("route", "maintenance", "off", "a.wild.internal");
+    for (const path of ["/", "/api"])
+      await everywhere(fixture.lab, `https://a.wild.internal${path}`, 200, { ca });
+  });
+
+  it("refuse a provider of DNS that lego does not have", async () => {
+    const { stderr } = await own().fails("route", "dns", "add", "a.example", "--provider", "hetznr");
+    assert.match(stderr, /has no provider "hetznr": did you mean hetzner/);
+  });
+
   it("let a deployer ask only services that are theirs or shared, and not take all hosts", async () => {
     const { lab } = fixture;
     const dir = join(lab.dir, "node1");

@@ -2,6 +2,7 @@ import { ACME_REQUESTS, ROUTE_MAINTENANCE } from "@creel/shared/features";
 import type { ManagerFeature } from "../feature.ts";
 import { AcmeController } from "./acme/controller.ts";
 import type { OrderByDns } from "./acme/lego.ts";
+import type { FindDnsProviders } from "./acme/providers.ts";
 import { checkRoutes, checkSecretRemoval, checkSecretValue } from "./checks.ts";
 import { routeChanges } from "./claims.ts";
 import { clusterCertificates } from "./cluster-certificates.ts";
@@ -37,4 +38,4 @@ export const sites = {
   findings: ({ view, now }, services) => [...siteFindings(view, services, now), ...routeFindings(view, now)],
   routeChanges,
   serve: (parts) => new RouteQueries(parts),
-} satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns }>;
+} satisfies ManagerFeature<{ web: Web; orderByDns: OrderByDns; findDnsProviders: FindDnsProviders }>;

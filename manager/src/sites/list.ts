@@ -14,6 +14,7 @@ import {
   publisherOf,
 } from "./claims.ts";
 import { currentFailure } from "./failure-watch.ts";
+import { hostMaintenancesOf } from "./maintenance.ts";
 import { secretsOf } from "./secrets.ts";
 
 const FAILURES: Partial<Record<SiteFault, HttpRoute["Failure"]>> = {
@@ -51,6 +52,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
   const mode = service.spec?.mode;
   const fault = currentFailure(view, { route, service })?.fault;
   const maintenance = maintenanceOf(view, { route, service });
+  const hosts = Object.keys(hostMaintenancesOf(view, { route, service })).sort();
   return {
     ID: route.id,
     Host: route.host,
@@ -60,6 +62,7 @@ function toRoute(view: StoreView, { route, service }: Claim, error: string): Htt
     Stack: stackOf(service),
     Redirect: route.redirect || undefined,
     Maintenance: maintenance && { Since: time(maintenance.meta?.createdAt ?? 0), Allow: maintenance.allow },
+    HostsInMaintenance: hosts.length > 0 ? hosts : undefined,
     Tasks: {
       // during an update, two tasks of a replica may serve
       Serving:

@@ -1,25 +1,47 @@
-import { CreelError } from "@creel/shared";
-import type { SetMaintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
+// The maintenance of routes, and of single hosts of a wildcard. It is no part of services, so that it outlasts deployments and rollbacks.
+import { CreelError, invalid } from "@creel/shared";
+import type { Maintenance, SetMaintenance } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { write } from "@creel/shared/kind";
 import { MAINTENANCES } from "@creel/shared/kinds/routes";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
-import { claimsOf } from "./claims.ts";
+import type { StoreView } from "../store/mod.ts";
+import { type Claim, claimsOf } from "./claims.ts";
 
-/** Begins or ends the maintenance of routes. It is no part of their services, so that it outlasts deployments and rollbacks. */
-export function setMaintenance({ routes, on, allow }: SetMaintenance, { view }: RequestContext): Proposal {
+const MAX_HOSTS_OF_ROUTE = 100;
+
+/** Begins or ends the maintenance of routes. */
+export function setMaintenance(
+  { routes, on, allow, host }: SetMaintenance,
+  { view }: RequestContext,
+): Proposal {
   const { served } = claimsOf(view);
-  const writes = routes.map((id) => {
-    const serviceId = served.get(id)?.service.id;
-    if (serviceId === undefined) throw new CreelError("no_such_route", { host: id, more: "" });
-    return on ? MAINTENANCES.put({ id, meta: undefined, serviceId, allow }) : MAINTENANCES.remove(id);
+  const writes = routes.map((routeId) => {
+    const claim = served.get(routeId);
+    if (!claim) throw new CreelError("no_such_route", { host: routeId, more: "" });
+    const record = { id: routeId, meta: undefined, serviceId: claim.service.id, allow };
+    if (host === undefined || host === claim.route.host)
+      return on ? MAINTENANCES.put(record) : MAINTENANCES.remove(routeId);
+    const id = `${host} ${routeId}`;
+    if (!on) return MAINTENANCES.remove(id);
+    if (Object.keys(hostMaintenancesOf(view, claim)).filter((it) => it !== host).length >= MAX_HOSTS_OF_ROUTE)
+      throw invalid(`at most ${MAX_HOSTS_OF_ROUTE} hosts of the route ${routeId} can be in maintenance`);
+    return MAINTENANCES.put({ ...record, id, host, routeId });
   });
   const obsolete = view
     .of(MAINTENANCES)
     .list()
-    .filter(({ id, serviceId }) => !routes.includes(id) && !view.service(serviceId));
-  return {
-    actions: [write([...writes, ...obsolete.map(({ id }) => MAINTENANCES.remove(id))])],
-    id: "",
-    warnings: [],
-  };
+    .filter(({ serviceId }) => !view.service(serviceId));
+  // these come first, as one of them may be written anew
+  const removals = obsolete.map(({ id }) => MAINTENANCES.remove(id));
+  return { actions: [write(removals), write(writes)], id: "", warnings: [] };
+}
+
+/** The hosts of a wildcard's route that are in maintenance by themselves. */
+export function hostMaintenancesOf(view: StoreView, { route, service }: Claim): Record<string, Maintenance> {
+  if (!route.host.startsWith("*")) return {};
+  const records = view
+    .of(MAINTENANCES)
+    .list()
+    .filter(({ routeId, serviceId }) => routeId === route.id && serviceId === service.id);
+  return Object.fromEntries(records.map((record) => [record.host, record]));
 }

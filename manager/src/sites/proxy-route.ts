@@ -10,6 +10,7 @@ import type { ServiceUrl } from "@creel/shared/route-rules";
 import type { StoreView } from "../store/mod.ts";
 import { calleeOf } from "./callees.ts";
 import { type Claim, maintenanceOf } from "./claims.ts";
+import { hostMaintenancesOf } from "./maintenance.ts";
 
 /** No client has this address. */
 const NOBODY = ["255.255.255.255/32"];
@@ -18,13 +19,15 @@ const NOBODY = ["255.255.255.255/32"];
 export function rulesOf(view: StoreView, claim: Claim): ProxyRules | undefined {
   const { route, service } = claim;
   const maintenance = maintenanceOf(view, claim);
-  if (!service.spec || (!route.rules && !maintenance)) return undefined;
+  const hostMaintenances = hostMaintenancesOf(view, claim);
+  if (!route.rules && !maintenance && Object.keys(hostMaintenances).length === 0) return undefined;
   return ProxyRules.fromPartial({
     ...route.rules,
     forwardAuth: callOf(view, service.spec, route.rules?.forwardAuth),
     errorPage: callOf(view, service.spec, route.rules?.errorPage),
     allow: route.allow,
     maintenance: maintenance && { allow: maintenance.allow },
+    hostMaintenances,
   });
 }
 

@@ -12,6 +12,7 @@ import { connect } from "@creel/shared/tls";
 import type { ManagerParts } from "../feature.ts";
 import { nodeAddress } from "../grpc/addresses.ts";
 import { isDown } from "../store/mod.ts";
+import { checkDnsProvider, type FindDnsProviders } from "./acme/providers.ts";
 import { isOrderedByHttp } from "./certificates.ts";
 import { claimsOf } from "./claims.ts";
 import { listRoutes } from "./list.ts";
@@ -22,13 +23,14 @@ import { type Findings, routedHost, whyRoute } from "./why.ts";
 const TIMEOUT_MS = 8_000;
 const AT_ONCE = 32;
 
+type Parts = ManagerParts & { web: Web; findDnsProviders: FindDnsProviders };
 type Answer<T> = { node: Node; name: string; value?: T; error?: string };
 
 /** Answers users' questions about routes. */
 export class RouteQueries {
-  readonly #parts: ManagerParts & { web: Web };
+  readonly #parts: Parts;
 
-  constructor(parts: ManagerParts & { web: Web }) {
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -55,6 +57,14 @@ export class RouteQueries {
       this.#problems(),
     ]);
     return whyRoute(view, host, { name, problems, whyService }, clock.now());
+  }
+
+  /** Refuses a provider that this manager's lego lacks. Returns warnings. */
+  async checkDnsProvider(provider: string): Promise<string[]> {
+    return await this.#parts.findDnsProviders().then(
+      (known) => checkDnsProvider(provider, known),
+      (error: unknown) => [`the provider could not be checked: ${messageOf(error)}`],
+    );
   }
 
   async proxies(): Promise<ProxyStatus[]> {

@@ -59,10 +59,11 @@ export function whyRoute(view: StoreView, host: string, findings: Findings, now:
   };
 }
 
-function routeText({ ID, Redirect, Maintenance, ServiceName, Tasks }: HttpRoute): string {
+function routeText({ ID, Redirect, Maintenance, HostsInMaintenance, ServiceName, Tasks }: HttpRoute): string {
   if (Maintenance) return `${ID} is in maintenance, until you run \`creel route maintenance off ${ID}\``;
-  if (Redirect) return `${ID} redirects to ${Redirect}`;
-  return `${ID} leads to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}`;
+  const but = HostsInMaintenance ? `, but is in maintenance for ${HostsInMaintenance.join(", ")}` : "";
+  if (Redirect) return `${ID} redirects to ${Redirect}${but}`;
+  return `${ID} leads to ${Tasks.Serving} of ${plural(Tasks.Desired, "task")} of ${ServiceName}${but}`;
 }
 
 function certificateText(routes: HttpRoute[]): string {

@@ -4,6 +4,7 @@ import { type CallWebhook, webhookCaller } from "../alerts/webhook.ts";
 import { issueCertificate } from "../ca/certificates.ts";
 import { NO_PROXIES, type Proxies } from "../outbound.ts";
 import { legoOrders, type OrderByDns } from "../sites/acme/lego.ts";
+import { type FindDnsProviders, legoProviders } from "../sites/acme/providers.ts";
 import { systemWeb, type Web } from "../sites/web.ts";
 import { diskFiles, type Files } from "./files.ts";
 
@@ -17,6 +18,7 @@ export interface ManagerDependencies {
   /** For ordering the certificates of routes. */
   web: Web;
   orderByDns: OrderByDns;
+  findDnsProviders: FindDnsProviders;
   /** Carries the Raft messages of the member `id`; default: gRPC on the node's port. */
   raftTransport?: (id: number) => RaftOptions["transport"];
 }
@@ -37,6 +39,7 @@ export function dependenciesOf({
     callWebhook: webhookCaller(proxies),
     web: systemWeb(proxies),
     orderByDns: legoOrders(proxies),
+    findDnsProviders: legoProviders,
     issueCertificate,
     ...dependencies,
   };

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { DnsDomain, HttpSettings } from "@creel/shared/gen/cluster/v1/routes.ts";
 import { isRefusal } from "../../src/sites/acme/failure.ts";
 import { legoError } from "../../src/sites/acme/lego.ts";
+import { checkDnsProvider } from "../../src/sites/acme/providers.ts";
 import { dnsDomainOf } from "../../src/sites/dns-domains.ts";
 
 describe("orders by DNS", () => {
@@ -42,6 +43,15 @@ describe("orders by DNS", () => {
       "429 :: POST :: https://ca.test/new-order :: urn:ietf:params:acme:error:rateLimited :: too many",
     ])
       assert.ok(isRefusal(failure(`2027/01/02 03:04:06 [a.example] acme: error: ${words}\n`)), words);
+  });
+
+  it("need a provider that lego lists and contains, by any of its codes", () => {
+    const known = { listed: ["cloudflare", "dnsupdate"], built: ["dnsupdate"] };
+    assert.deepEqual(checkDnsProvider("rfc2136", known), []);
+    assert.throws(() => checkDnsProvider("cloudflar", known), /did you mean cloudflare/);
+    assert.throws(() => checkDnsProvider("cloudflare", known), /built without the provider cloudflare/);
+    assert.deepEqual(checkDnsProvider("any", { listed: [], built: [] }), []);
+    assert.match(checkDnsProvider("any", undefined).join(), /apt install lego/);
   });
 
   it("say how to get lego", () => {

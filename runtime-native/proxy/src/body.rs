@@ -85,8 +85,19 @@ struct Flow {
 #[derive(Default)]
 pub struct Progress {
     pub has_ended: AtomicBool,
+    /// Whether the task has taken all that has come, and more is to come.
+    awaits_client: AtomicBool,
+    /// Whether the task has taken a part since the last look.
+    has_moved: AtomicBool,
     /// The answer for a client whose upload has failed.
     pub failure: OnceLock<StatusCode>,
+}
+
+impl Progress {
+    /// Whether the task has taken nothing since the last look, though the client has more.
+    pub fn is_held_up(&self) -> bool {
+        !self.has_moved.swap(false, Relaxed) && !self.awaits_client.load(Relaxed)
+    }
 }
 
 impl Upload {
@@ -136,7 +147,9 @@ impl Body for Upload {
         let Some(flow) = &mut self.0 else {
             return Poll::Ready(None);
         };
-        let Poll::Ready(data) = flow.body.poll_data(context) else {
+        let polled = flow.body.poll_data(context);
+        flow.progress.awaits_client.store(polled.is_pending(), Relaxed);
+        let Poll::Ready(data) = polled else {
             let Some(max_pause) = flow.max_pause else {
                 return Poll::Pending;
             };
@@ -145,6 +158,7 @@ impl Body for Upload {
             return flow.fail(StatusCode::REQUEST_TIMEOUT);
         };
         flow.pause = None;
+        flow.progress.has_moved.store(true, Relaxed);
         match data {
             Ok(None) => Poll::Ready(None),
             Err(_) => flow.fail(StatusCode::BAD_REQUEST),

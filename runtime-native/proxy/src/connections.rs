@@ -119,13 +119,17 @@ impl Connection {
         Duration::from_secs(self.client_seconds.load(Relaxed).into())
     }
 
+    pub fn has_requests(&self) -> bool {
+        self.requests.load(Relaxed) > 0
+    }
+
     pub fn look(&self) -> Use {
         let (used, has_read) = (self.used.swap(false, Relaxed), self.has_read.swap(false, Relaxed));
         if used || has_read {
             Use::Active
         } else if self.unread.load(Relaxed) > 0 {
             Use::Stalled
-        } else if self.requests.load(Relaxed) > 0 {
+        } else if self.has_requests() {
             Use::Active
         } else {
             Use::Idle

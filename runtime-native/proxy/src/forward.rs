@@ -257,6 +257,10 @@ async fn give_up(
     let limit = Some(route.config.timeout_seconds)
         .filter(|it| *it != 0)
         .unwrap_or(ANSWER_SECONDS);
+    // A route's own timeout is also for a task that stops reading.
+    let awaits_task = |upload: &Progress| {
+        upload.has_ended.load(Relaxed) || (route.config.timeout_seconds != 0 && upload.is_held_up())
+    };
     let mut seconds = 0;
     // The task's own proxy is to give up first.
     while seconds < limit.saturating_add(if lease.0.is_local() { 0 } else { ANSWER_SECONDS }) {
@@ -264,9 +268,11 @@ async fn give_up(
         if is_given_up() || Box::pin(lease.0.is_lost(proxy)).await {
             return Failure::Unanswered;
         }
-        if upload.is_none_or(|upload| upload.has_ended.load(Relaxed)) {
-            seconds += 1;
-        }
+        seconds = if upload.is_none_or(awaits_task) {
+            seconds + 1
+        } else {
+            0
+        };
     }
     Failure::TimedOut
 }

@@ -2,6 +2,7 @@
 
 use crate::config::Subnets;
 use crate::connections::Connection;
+use crate::server::MAX_HEADER_BYTES;
 use crate::table::Route;
 use hyper::header::{
     CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, HeaderMap, HeaderName, HeaderValue, TE,
@@ -70,6 +71,16 @@ pub fn tokens(headers: &HeaderMap, name: HeaderName) -> impl DoubleEndedIterator
 
 pub fn has_token(headers: &HeaderMap, name: HeaderName, token: &str) -> bool {
     tokens(headers, name).any(|each| each.eq_ignore_ascii_case(token.as_bytes()))
+}
+
+/// For HTTP/2, which counts 32 bytes more for each field (RFC 9113, section 6.5.2).
+pub fn is_too_large(request: &Parts) -> bool {
+    let url = request.uri.path_and_query().map_or(0, |it| it.as_str().len());
+    let fields = request.headers.iter();
+    let bytes: usize = fields
+        .map(|(name, value)| name.as_str().len() + value.len() + 32)
+        .sum();
+    request.headers.keys_len() > MAX_FIELDS || url + bytes > MAX_HEADER_BYTES
 }
 
 /// Whether the length of the body is beyond doubt.

@@ -1,11 +1,13 @@
-//! Has hyper serve a connection by HTTP/1, and adds what it lacks: mended URLs, interim answers, and a close that loses no answer.
+//! Has hyper serve a connection by HTTP/1, and adds what it lacks: mended URLs, interim answers, reasons for refusals, and a
+//! close that loses no answer.
 
 use crate::body::RequestBody;
-use crate::connections::Connection;
+use crate::connections::{Connection, Exchange};
 use crate::headers::MAX_FIELDS;
 use crate::hints::Hints;
 use crate::mend::{Mender, Scan, Step, escape};
 use crate::proxy::Proxy;
+use crate::refusals::{LINGER, Refusal, is_request_line};
 use crate::request;
 use crate::server::{MAX_BUFFER_BYTES, MAX_HEADER_BYTES, watch};
 use crate::sockets::Role;
@@ -22,12 +24,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
-
-/// How long a client may go on sending a request that has been answered. Closing at once would reset the connection, and the answer.
-const LINGER: Duration = Duration::from_secs(30);
 
 const BETWEEN_REQUESTS: u64 = 0;
 const IN_HEADER: u64 = 1;
@@ -40,6 +38,10 @@ struct Position {
     requests: AtomicU64,
     /// Whether a header has begun since the connection was last looked at.
     has_begun: AtomicBool,
+    /// From a request until all of its answer is written. What hyper writes at other times is a refusal of its own.
+    is_answering: AtomicBool,
+    /// Whether the connection is to be closed, as the client has taken too long.
+    is_overdue: AtomicBool,
 }
 
 /// A request of which more bytes may come.
@@ -61,7 +63,7 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let (position, hints) = (Arc::<Position>::default(), Arc::<Hints>::default());
-    let wire = Wire::new(stream, position.clone(), hints.clone());
+    let wire = Wire::new(stream, connection.clone(), position.clone(), hints.clone());
     let (own, own_position) = (connection.clone(), position.clone());
     let service = service_fn(move |request: Request<Incoming>| {
         let (has_body, may_upgrade) = (
@@ -80,9 +82,11 @@ where
         let unfinished = |is: bool| is.then(|| Unfinished(own_position.clone(), number));
         let (of_body, of_upgrade) = (unfinished(!may_upgrade && has_body), unfinished(may_upgrade));
         let hints = (request.version() == Version::HTTP_11).then(|| hints.clone());
-        let (connection, request) = (own.clone(), request.map(|body| RequestBody::Http1(body, of_body)));
+        let request = request.map(|body| RequestBody::Http1(body, of_body));
+        let exchange = Exchange::begin(own.clone());
+        own_position.is_answering.store(true, Relaxed);
         async move {
-            let answer = request::answer(proxy, connection, request, hints.as_ref()).await;
+            let answer = request::answer(proxy, exchange, request, hints.as_ref()).await;
             if let Some(hints) = hints.filter(|hints| !hints.is_empty()) {
                 // hyper flushes meanwhile
                 tokio::task::yield_now().await;
@@ -111,6 +115,7 @@ where
     let is_sending = || position.has_begun.swap(false, Relaxed);
     let (flush, retired) = (|_: &mut Context| {}, std::future::pending());
     watch(&connection, socket, served, flush, retired, is_sending, |it| {
+        position.is_overdue.store(true, Relaxed);
         it.graceful_shutdown()
     })
     .await;
@@ -121,6 +126,23 @@ struct RequestLines {
     position: Arc<Position>,
     /// The bytes that are known to have no end of a line.
     searched: usize,
+    /// Of the last one.
+    flaw: Option<Refusal>,
+}
+
+impl RequestLines {
+    fn mender(position: Arc<Position>) -> Mender<Self> {
+        let lines = Self {
+            position,
+            searched: 0,
+            flaw: None,
+        };
+        Mender::new(lines, 0)
+    }
+
+    fn is_in_header(&self) -> bool {
+        self.searched > 0 || self.position.next.load(Relaxed) == IN_HEADER
+    }
 }
 
 impl Scan for RequestLines {
@@ -138,9 +160,9 @@ impl Scan for RequestLines {
             return Step::Wait;
         }
         self.position.next.store(IN_HEADER, Relaxed);
-        let line = &data[..end.map_or(0, |end| searched + end)];
-        let is_request = line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0");
-        match escape(line).filter(|_| is_request) {
+        let line = &data[..end.map_or(data.len(), |end| searched + end)];
+        self.flaw = Refusal::of_line(line, data);
+        match escape(line).filter(|_| is_request_line(line)) {
             Some(mended) => Step::Replace(line.len(), mended),
             None => Step::Pass(data.len()),
         }
@@ -151,29 +173,54 @@ impl Scan for RequestLines {
 struct Wire<S> {
     stream: S,
     mender: Mender<RequestLines>,
+    connection: Arc<Connection>,
     position: Arc<Position>,
     hints: Arc<Hints>,
-    /// Of interim answers.
+    /// Of interim answers and refusals.
     unsent: Vec<u8>,
+    /// Nothing is read after a refusal.
+    has_refused: bool,
     linger: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: AsyncWrite + Unpin> Wire<S> {
-    fn new(stream: S, position: Arc<Position>, hints: Arc<Hints>) -> Self {
-        let mender = Mender::new(
-            RequestLines {
-                position: position.clone(),
-                searched: 0,
-            },
-            0,
-        );
+    fn new(stream: S, connection: Arc<Connection>, position: Arc<Position>, hints: Arc<Hints>) -> Self {
         Self {
             stream,
-            mender,
+            mender: RequestLines::mender(position.clone()),
+            connection,
             position,
             hints,
             unsent: Vec::new(),
+            has_refused: false,
             linger: None,
+        }
+    }
+
+    fn is_answering(&self) -> bool {
+        self.position.is_answering.load(Relaxed)
+    }
+
+    fn refuse(&mut self, refusal: Refusal) {
+        if !std::mem::replace(&mut self.has_refused, true) {
+            self.unsent.extend(refusal.to_bytes());
+        }
+    }
+
+    /// Takes hyper's own answer, and sends one that says why.
+    fn explain(&mut self, head: &[u8]) -> Poll<io::Result<usize>> {
+        self.refuse(
+            self.mender
+                .scan
+                .flaw
+                .unwrap_or_else(|| Refusal::of_bare_answer(head)),
+        );
+        Poll::Ready(Ok(head.len()))
+    }
+
+    fn refuse_if_overdue(&mut self) {
+        if self.position.is_overdue.load(Relaxed) && !self.is_answering() && self.mender.scan.is_in_header() {
+            self.refuse(Refusal::SlowHeader);
         }
     }
 
@@ -190,6 +237,9 @@ impl<S: AsyncWrite + Unpin> Wire<S> {
 
 impl<S: AsyncRead + Unpin> AsyncRead for Wire<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context, into: &mut ReadBuf) -> Poll<io::Result<()>> {
+        if self.has_refused {
+            return Poll::Ready(Ok(()));
+        }
         let Self { mender, stream, .. } = self.get_mut();
         mender.poll_read(stream, context, into)
     }
@@ -197,6 +247,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Wire<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Wire<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context, data: &[u8]) -> Poll<io::Result<usize>> {
+        if !self.is_answering() {
+            return self.explain(data);
+        }
         ready!(self.poll_unsent(context))?;
         Pin::new(&mut self.stream).poll_write(context, data)
     }
@@ -206,6 +259,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Wire<S> {
         context: &mut Context,
         data: &[IoSlice],
     ) -> Poll<io::Result<usize>> {
+        if !self.is_answering() {
+            return self.explain(data.iter().find(|part| !part.is_empty()).map_or(&[], |part| part));
+        }
         ready!(self.poll_unsent(context))?;
         Pin::new(&mut self.stream).poll_write_vectored(context, data)
     }
@@ -216,6 +272,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Wire<S> {
 
     /// hyper calls this each time that it is polled and has written all that it has. So this is between two answers.
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
+        if !self.connection.has_requests() && self.position.next.load(Relaxed) != UPGRADED {
+            self.position.is_answering.store(false, Relaxed);
+        }
+        self.refuse_if_overdue();
         ready!(self.poll_unsent(context))?;
         for hint in self.hints.take(context) {
             self.unsent
@@ -230,7 +290,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Wire<S> {
         Pin::new(&mut self.stream).poll_flush(context)
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<io::Result<()>> {
+        ready!(self.poll_unsent(context))?;
         let Self {
             stream,
             position,
@@ -266,13 +327,7 @@ mod tests {
             next: next.into(),
             ..Position::default()
         });
-        Mender::new(
-            RequestLines {
-                position,
-                searched: 0,
-            },
-            0,
-        )
+        RequestLines::mender(position)
     }
 
     #[test]

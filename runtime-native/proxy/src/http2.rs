@@ -3,7 +3,7 @@
 use crate::answers::Answer;
 use crate::batched::batched;
 use crate::body::RequestBody;
-use crate::connections::Connection;
+use crate::connections::{Connection, Exchange};
 use crate::hints::Hints;
 use crate::proxy::Proxy;
 use crate::request;
@@ -28,6 +28,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const MAX_STREAMS: u32 = 128;
 /// All requests between two nodes share a connection.
 const MAX_PEER_STREAMS: u32 = 20_000;
+/// More than a request may have, so that its client can be told why it is refused. Beyond this, h2 answers with a bare status.
+const MAX_READ_HEADER_BYTES: u32 = 4 * MAX_HEADER_BYTES as u32;
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
 pub async fn serve<S>(proxy: &'static Proxy, connection: Arc<Connection>, socket: RawFd, stream: S)
@@ -38,7 +40,7 @@ where
     let max_streams = if is_peer { MAX_PEER_STREAMS } else { MAX_STREAMS };
     let (stream, flush) = batched(stream);
     let handshake = h2::server::Builder::new()
-        .max_header_list_size(MAX_HEADER_BYTES as u32 * if is_peer { 2 } else { 1 })
+        .max_header_list_size(MAX_READ_HEADER_BYTES)
         .max_send_buffer_size(MAX_BUFFER_BYTES)
         .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(if is_peer { SHARED_WINDOW } else { CONNECTION_WINDOW })
@@ -99,7 +101,12 @@ async fn exchange(
         request.map(|body| RequestBody::Http2(body, length)),
         Arc::<Hints>::default(),
     );
-    let mut answering = pin!(request::answer(proxy, connection, request, Some(&hints)));
+    let mut answering = pin!(request::answer(
+        proxy,
+        Exchange::begin(connection),
+        request,
+        Some(&hints)
+    ));
     let answer = poll_fn(|context| {
         let polled = answering.as_mut().poll(context);
         for hint in hints.take(context) {

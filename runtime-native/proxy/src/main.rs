@@ -28,6 +28,7 @@ mod proxy;
 mod proxy_protocol;
 mod readiness;
 mod redirects;
+mod refusals;
 mod request;
 mod rules;
 mod sandbox;

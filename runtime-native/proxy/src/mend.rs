@@ -49,7 +49,7 @@ pub trait Scan {
 
 /// Bytes that need no change are not copied.
 pub struct Mender<S> {
-    scan: S,
+    pub scan: S,
     passing: usize,
     held: Vec<u8>,
     ready: Bytes,

@@ -19,6 +19,10 @@ pub enum Told {
     Client(IpAddr),
 }
 
+pub fn is_header(start: &[u8]) -> bool {
+    start.starts_with(TEXT) || start.starts_with(BINARY)
+}
+
 /// Reads the header if there is one.
 pub async fn client(stream: &mut TcpStream) -> io::Result<Told> {
     let client = if begins_with(stream, TEXT).await? {

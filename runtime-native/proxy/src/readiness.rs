@@ -1,6 +1,7 @@
 //! Tells load balancers whether to send traffic to this node.
 
 use crate::answers::{self, Answer};
+use crate::config::Peer;
 use crate::lock;
 use crate::table::Table;
 use hyper::StatusCode;
@@ -13,6 +14,26 @@ pub const PATH: &str = "/.creel/ready";
 /// Balancers ask more often.
 const MEMORY: Duration = Duration::from_secs(120);
 
+/// What the managers say of this node.
+#[derive(Default)]
+pub enum Standing {
+    /// They do not list it, as after its removal.
+    #[default]
+    Outside,
+    Drained,
+    /// With the end of its pause, since the epoch.
+    Member(Duration),
+}
+
+impl Standing {
+    pub fn of(node: &Peer) -> Self {
+        match node.is_drained {
+            true => Self::Drained,
+            false => Self::Member(Duration::from_millis(node.paused_until)),
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct Readiness {
     asked: Mutex<Option<Instant>>,
@@ -22,17 +43,43 @@ impl Readiness {
     pub fn answer(&self, table: &Table) -> Answer {
         *lock(&self.asked) = Some(Instant::now());
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let answer = if table.is_drained {
-            answers::text(StatusCode::SERVICE_UNAVAILABLE, "This node is drained.\n")
-        } else if now < table.paused_until {
-            answers::text(StatusCode::SERVICE_UNAVAILABLE, "This node takes a pause.\n")
-        } else {
-            answers::text(StatusCode::OK, "This node is ready.\n")
+        let no = |why: &'static str| answers::text(StatusCode::SERVICE_UNAVAILABLE, why);
+        let answer = match table.standing {
+            Standing::Outside => no("This node is not in the cluster.\n"),
+            Standing::Drained => no("This node is drained.\n"),
+            Standing::Member(paused_until) if now < paused_until => no("This node takes a pause.\n"),
+            Standing::Member(_) => answers::text(StatusCode::OK, "This node is ready.\n"),
         };
         answers::with(answer, CACHE_CONTROL, "no-store")
     }
 
     pub fn has_balancer(&self) -> bool {
         lock(&self.asked).is_some_and(|at| at.elapsed() < MEMORY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// What node `a` answers if the managers list this one node.
+    fn status(id: &str, is_drained: bool, paused_until: u64) -> u16 {
+        let peer = json!({ "nodeId": id, "addr": "", "key": "", "isDrained": is_drained, "pausedUntil": paused_until });
+        let entries =
+            [("identity", json!({ "nodeId": "a", "key": "" })), ("peer", peer)].map(|(kind, value)| {
+                let text = json!({ "$case": kind, "value": value }).to_string();
+                (kind.to_owned(), (serde_json::from_str(&text).unwrap(), text))
+            });
+        let table = Table::new(&entries.into(), &Table::default());
+        Readiness::default().answer(&table).status().as_u16()
+    }
+
+    #[test]
+    fn says_no_while_the_node_is_drained_or_paused_and_after_its_removal() {
+        assert_eq!(status("a", false, 1), 200);
+        assert_eq!(status("a", true, 0), 503);
+        assert_eq!(status("a", false, u64::MAX), 503);
+        assert_eq!(status("b", false, 0), 503);
     }
 }

@@ -6,14 +6,15 @@ use crate::auth::Verdict;
 use crate::balancer::Wish;
 use crate::body::{RequestBody, Upload};
 use crate::config::Https;
-use crate::connections::{Connection, Exchange};
+use crate::connections::Exchange;
 use crate::forward::{Forwarding, forward};
-use crate::headers::{self, MAX_FIELDS, Origin};
+use crate::headers::{self, Origin};
 use crate::hints::Hints;
 use crate::paths::{self, Found};
 use crate::proxy::Proxy;
 use crate::readiness;
-use crate::rules::Visit;
+use crate::refusals::Refusal;
+use crate::rules::{MAINTENANCE, Visit};
 use crate::sockets::Role;
 use crate::table::{Route, Table};
 use hyper::header::{CONNECTION, HOST, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -31,13 +32,12 @@ const ROUTE_WAIT: Duration = Duration::from_secs(5);
 
 pub async fn answer(
     proxy: &'static Proxy,
-    connection: Arc<Connection>,
+    mut exchange: Exchange,
     request: Request<RequestBody>,
     hints: Option<&Arc<Hints>>,
 ) -> Answer {
     let is_http2 = request.version() == Version::HTTP_2;
-    let is_peer = connection.role == Role::Peers;
-    let mut exchange = Exchange::begin(connection);
+    let is_peer = exchange.connection.role == Role::Peers;
     let mut answer = match is_peer {
         true => tell_cause(Box::pin(from_peer(proxy, &exchange, request, hints)).await),
         false if exchange.connection.is_surplus => {
@@ -155,7 +155,12 @@ async fn from_client(
         }
     };
     let took = arrived.elapsed();
-    if let Some(route) = &route {
+    // A wildcard's route is watched for errors also while some of its hosts are in maintenance.
+    let cause = answer.extensions().get::<Cause>();
+    if let Some(route) = route
+        .as_ref()
+        .filter(|_| cause.is_none_or(|it| it.code != MAINTENANCE))
+    {
         route.state.metrics.count(answer.status(), took);
     }
     if route.as_ref().is_none_or(|route| route.config.log) {
@@ -170,7 +175,7 @@ async fn from_client(
                 .as_ref()
                 .and_then(|route| route.id.to_str().ok())
                 .unwrap_or_default(),
-            cause: answer.extensions().get(),
+            cause,
         });
     }
     answer
@@ -189,11 +194,8 @@ fn find_route(table: &Table, head: &Parts, host: &str) -> Result<Arc<Route>, Box
         let answer = answers::bad_request("The length of the request's body is not clear.\n");
         return Err(Box::new(answers::with(answer, CONNECTION, "close")));
     }
-    if head.headers.keys_len() > MAX_FIELDS {
-        return refuse(
-            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
-            "The request has too many fields.\n",
-        );
+    if head.version == Version::HTTP_2 && headers::is_too_large(head) {
+        return refuse(Refusal::LargeHeader.status(), Refusal::LargeHeader.text());
     }
     if let Some(answer) = path
         .strip_prefix(CHALLENGES)

@@ -14,7 +14,11 @@ use hyper::header::{
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
+use std::collections::HashMap;
 use std::net::IpAddr;
+
+/// The cause in the access log.
+pub const MAINTENANCE: &str = "maintenance";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -30,6 +34,9 @@ pub struct Rules {
     error_statuses: Vec<StatusRange>,
     pub allow: Subnets,
     maintenance: Option<Maintenance>,
+    /// Of single hosts of a wildcard.
+    #[serde(default)]
+    host_maintenances: HashMap<String, Maintenance>,
 }
 
 /// A value that JSON has as a string.
@@ -118,11 +125,9 @@ impl Visit {
 impl Rules {
     /// The answer for a request that is to get no further, whoever asks.
     pub fn intercept(&self, visit: &Visit) -> Option<Answer> {
-        if self
-            .maintenance
-            .as_ref()
-            .is_some_and(|it| !it.allow.contains(visit.client))
-        {
+        let host = visit.host.split(':').next().unwrap_or_default();
+        let maintenance = self.host_maintenances.get(host).or(self.maintenance.as_ref());
+        if maintenance.is_some_and(|it| !it.allow.contains(visit.client)) {
             let text = "This site is down for maintenance. Please try again later.\n";
             let answer = answers::text(StatusCode::SERVICE_UNAVAILABLE, text);
             let answer = answers::with(
@@ -130,7 +135,7 @@ impl Rules {
                 CACHE_CONTROL,
                 "no-store",
             );
-            return Some(answers::because(answer, "maintenance", None));
+            return Some(answers::because(answer, MAINTENANCE, None));
         }
         let url = (!self.redirects.is_empty()).then(|| visit.url())?;
         self.redirects

@@ -3,6 +3,7 @@
 use crate::connections::{Connection, Use};
 use crate::proxy::Proxy;
 use crate::proxy_protocol::Told;
+use crate::refusals::Refusal;
 use crate::sockets::{self, Role};
 use crate::{http1, http2, lock, peer_tls, proxy_protocol, tls};
 use std::future::poll_fn;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::task::Context;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// For each step until a connection's first request has its header: the PROXY protocol, the handshake, the header itself.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -87,10 +88,14 @@ async fn open(
     let (role, socket, limit) = (connection.role, stream.as_raw_fd(), start_timeout(&connection));
     if connection.is_trusted && role != Role::Peers {
         let told = Box::pin(timeout(limit, proxy_protocol::client(&mut stream))).await;
-        match told.ok()?.ok()? {
-            Told::Client(client) => connection = admit(proxy, role, client)?,
-            Told::NoClient => Arc::get_mut(&mut connection)?.hides_client = true,
-            Told::Nothing => {}
+        match told.ok()? {
+            Ok(Told::Client(client)) => connection = admit(proxy, role, client)?,
+            Ok(Told::NoClient) => Arc::get_mut(&mut connection)?.hides_client = true,
+            Ok(Told::Nothing) => {}
+            Err(_) => {
+                Box::pin(Refusal::BrokenProxy.send(stream)).await;
+                return None;
+            }
         }
     }
     let secured = match role {
@@ -102,7 +107,15 @@ async fn open(
             }
             return Some(());
         }
-        Role::Https => Box::pin(timeout(limit, tls::accept(proxy, stream))).await,
+        Role::Https => {
+            let end = Instant::now() + limit;
+            let refusal = Box::pin(timeout_at(end, Refusal::instead_of_tls(&stream))).await;
+            if let Some(refusal) = refusal.ok()?.ok()? {
+                Box::pin(refusal.send(stream)).await;
+                return None;
+            }
+            Box::pin(timeout_at(end, tls::accept(proxy, stream))).await
+        }
         Role::Peers => Box::pin(timeout(SHORT_START_TIMEOUT, peer_tls::accept(proxy, stream))).await,
     };
     let stream = secured.ok()??;

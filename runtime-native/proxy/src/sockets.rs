@@ -99,6 +99,9 @@ fn receive(predecessor: &Path) -> io::Result<Vec<TcpListener>> {
     Ok(listeners)
 }
 
+/// A phone may have no network for a while: with `tune`'s times, its quiet connection is kept for 150 s.
+const CLIENT_PROBES: u32 = 12;
+
 /// Listens on all addresses of both versions of IP, or of IPv4 if the kernel has no other.
 fn listen(port: u16) -> io::Result<TcpListener> {
     let (socket, address) = match Socket::new(Domain::IPV6, Type::STREAM, None) {
@@ -114,6 +117,7 @@ fn listen(port: u16) -> io::Result<TcpListener> {
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     tune(&socket)?;
+    socket.set_tcp_keepalive(&socket2::TcpKeepalive::new().with_retries(CLIENT_PROBES))?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())

@@ -5,6 +5,7 @@ use crate::clients::RateLimiter;
 use crate::config::{self, Entries, Entry, Https, Shared, Subnets};
 use crate::metrics::Metrics;
 use crate::peer_tls::{self, PeerIdentity};
+use crate::readiness::Standing;
 use crate::tls::Certificate;
 use crate::upstream::{Place, Upstream};
 use hyper::header::HeaderValue;
@@ -30,10 +31,7 @@ pub struct Table {
     pub identity: Option<Arc<PeerIdentity>>,
     /// The public keys of the cluster's proxies.
     pub peer_keys: HashSet<Vec<u8>>,
-    /// Of this node.
-    pub is_drained: bool,
-    /// Since the epoch.
-    pub paused_until: Duration,
+    pub standing: Standing,
 }
 
 pub struct Route {
@@ -118,8 +116,7 @@ impl Table {
             }
         }
         if let Some(own) = nodes.iter().find(|node| node.node_id == parts.node_id) {
-            (table.is_drained, table.paused_until) =
-                (own.is_drained, Duration::from_millis(own.paused_until));
+            table.standing = Standing::of(own);
         }
         for config in routes {
             let route = table.add(format!("{}{}", config.host, config.path), config, &parts, before);

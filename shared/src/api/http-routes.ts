@@ -15,6 +15,8 @@ export interface HttpRoute {
   Redirect?: string;
   /** Present while its visitors get status 503, except those from the subnets in `Allow`. `Since` is RFC 3339. */
   Maintenance?: { Since: string; Allow: string[] };
+  /** Of a wildcard: those of its hosts that are in maintenance by themselves. */
+  HostsInMaintenance?: string[];
   /** The tasks that get requests, and the number that the service should have. */
   Tasks: { Serving: number; Desired: number };
   /** Absent if the host has no HTTPS, and in the first moments of a route. */
@@ -160,7 +162,7 @@ export const RenewalSchema = Type.Object({
 
 /** The body of POST /creel/routes/maintenance. */
 export const MaintenanceSchema = Type.Object({
-  /** `HOST` for all its routes, or `HOST/PATH` for one. */
+  /** `HOST` for all its paths, also those that a wildcard serves, or `HOST/PATH` for one route. */
   Route: Type.String({ maxLength: 600 }),
   On: Type.Boolean(),
   /** Addresses and subnets of the clients that still reach the tasks. */
@@ -189,7 +191,7 @@ export interface HttpRouteApi {
   "GET /creel/routes/ca": { response: { Certificate: string } };
   /** Orders a host's certificate now, with a new key. */
   "POST /creel/routes/renew": { body: Static<typeof RenewalSchema>; status: 204 };
-  /** Begins or ends the maintenance of routes, and returns their ids. */
+  /** Begins or ends the maintenance of routes, and returns the host with the path of each. */
   "POST /creel/routes/maintenance": {
     body: Static<typeof MaintenanceSchema>;
     response: { Routes: string[] };

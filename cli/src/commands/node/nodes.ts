@@ -3,6 +3,12 @@ import { invalid } from "@creel/shared/errors";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { type Context, forEachName } from "../../context.ts";
+import {
+  type BalancerOptions,
+  balancerOption,
+  balancerWaitMs,
+  turnAwayBefore,
+} from "../../machines/balancers.ts";
 import { keyValues } from "../../options/key-values.ts";
 import { collect } from "../../options/values.ts";
 import { defineInspect } from "../../output/inspect.ts";
@@ -12,7 +18,7 @@ import { findNode } from "./find.ts";
 import { foldersOn, folderText } from "./folders.ts";
 import { moveVolumesOff, warnOfStoppedServices } from "./move-volumes.ts";
 
-interface UpdateOptions {
+interface UpdateOptions extends BalancerOptions {
   availability?: string;
   role?: string;
   labelAdd?: string[];
@@ -25,7 +31,7 @@ export function inspect(command: Command, bind: Bind): void {
 }
 
 export function update(command: Command, bind: Bind): void {
-  command
+  balancerOption(command)
     .argument("<node>")
     .addOption(
       new Option("--availability <state>", "which tasks the node runs: all, no new ones, or none").choices([
@@ -39,7 +45,9 @@ export function update(command: Command, bind: Bind): void {
     .option("--label-rm <key>", "remove a label", collect)
     .action(
       bind(async (context: Context, name: string, o: UpdateOptions) => {
-        await updateNode(context, name, (spec) => withOptions(spec, o));
+        const edit = (spec: NodeSpec): NodeSpec => withOptions(spec, o);
+        if (o.availability === "drain") await drainNode(context, name, edit, o);
+        else await updateNode(context, name, edit);
         context.print(name);
       }),
     );
@@ -65,11 +73,11 @@ function withOptions(spec: NodeSpec, o: UpdateOptions): NodeSpec {
 }
 
 export function drain(command: Command, bind: Bind): void {
-  command
+  balancerOption(command)
     .argument("<node...>")
     .option("--move-volumes", "first move the volumes of its services to other nodes")
     .action(
-      bind((context: Context, names: string[], o: { moveVolumes?: boolean }) =>
+      bind((context: Context, names: string[], o: BalancerOptions & { moveVolumes?: boolean }) =>
         forEachName(context, names, async (name) => {
           if (o.moveVolumes && context.planning)
             throw invalid("a plan cannot move volumes: leave out --move-volumes");
@@ -77,7 +85,7 @@ export function drain(command: Command, bind: Bind): void {
           // not the client of a plan, which records what it is asked
           const folders = await foldersOn(new Client(context.client.host), ID);
           if (o.moveVolumes) await moveVolumesOff(context, ID);
-          await updateNode(context, name, (spec) => ({ ...spec, Availability: "drain" }));
+          await drainNode(context, name, (spec) => ({ ...spec, Availability: "drain" }), o);
           for (const each of folders) context.warn(`WARNING: ${folderText(each, Description.Hostname)}`);
           if (!context.planning) await warnOfStoppedServices(context, ID);
           return name;
@@ -130,6 +138,20 @@ export function ps(command: Command, bind: Bind): void {
     }),
   );
   examples(command, "creel node ps node2", "creel node ps --filter desired-state=running");
+}
+
+/** Like {@link updateNode}, for an `edit` that drains the node. */
+async function drainNode(
+  context: Context,
+  name: string,
+  edit: (spec: NodeSpec) => NodeSpec,
+  options: BalancerOptions,
+): Promise<void> {
+  const node = await findNode(context, name);
+  // before the wait, as it refuses wrong options
+  const isNew = edit(node.Spec).Availability !== node.Spec.Availability;
+  const waitMs = isNew && !context.planning ? balancerWaitMs(options) : 0;
+  await turnAwayBefore(context.client, node, waitMs, context.warn, () => updateNode(context, name, edit));
 }
 
 /** Updates a node's spec; false if `edit` changes nothing. */

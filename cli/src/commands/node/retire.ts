@@ -1,4 +1,3 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { Node } from "@creel/shared/api/nodes";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
@@ -6,9 +5,9 @@ import type { Context } from "../../context.ts";
 import { Exit } from "../../error.ts";
 import {
   type BalancerOptions,
-  balancedNodes,
   balancerOption,
   balancerWaitMs,
+  turnAwayBefore,
 } from "../../machines/balancers.ts";
 import { promote } from "../../machines/joining.ts";
 import { changeContextHosts, changeNode, STEP_MS, sshTargetOf } from "../../machines/nodes.ts";
@@ -80,13 +79,10 @@ function stepsOf(context: Context, plan: Retirement, timeoutMs: number, balancer
     {
       lines: plan.taskLines,
       async run() {
-        print(`Moving the tasks off ${name}`);
-        const hasBalancer = node.Status.State === "ready" && (await balancedNodes(client)).includes(node.ID);
-        await drain(client, node, timeoutMs);
-        if (hasBalancer) {
-          print(`Waiting for the load balancer to notice that ${name} is not ready`);
-          await delay(balancerMs);
-        }
+        await turnAwayBefore(client, node, balancerMs, print, () => {
+          print(`Moving the tasks off ${name}`);
+          return drain(client, node, timeoutMs);
+        });
         // A deployment may have put data there meanwhile.
         await moveVolumesOff(context, node.ID);
       },

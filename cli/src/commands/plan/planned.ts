@@ -10,7 +10,7 @@ import { planLines } from "./show.ts";
 /** Exit status if some tasks cannot be placed. */
 const DOES_NOT_FIT_STATUS = 2;
 /** Options for waiting, which a plan does not do. */
-const HIDDEN_OPTIONS = new Set(["--detach", "--wait", "--timeout", "--quiet"]);
+const HIDDEN_OPTIONS = new Set(["--detach", "--wait", "--timeout", "--quiet", "--balancer-wait"]);
 
 /** A client that sends read requests, and records changes instead of sending them. */
 class PlanningClient extends Client {

@@ -6,7 +6,7 @@ import type { Context } from "../../context.ts";
 export function maintenance(command: Command, bind: Bind): void {
   command
     .addArgument(new Argument("<state>", "on or off").choices(["on", "off"]))
-    .argument("<route>", "HOST for all its routes, or HOST/PATH for one")
+    .argument("<route>", "HOST for all its paths, or HOST/PATH for one route")
     .option("--allow <subnets>", "addresses and subnets of clients that still reach the site, with commas")
     .action(
       bind(async ({ client, print }: Context, state: string, route: string, o: { allow?: string }) => {

@@ -11,8 +11,7 @@ const view: ListView<HttpRoute> = {
     Host: (route) => route.Host,
     Path: (route) => route.Path,
     Service: (route) => route.ServiceName,
-    Tasks: ({ Redirect, Maintenance, Tasks }) =>
-      `${Redirect ? "redirect" : `${Tasks.Serving}/${Tasks.Desired}`}${Maintenance ? ", in maintenance" : ""}`,
+    Tasks: tasksText,
     Redirect: (route) => route.Redirect ?? "",
     Certificate: (route) => certificateText(route.Certificate),
     Error: (route) => errorOf(route) ?? "",
@@ -20,6 +19,12 @@ const view: ListView<HttpRoute> = {
   columns: ["Route", "Service", "Tasks", "Certificate"],
   quiet: "Route",
 };
+
+function tasksText({ Redirect, Maintenance, HostsInMaintenance, Tasks }: HttpRoute): string {
+  const tasks = Redirect ? "redirect" : `${Tasks.Serving}/${Tasks.Desired}`;
+  if (Maintenance) return `${tasks}, in maintenance`;
+  return HostsInMaintenance ? `${tasks}, in maintenance for ${HostsInMaintenance.join(", ")}` : tasks;
+}
 
 function certificateText(certificate: HostCertificate | undefined): string {
   if (!certificate) return "none";

@@ -181,7 +181,7 @@ export interface AcmeFailure {
 
 /** Written by control. The route's visitors get status 503. */
 export interface Maintenance {
-  /** of the route */
+  /** of the route; with `host`, see manager/src/sites/maintenance.ts */
   id: string;
   meta:
     | Meta
@@ -190,6 +190,12 @@ export interface Maintenance {
   serviceId: string;
   /** subnets of the clients that still reach the tasks */
   allow: string[];
+  /** it is only for this one of the hosts of a wildcard */
+  host?:
+    | string
+    | undefined;
+  /** set with `host` */
+  routeId?: string | undefined;
 }
 
 export interface SetMaintenance {
@@ -197,6 +203,8 @@ export interface SetMaintenance {
   routes: string[];
   on: boolean;
   allow: string[];
+  /** routes that serve it as a wildcard go on serving their other hosts */
+  host?: string | undefined;
 }
 
 /** Written by the user. The node tells balancers to send it no traffic. */
@@ -277,7 +285,16 @@ export interface ProxyRules {
   errorStatuses: ProxyStatusRange[];
   /** counts instead of the route's, which is for proxies that do not know the rules */
   allow: string[];
-  maintenance: ProxyMaintenance | undefined;
+  maintenance:
+    | ProxyMaintenance
+    | undefined;
+  /** by hosts of a wildcard; each counts instead of `maintenance` */
+  hostMaintenances: { [key: string]: ProxyMaintenance };
+}
+
+export interface ProxyRules_HostMaintenancesEntry {
+  key: string;
+  value: ProxyMaintenance | undefined;
 }
 
 export interface ProxyField {
@@ -2193,7 +2210,7 @@ export const AcmeFailure: MessageFns<AcmeFailure> = {
 };
 
 function createBaseMaintenance(): Maintenance {
-  return { id: "", meta: undefined, serviceId: "", allow: [] };
+  return { id: "", meta: undefined, serviceId: "", allow: [], host: undefined, routeId: undefined };
 }
 
 export const Maintenance: MessageFns<Maintenance> = {
@@ -2209,6 +2226,12 @@ export const Maintenance: MessageFns<Maintenance> = {
     }
     for (const v of message.allow) {
       writer.uint32(34).string(v!);
+    }
+    if (message.host !== undefined) {
+      writer.uint32(42).string(message.host);
+    }
+    if (message.routeId !== undefined) {
+      writer.uint32(50).string(message.routeId);
     }
     return writer;
   },
@@ -2258,6 +2281,22 @@ export const Maintenance: MessageFns<Maintenance> = {
             message.allow.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.routeId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2280,6 +2319,12 @@ export const Maintenance: MessageFns<Maintenance> = {
         ? globalThis.String(object.service_id)
         : "",
       allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
+      host: isSet(object.host) ? globalThis.String(object.host) : undefined,
+      routeId: isSet(object.routeId)
+        ? globalThis.String(object.routeId)
+        : isSet(object.route_id)
+        ? globalThis.String(object.route_id)
+        : undefined,
     };
   },
 
@@ -2297,6 +2342,12 @@ export const Maintenance: MessageFns<Maintenance> = {
     if (message.allow?.length) {
       obj.allow = message.allow;
     }
+    if (message.host !== undefined) {
+      obj.host = message.host;
+    }
+    if (message.routeId !== undefined) {
+      obj.routeId = message.routeId;
+    }
     return obj;
   },
 
@@ -2309,12 +2360,14 @@ export const Maintenance: MessageFns<Maintenance> = {
     message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
     message.serviceId = object.serviceId ?? "";
     message.allow = object.allow?.map((e) => e) || [];
+    message.host = object.host ?? undefined;
+    message.routeId = object.routeId ?? undefined;
     return message;
   },
 };
 
 function createBaseSetMaintenance(): SetMaintenance {
-  return { routes: [], on: false, allow: [] };
+  return { routes: [], on: false, allow: [], host: undefined };
 }
 
 export const SetMaintenance: MessageFns<SetMaintenance> = {
@@ -2327,6 +2380,9 @@ export const SetMaintenance: MessageFns<SetMaintenance> = {
     }
     for (const v of message.allow) {
       writer.uint32(26).string(v!);
+    }
+    if (message.host !== undefined) {
+      writer.uint32(34).string(message.host);
     }
     return writer;
   },
@@ -2368,6 +2424,14 @@ export const SetMaintenance: MessageFns<SetMaintenance> = {
             message.allow.push(reader.string());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2385,6 +2449,7 @@ export const SetMaintenance: MessageFns<SetMaintenance> = {
       routes: globalThis.Array.isArray(object?.routes) ? object.routes.map((e: any) => globalThis.String(e)) : [],
       on: isSet(object.on) ? globalThis.Boolean(object.on) : false,
       allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
+      host: isSet(object.host) ? globalThis.String(object.host) : undefined,
     };
   },
 
@@ -2399,6 +2464,9 @@ export const SetMaintenance: MessageFns<SetMaintenance> = {
     if (message.allow?.length) {
       obj.allow = message.allow;
     }
+    if (message.host !== undefined) {
+      obj.host = message.host;
+    }
     return obj;
   },
 
@@ -2410,6 +2478,7 @@ export const SetMaintenance: MessageFns<SetMaintenance> = {
     message.routes = object.routes?.map((e) => e) || [];
     message.on = object.on ?? false;
     message.allow = object.allow?.map((e) => e) || [];
+    message.host = object.host ?? undefined;
     return message;
   },
 };
@@ -3476,6 +3545,7 @@ function createBaseProxyRules(): ProxyRules {
     errorStatuses: [],
     allow: [],
     maintenance: undefined,
+    hostMaintenances: {},
   };
 }
 
@@ -3514,6 +3584,9 @@ export const ProxyRules: MessageFns<ProxyRules> = {
     if (message.maintenance !== undefined) {
       ProxyMaintenance.encode(message.maintenance, writer.uint32(90).fork()).join();
     }
+    globalThis.Object.entries(message.hostMaintenances).forEach(([key, value]: [string, ProxyMaintenance]) => {
+      ProxyRules_HostMaintenancesEntry.encode({ key: key as any, value }, writer.uint32(98).fork()).join();
+    });
     return writer;
   },
 
@@ -3618,6 +3691,17 @@ export const ProxyRules: MessageFns<ProxyRules> = {
             message.maintenance = ProxyMaintenance.decode(reader, reader.uint32());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            const entry12 = ProxyRules_HostMaintenancesEntry.decode(reader, reader.uint32());
+            if (entry12.value !== undefined) {
+              message.hostMaintenances[entry12.key] = entry12.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3669,6 +3753,33 @@ export const ProxyRules: MessageFns<ProxyRules> = {
         : [],
       allow: globalThis.Array.isArray(object?.allow) ? object.allow.map((e: any) => globalThis.String(e)) : [],
       maintenance: isSet(object.maintenance) ? ProxyMaintenance.fromJSON(object.maintenance) : undefined,
+      hostMaintenances: isObject(object.hostMaintenances)
+        ? (globalThis.Object.entries(object.hostMaintenances) as [string, any][]).reduce(
+          (acc: { [key: string]: ProxyMaintenance }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: ProxyMaintenance.fromJSON(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : isObject(object.host_maintenances)
+        ? (globalThis.Object.entries(object.host_maintenances) as [string, any][]).reduce(
+          (acc: { [key: string]: ProxyMaintenance }, [key, value]: [string, any]) => {
+            globalThis.Object.defineProperty(acc, key, {
+              value: ProxyMaintenance.fromJSON(value),
+              enumerable: true,
+              configurable: true,
+              writable: true,
+            });
+            return acc;
+          },
+          {},
+        )
+        : {},
     };
   },
 
@@ -3707,6 +3818,15 @@ export const ProxyRules: MessageFns<ProxyRules> = {
     if (message.maintenance !== undefined) {
       obj.maintenance = ProxyMaintenance.toJSON(message.maintenance);
     }
+    if (message.hostMaintenances) {
+      const entries = globalThis.Object.entries(message.hostMaintenances) as [string, ProxyMaintenance][];
+      if (entries.length > 0) {
+        obj.hostMaintenances = {};
+        entries.forEach(([k, v]) => {
+          obj.hostMaintenances[k] = ProxyMaintenance.toJSON(v);
+        });
+      }
+    }
     return obj;
   },
 
@@ -3731,6 +3851,103 @@ export const ProxyRules: MessageFns<ProxyRules> = {
     message.allow = object.allow?.map((e) => e) || [];
     message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
       ? ProxyMaintenance.fromPartial(object.maintenance)
+      : undefined;
+    message.hostMaintenances =
+      (globalThis.Object.entries(object.hostMaintenances ?? {}) as [string, ProxyMaintenance][]).reduce(
+        (acc: { [key: string]: ProxyMaintenance }, [key, value]: [string, ProxyMaintenance]) => {
+          if (value !== undefined) {
+            acc[key] = ProxyMaintenance.fromPartial(value);
+          }
+          return acc;
+        },
+        {},
+      );
+    return message;
+  },
+};
+
+function createBaseProxyRules_HostMaintenancesEntry(): ProxyRules_HostMaintenancesEntry {
+  return { key: "", value: undefined };
+}
+
+export const ProxyRules_HostMaintenancesEntry: MessageFns<ProxyRules_HostMaintenancesEntry> = {
+  encode(message: ProxyRules_HostMaintenancesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== undefined) {
+      ProxyMaintenance.encode(message.value, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProxyRules_HostMaintenancesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProxyRules_HostMaintenancesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = ProxyMaintenance.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): ProxyRules_HostMaintenancesEntry {
+    return {
+      key: isSet(object.key) ? globalThis.String(object.key) : "",
+      value: isSet(object.value) ? ProxyMaintenance.fromJSON(object.value) : undefined,
+    };
+  },
+
+  toJSON(message: ProxyRules_HostMaintenancesEntry): unknown {
+    const obj: any = {};
+    if (message.key !== "") {
+      obj.key = message.key;
+    }
+    if (message.value !== undefined) {
+      obj.value = ProxyMaintenance.toJSON(message.value);
+    }
+    return obj;
+  },
+
+  create(base?: DeepPartial<ProxyRules_HostMaintenancesEntry>): ProxyRules_HostMaintenancesEntry {
+    return ProxyRules_HostMaintenancesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProxyRules_HostMaintenancesEntry>): ProxyRules_HostMaintenancesEntry {
+    const message = createBaseProxyRules_HostMaintenancesEntry();
+    message.key = object.key ?? "";
+    message.value = (object.value !== undefined && object.value !== null)
+      ? ProxyMaintenance.fromPartial(object.value)
       : undefined;
     return message;
   },

@@ -1,0 +1,67 @@
+// Which DNS providers the manager's lego has.
+import { execFile } from "node:child_process";
+import { createReadStream, existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { promisify } from "node:util";
+import { invalid } from "@creel/shared";
+import { nearest } from "@creel/shared/text";
+
+const TIMEOUT_MS = 30_000;
+/** Longer than the path of a provider's package. */
+const OVERLAP = 100;
+/** Codes that lego takes for the same provider, of which its help names one. */
+const SYNONYMS: string[][] = [
+  ["acme-dns", "acmedns"],
+  ["dnsupdate", "rfc2136"],
+  ["domainnameshop", "domeneshop"],
+  ["edgedns", "fastdns"],
+  ["linode", "linodev4"],
+  ["webnames", "webnamesru"],
+];
+
+export interface DnsProviders {
+  /** The codes that lego's help names. */
+  listed: string[];
+  /** The providers' packages that the program contains. Debian leaves many out, and still lists them. */
+  built: string[];
+}
+
+/** Undefined without lego. A list that cannot be found out is empty. */
+export type FindDnsProviders = () => Promise<DnsProviders | undefined>;
+
+export const legoProviders: FindDnsProviders = async () => {
+  const programs = (process.env.PATH ?? "").split(delimiter).map((dir) => join(dir, "lego"));
+  const program = programs.find(existsSync);
+  if (program === undefined) return undefined;
+  const { stdout } = await promisify(execFile)(program, ["dnshelp"], { timeout: TIMEOUT_MS });
+  const [, codes] = /^(?:All DNS codes|Supported DNS providers):\n(.*)/m.exec(stdout) ?? [];
+  return { listed: codes?.match(/[\w-]+/g) ?? [], built: await packagesIn(program) };
+};
+
+/** A program of Go has the names of its functions, also if it is stripped. */
+async function packagesIn(program: string): Promise<string[]> {
+  const names = new Set<string>();
+  let text = "";
+  for await (const chunk of createReadStream(program, "latin1")) {
+    text = text.slice(-OVERLAP) + chunk;
+    for (const [, name = ""] of text.matchAll(/\/providers\/dns\/([a-z0-9]+)\./g)) names.add(name);
+  }
+  return [...names];
+}
+
+/** Refuses a provider that lego is known to lack. Returns warnings. */
+export function checkDnsProvider(provider: string, known: DnsProviders | undefined): string[] {
+  if (!known) return ["no certificate is ordered until every manager has the program lego: apt install lego"];
+  const codes = SYNONYMS.find((each) => each.includes(provider)) ?? [provider];
+  const lacks = (list: string[]): boolean => list.length > 0 && !codes.some((code) => list.includes(code));
+  if (lacks(known.listed)) {
+    const meant = nearest(provider, known.listed);
+    const advice = meant ? `did you mean ${meant}?` : "lego dnshelp lists them, and a newer lego has more";
+    throw invalid(`the manager's lego has no provider ${JSON.stringify(provider.slice(0, 50))}: ${advice}`);
+  }
+  if (lacks(known.built))
+    throw invalid(
+      `the manager's lego was built without the provider ${provider}, as Debian's is: install lego from its makers on every manager`,
+    );
+  return [];
+}

@@ -1,0 +1,119 @@
+//! Answers for what cannot be read as a request of HTTP/1. Each ends its connection.
+
+use crate::proxy_protocol;
+use crate::server::MAX_HEADER_BYTES;
+use hyper::StatusCode;
+use std::io;
+use std::time::{Duration, SystemTime};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// How long a client may go on sending a request that has been answered. Closing at once would reset the connection, and the answer.
+pub const LINGER: Duration = Duration::from_secs(30);
+/// The first bytes of a TLS handshake.
+const TLS: &[u8] = &[0x16, 0x03];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Refusal {
+    BrokenLine,
+    BrokenHeader,
+    LongUrl,
+    LargeHeader,
+    SlowHeader,
+    UntrustedProxy,
+    BrokenProxy,
+    HttpForHttps,
+    HttpsForHttp,
+}
+
+impl Refusal {
+    /// What is wrong with the first line, for the case that hyper refuses the request. `data` begins with `line`.
+    pub fn of_line(line: &[u8], data: &[u8]) -> Option<Self> {
+        if line.len() >= MAX_HEADER_BYTES {
+            Some(Self::LongUrl)
+        } else if is_request_line(line) {
+            None
+        } else if proxy_protocol::is_header(data) {
+            Some(Self::UntrustedProxy)
+        } else if data.starts_with(TLS) {
+            Some(Self::HttpsForHttp)
+        } else {
+            // an empty line may come before a request
+            (!line.is_empty()).then_some(Self::BrokenLine)
+        }
+    }
+
+    /// For an answer that hyper has made itself, which has no body.
+    pub fn of_bare_answer(head: &[u8]) -> Self {
+        match head.split(|byte| *byte == b' ').nth(1) {
+            Some(b"414") => Self::LongUrl,
+            Some(b"431") => Self::LargeHeader,
+            _ => Self::BrokenHeader,
+        }
+    }
+
+    /// For a connection to the port for HTTPS that begins with text instead of a handshake.
+    pub async fn instead_of_tls(stream: &TcpStream) -> io::Result<Option<Self>> {
+        let mut start = [0; 16];
+        let length = stream.peek(&mut start).await?;
+        Ok(match &start[..length] {
+            start if proxy_protocol::is_header(start) => Some(Self::UntrustedProxy),
+            [b'A'..=b'Z', ..] => Some(Self::HttpForHttps),
+            _ => None,
+        })
+    }
+
+    pub fn status(self) -> StatusCode {
+        match self {
+            Self::LongUrl => StatusCode::URI_TOO_LONG,
+            Self::LargeHeader => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            Self::SlowHeader => StatusCode::REQUEST_TIMEOUT,
+            _ => StatusCode::BAD_REQUEST,
+        }
+    }
+
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::BrokenLine => "The request does not begin with a line such as GET /path HTTP/1.1.\n",
+            Self::BrokenHeader => {
+                "The request is not valid HTTP: its URL has a space or a control character, or a field of its header is broken.\n"
+            }
+            Self::LongUrl => "The URL is longer than 64 KiB.\n",
+            Self::LargeHeader => {
+                "The request's header has more than 64 KiB or 1,000 fields. Deleting this site's cookies may help.\n"
+            }
+            Self::SlowHeader => "The request's header has not arrived in time.\n",
+            Self::UntrustedProxy => {
+                "The PROXY protocol is accepted only from the cluster's trusted proxies.\n"
+            }
+            Self::BrokenProxy => "The header of the PROXY protocol is not valid.\n",
+            Self::HttpForHttps => "This port speaks HTTPS, and the request is plain HTTP.\n",
+            Self::HttpsForHttp => "This port speaks plain HTTP, and the request is HTTPS.\n",
+        }
+    }
+
+    /// The whole answer.
+    pub fn to_bytes(self) -> Vec<u8> {
+        let (status, text) = (self.status(), self.text());
+        let (length, date) = (text.len(), httpdate::fmt_http_date(SystemTime::now()));
+        let fields =
+            format!("content-type: text/plain; charset=utf-8\r\ncontent-length: {length}\r\ndate: {date}");
+        format!("HTTP/1.1 {status}\r\nconnection: close\r\n{fields}\r\n\r\n{text}").into()
+    }
+
+    /// For a connection that hyper has not got.
+    pub async fn send(self, mut stream: TcpStream) {
+        let sent = async {
+            stream.write_all(&self.to_bytes()).await?;
+            stream.shutdown().await?;
+            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+        };
+        // the client has gone, or does not stop sending
+        let _ = timeout(LINGER, sent).await;
+    }
+}
+
+pub fn is_request_line(line: &[u8]) -> bool {
+    line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0")
+}
