@@ -1,0 +1,114 @@
+// The same fast and slow clients visit Creel's proxy, nginx and Caddy, each with its defaults. Caddy is left out if it is not installed.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { docker } from "../../src/cli.ts";
+import { useLab } from "../../src/fixture.ts";
+import { createSite, everywhere, prepareSites } from "../../src/sites/sites.ts";
+import { until } from "../../src/wait.ts";
+
+/** Text to send, or seconds to wait. */
+type Step = string | number;
+
+const head = (line: string, more = ""): string => `${line} HTTP/1.1\r\nHost: a.internal\r\n${more}\r\n`;
+const last = (line: string, more = ""): string => head(line, `Connection: close\r\n${more}`);
+const upload = (bytes: number): string => last("POST /", `Content-Length: ${bytes}\r\n`);
+const slowly = (parts: string[], seconds: number): Step[] => parts.flatMap((part) => [seconds, part]);
+
+/** With the status of Creel's last answer. */
+const CLIENTS: Record<string, [number, Step[]]> = {
+  "a cookie of 60 KB": [200, [last("GET /", `Cookie: ${"a".repeat(60_000)}\r\n`)]],
+  "a cookie of 70 KB": [431, [last("GET /", `Cookie: ${"a".repeat(70_000)}\r\n`)]],
+  "a URL of 60 KB": [200, [last(`GET /${"a".repeat(60_000)}`)]],
+  "a URL of 70 KB": [414, [last(`GET /${"a".repeat(70_000)}`)]],
+  "900 fields": [200, [last("GET /", "A: b\r\n".repeat(900))]],
+  "1,100 fields": [431, [last("GET /", "A: b\r\n".repeat(1100))]],
+  "an answer with 900 fields": [200, [last("GET /?fields=900")]],
+  "an upload of 20 MB": [200, [upload(20e6), "a".repeat(20e6)]],
+  "50 requests in a pipeline": [200, [head("GET /").repeat(49) + last("GET /")]],
+  "a first request after 40 s": [200, [40, last("GET /")]],
+  "a header that takes 30 s": [200, slowly([...last("GET /")], 0.5)],
+  "a header that stops for 80 s": [
+    408,
+    ["GET / HTTP/1.1\r\nHost: a.internal\r\n", 80, "Connection: close\r\n\r\n"],
+  ],
+  "a second request after 70 s": [200, [head("GET /?status=201"), 70, last("GET /")]],
+  "an upload of a byte in 40 s": [200, [upload(2), ...slowly(["a", "a"], 40)]],
+  "an upload that stops for 80 s": [408, [upload(2), "a", 80, "a"]],
+  "an answer after 80 s": [200, [last("GET /?wait=80000")]],
+};
+
+/** The last answer; empty if there is none. */
+async function visit(address: string, port: number, steps: Step[]): Promise<string> {
+  let got = "";
+  const socket = connect(port, address).on("data", (chunk) => (got += chunk));
+  // a refused client may be reset
+  const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
+  for (const step of steps) typeof step === "number" ? await delay(step * 1000) : socket.write(step);
+  await closed;
+  return got.slice(got.lastIndexOf("HTTP/1.1 "));
+}
+
+if (process.env.CREEL_TEST_LONG)
+  describe("the limits of routes", function () {
+    this.timeout(400_000);
+    const fixture = useLab({ nodes: 1 });
+
+    it("serve the clients that nginx serves, and tell the others why not", async () => {
+      const { lab } = fixture;
+      const { address } = lab.node("node1");
+      await prepareSites(lab);
+      const entrypoint = ["--entrypoint", "/node /creel/e2e/src/sites/odd-app.ts"];
+      await createSite(lab, "site", { hosts: "a.internal", https: "off" }, ...entrypoint);
+      await everywhere(lab, "http://a.internal/", 200);
+      const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}:8000";
+      const task = await docker(lab).ok("inspect", "-f", format, await docker(lab).ok("ps", "-q"));
+      const dir = join(lab.dir, "node1");
+      const folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
+        (it) => `${it}_temp_path ${dir}/${it};`,
+      );
+      writeFileSync(
+        join(dir, "nginx.conf"),
+        `daemon off; master_process off; user root; pid ${dir}/nginx.pid; events {}
+        http { access_log off; ${folders.join(" ")} server { listen 8081; location / { proxy_pass http://${task}; } } }`,
+      );
+      writeFileSync(join(dir, "Caddyfile"), `{\nadmin off\n}\n:8082\nreverse_proxy ${task}\n`);
+      const start = (...command: string[]): void => {
+        const [runner = "", ...args] = lab.command("node1", ["env", `HOME=${dir}`, ...command]);
+        // it ends with the lab
+        spawn(runner, args, { stdio: "ignore" });
+      };
+      start("nginx", "-c", join(dir, "nginx.conf"));
+      const hasCaddy = lab.exec("node1", ["sh", "-c", "command -v caddy"]).code === 0;
+      if (hasCaddy) start("caddy", "run", "--config", join(dir, "Caddyfile"));
+      const ports = hasCaddy ? [80, 8081, 8082] : [80, 8081];
+      for (const port of ports)
+        await until(`port ${port} answers`, async () =>
+          (await visit(address, port, [last("GET /")])).includes("site"),
+        );
+
+      const rows = await Promise.all(
+        Object.entries(CLIENTS).map(async ([client, [expected, steps]]) => {
+          const answers = await Promise.all(ports.map((port) => visit(address, port, steps)));
+          const [creel, nginx, caddy] = answers.map((answer) => Number(answer.slice(9, 12)));
+          return {
+            client,
+            expected,
+            creel,
+            nginx,
+            caddy,
+            hasReason: /\r\n\r\nThe .*\.\n$/.test(answers[0] ?? ""),
+          };
+        }),
+      );
+      console.table(rows, ["client", "creel", "nginx", "caddy"]);
+      const wrong = rows.filter(
+        ({ expected, creel, nginx, hasReason }) =>
+          creel !== expected || (creel !== 200 && (nginx === 200 || !hasReason)),
+      );
+      assert.deepEqual(wrong, []);
+    });
+  });
