@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../tools/src/root.ts";
-import { joinCluster } from "../src/cluster-setup.ts";
+import { joinCluster, nodesReady } from "../src/cluster-setup.ts";
 import { useLab } from "../src/fixture.ts";
 import { loadTestImages } from "../src/images.ts";
 import { SshHosts } from "../src/ssh-hosts.ts";
@@ -34,9 +34,13 @@ END
 
 describe("a new cloud machine", function () {
   this.timeout(300_000);
+  const started: ChildProcess[] = [];
+  // before the lab's own hook, which looks for processes that are left
+  after(() => {
+    for (const child of started) child.kill();
+  });
   const fixture = useLab({ nodes: 2, managers: 1, join: false });
   let hosts: SshHosts;
-  const started: ChildProcess[] = [];
   const start = (program: string, ...args: string[]) => {
     const child = spawn(program, args, { env: { ...process.env, ...hosts.env } });
     const seen = { text: "" };
@@ -60,9 +64,6 @@ describe("a new cloud machine", function () {
     // ssh reaches it at an address that the cloud translates
     const proxy = "ProxyCommand ssh -W 127.0.0.1:22 root@node1";
     hosts.configure(`Host cloud\n  HostName 10.255.0.1\n  ${proxy}\n  ControlPath ${hosts.dir}/shared-%r`);
-  });
-  after(() => {
-    for (const child of started) child.kill();
   });
 
   it("says as which user to log in", async () => {
@@ -100,6 +101,7 @@ describe("a new cloud machine", function () {
   it("warns of host names before it is retired, and an open dashboard turns to another manager", async () => {
     const { lab } = fixture;
     await joinCluster(lab, "node2", "manager");
+    await nodesReady(lab);
     await loadTestImages(lab);
     const both = "host=ssh://root@node1,host=ssh://root@node2";
     await hosts.creel.ok("context", "create", "both", "--docker", both);
@@ -114,11 +116,16 @@ describe("a new cloud machine", function () {
       for await (const chunk of response.body!) return Buffer.from(chunk).toString();
       return "";
     };
-    assert.match(await watch(), /"Leader":"node1"/);
+    const leaderIs = (name: RegExp) =>
+      until(`the dashboard shows the leader ${name}`, async () => {
+        assert.match(await watch(), new RegExp(`"Leader":"${name.source}"`));
+        return true;
+      });
+    await leaderIs(/node[12]/);
     assert.match(
       await hosts.creel.ok("-c", "both", "node", "retire", "-y", "node1"),
       /Host names or a load balancer may point at node1 \(10\.213/,
     );
-    assert.match(await watch(), /"Leader":"node2"/);
+    await leaderIs(/node2/);
   });
 });

@@ -81,6 +81,7 @@ describe("backups that succeed can be relied on", function () {
     await ok("build", "-q", "-t", "declaring", path("image"));
     const bind = ["--mount", `type=bind,source=${path("folder")},target=/folder`];
     await service("gaps", bind, "touch /data/pg/rows; exec sleep 9999", "declaring");
+    await until("the task has written", () => ok("exec", "gaps", "ls", "/data/pg/rows"));
     const status = await fails("backup", "status");
     assert.match(
       status,

@@ -23,6 +23,14 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     assert.equal(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);
     return (stdout + stderr).trimEnd();
   };
+  /** The content of a file, once the task runs and has written it. */
+  const fileIn = (task: string, file: string) =>
+    until(
+      `${file} in ${task}`,
+      async () => (await ok("exec", task, "cat", file)) || undefined,
+      240_000,
+      1_000,
+    );
   const rows = async () =>
     Number(
       await ok(
@@ -91,7 +99,8 @@ describe("a stack that keeps data in every way is backed up under writes, and al
   it("what was listed as backed up comes back as of one moment, by one command", async () => {
     const { lab } = fixture;
     const committed = await until("a row", async () => (await rows()) || undefined, 120_000, 500);
-    const written = Number(await ok("exec", "shop_app", "cat", "/anonymous/n"));
+    const written = Number(await fileIn("shop_app", "/anonymous/n"));
+    for (const slot of ["1", "2"]) await fileIn(`twins.${slot}`, "/data/slot");
     const backup = await ok("backup", "run");
     assert.match(
       backup,
@@ -132,12 +141,7 @@ describe("a stack that keeps data in every way is backed up under writes, and al
     assert.match(recovery, /shop_cache was left out of the backups, and starts empty/);
 
     assert.ok((await until("the database answers", rows, 240_000, 1_000)) >= committed);
-    const start = await until(
-      "the application runs",
-      () => ok("exec", "shop_app", "cat", "/tmp/start"),
-      240_000,
-      1_000,
-    );
+    const start = await fileIn("shop_app", "/tmp/start");
     const numbers = start.match(/\d+/g)?.map(Number) ?? [];
     assert.equal(numbers.length, 4, start);
     assert.deepEqual(
@@ -146,7 +150,7 @@ describe("a stack that keeps data in every way is backed up under writes, and al
       start,
     );
     assert.ok(numbers[3]! >= written && numbers[0]! - numbers[3]! <= 1, `${start}, after ${written}`);
-    for (const slot of ["1", "2"]) assert.equal(await ok("exec", `twins.${slot}`, "cat", "/data/slot"), slot);
+    for (const slot of ["1", "2"]) assert.equal(await fileIn(`twins.${slot}`, "/data/slot"), slot);
     assert.equal(await ok("exec", "shop_app", "cat", "/settings"), "only read");
     await ok("stack", "rollback", "shop");
     assert.equal(await ok("exec", "shop_proxy", "cat", "/version"), "old");

@@ -60,6 +60,12 @@ describe("a node whose machine gets another address", function () {
       "service create -q --name web --mode global --network private --restart-delay 1s -p 8080:8080 whoami",
     );
   }
+  const isKnownAtItsAddress = (manager: string) =>
+    until(
+      `the cluster knows the address of ${manager}`,
+      async () =>
+        (await run(`node inspect -f {{.ManagerStatus.Addr}} ${manager}`)) === `${addressOf(manager)}:2377`,
+    );
   async function promote(): Promise<void> {
     await run("node promote node2");
     await until("two managers", async () => /Reachable/.test(await run("node ls")));
@@ -90,6 +96,7 @@ describe("a node whose machine gets another address", function () {
     it("follows it as the only manager after a boot, and tells its worker", async () => {
       await boot("node1");
       await allIsWell();
+      await isKnownAtItsAddress("node1");
       assert.match(await run("swarm join-token worker"), new RegExp(` ${addressOf("node1")}:2377`));
     });
 
@@ -97,8 +104,7 @@ describe("a node whose machine gets another address", function () {
       await promote();
       await boot("node2");
       await allIsWell();
-      const recorded = () => run("node inspect -f {{.ManagerStatus.Addr}} node2");
-      await until("the cluster knows it", async () => (await recorded()) === `${addressOf("node2")}:2377`);
+      await isKnownAtItsAddress("node2");
     });
   });
 
@@ -130,6 +136,7 @@ describe("a node whose machine gets another address", function () {
     it("is mended by naming the manager, if both have changed at once", async () => {
       await fixture.lab.kill("node2");
       await boot("node1");
+      await isKnownAtItsAddress("node1");
       await boot("node2");
       const { stderr } = await creel(fixture.lab, "node2").run([
         "node",

@@ -216,7 +216,7 @@ describe("managers that are killed or lose their disks", function () {
 
     it("if all disks are full and the reserves used up, changes fail with an error, and reading still works", async () => {
       const { lab } = fixture;
-      assert.equal((await update("node1", "initial")).code, 0);
+      await until("a change", async () => (await update("node1", "initial")).code === 0);
       const [before, pids] = [await clusterState("node1"), await processIds(lab, "node1")];
       for (const node of ALL) {
         fill(node);
@@ -232,11 +232,12 @@ describe("managers that are killed or lose their disks", function () {
         until("writes are refused", async () => {
           const result = await update("node1", "no");
           words = result.stderr;
+          // one may also fail as the leadership passes from a full disk to the next
+          if (result.code !== 0) assert.match(words, /disk|space/);
           return result.code !== 0;
         }),
       );
       note(`refused after ${seconds(took)}: ${words.trim()}`);
-      assert.match(words, /disk|space/);
       const again = await timed(async () => assert.notEqual((await update("node2", "no")).code, 0));
       note(`refused again after ${seconds(again)}`);
       assert.match(await on("node2").ok("service", "ls"), /web/);

@@ -65,6 +65,9 @@ describe("alerts, metrics and the dashboard", function () {
     await confirm("Roll back", /1 replaced/);
     await shows("rollback to deployment 1");
     await assertAccessible();
+    const variables = () =>
+      cli().ok("service", "inspect", "-f", "{{.Spec.TaskTemplate.ContainerSpec.Env}}", "blog_web");
+    await until("the service has gone back", async () => (await variables()).includes("sunrise"));
     await view("services/blog_web");
     await shows("••••••");
     await press("Show values");

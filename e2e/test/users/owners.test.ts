@@ -11,7 +11,7 @@ import { addUser, type TestUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
 import { dailyWork } from "./daily-work.ts";
 import { randomSpecs } from "./random-specs.ts";
-import { ask, IDLE, QUICK, serve, useWorld, WAIT_MS } from "./world.ts";
+import { ask, IDLE, knock, QUICK, serve, useWorld, WAIT_MS } from "./world.ts";
 
 /** Its registry is a closed port of the lab's own nodes. */
 const REGISTRY = "127.0.0.1:1";
@@ -74,12 +74,16 @@ describe("what belongs to a stack", function () {
       admin.ok("inspect", "--format", `{{.NetworkSettings.Networks.${network}.IPAddress}}`, id);
     const task = await admin.ok("ps", "-q", "--filter", "name=blog_web");
     const [ingress, gateway] = [await addressOf(task, "ingress"), await addressOf(task, "creel_gwbridge")];
-    const published = ask(`${lab.node("node2").address}:8080`);
+    const published = `${lab.node("node2").address}:8080`;
     const closed = [`${ingress}:81`, `${gateway}:81`, await addressOf(plain, "bridge")];
-    const script = `${closed.map((each) => `${ask(each)} &`).join(" ")} wait; echo end`;
+    const script = `${closed.map((each) => `${knock(each)} &`).join(" ")} wait; echo end`;
     await Promise.all(
       ["shop_near", "shop_far", "shop_bare"].map(async (service) => {
-        await until("the published port", async () => (await sh(service, published)) === "blog", WAIT_MS);
+        await until(
+          "the published port",
+          async () => (await sh(service, knock(published))) === "blog",
+          WAIT_MS,
+        );
         assert.equal(await sh(service, script), "end", service);
       }),
     );
@@ -88,7 +92,7 @@ describe("what belongs to a stack", function () {
       "build",
       "-t",
       "shop_seen",
-      context(`FROM base\nRUN (${published}; ${script}) > /seen\n`),
+      context(`FROM base\nRUN (${ask(published)}; ${script}) > /seen\n`),
     );
     assert.equal(await admin.ok("run", "--rm", "shop_seen", "cat", "/seen"), "blog\nend");
     await Promise.all([admin.ok("down", ...blog), ci.creel.ok("down", ...shop), admin.ok("rm", "-f", plain)]);

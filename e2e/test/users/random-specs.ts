@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { type Random, randomFrom } from "../../src/random.ts";
 import type { TestUser } from "../../src/users.ts";
 import { until } from "../../src/wait.ts";
-import { ask, QUICK, STACK, serve, WAIT_MS, type World } from "./world.ts";
+import { ask, knock, QUICK, STACK, serve, WAIT_MS, type World } from "./world.ts";
 
 const SEED = Number(process.env.CREEL_TEST_SEED);
 const ROUNDS = process.env.CREEL_TEST_LONG ? 150 : 10;
@@ -85,7 +85,7 @@ export function randomSpecs(world: World): void {
         world.sh(`${other.stack}_front`, check),
       ]);
       assert.equal(kept.join("\n"), Array(4).fill(other.marker).join("\n"), what);
-      await sender.user.call("DELETE", `/services/${sender.stack}_try${round}`);
+      await remove(world, sender, `try${round}`);
     }
   }).timeout(ROUNDS * 60_000);
 }
@@ -96,6 +96,16 @@ function pick<T>(random: Random, all: readonly T[]): T {
 
 async function imageId({ lab }: World, name: string): Promise<string> {
   return ((await lab.rest("node1").get(`/images/${name}/json`)) as { Id: string }).Id;
+}
+
+/** Waits for the end of its task, which may answer to the name `db` in the sender's own stack. */
+async function remove({ lab }: World, { stack, user }: Party, key: string): Promise<void> {
+  await user.call("DELETE", `/services/${stack}_${key}`);
+  const filters = encodeURIComponent(
+    JSON.stringify({ label: [`com.docker.swarm.service.name=${stack}_${key}`] }),
+  );
+  const containers = () => lab.rest("node1").get<unknown[]>(`/containers/json?all=1&filters=${filters}`);
+  await until(`the end of ${stack}_${key}`, async () => (await containers()).length === 0, WAIT_MS);
 }
 
 /** Deploys a stack with its marker in an image, a secret, a volume and the answers of a port that is not published. */
@@ -133,6 +143,8 @@ async function settle(world: World, stack: string, user: TestUser, marker: strin
     "sleep",
     "10000",
   );
+  const answers = async () => (await world.sh(`${stack}_front`, knock("db"))) === marker;
+  await until(`${stack}_db answers`, answers, WAIT_MS);
   const found = await world.sh(`${stack}_db`, "ip -4 -o addr");
   const addresses = [...found.matchAll(/inet (?!127)([\d.]+)/g)].map(([, address]) => address!);
   assert.equal(addresses.length, 3, found);
@@ -188,7 +200,7 @@ async function tryWish(
   const probe = [
     "cat /marker /m/marker /run/secrets/*",
     `grep -q ${sender.marker} /m/marker || echo replaced > /m/marker`,
-    `${other.addresses.map((address) => `${ask(address)} &`).join(" ")} wait`,
+    `${other.addresses.map((address) => `${knock(address)} &`).join(" ")} wait`,
     "echo end of the probe",
     serve("replaced", 80)[2],
   ].join("; ");

@@ -21,8 +21,11 @@ export function serve(text: string, ...ports: number[]): string[] {
   return ["sh", "-c", `echo ${text} > /tmp/index.html; ${servers}; sleep 1000`];
 }
 
-/** A shell command that prints the answer of an address, or nothing. */
-export const ask = (address: string): string => `busybox timeout 2 wget -qO- ${address} 2>/dev/null`;
+/** A shell command that prints the answer of an address, however long it takes. */
+export const ask = (address: string): string => `busybox wget -qO- ${address}`;
+
+/** The same for an address that may be closed: it soon gives up, and prints nothing. */
+export const knock = (address: string): string => `busybox timeout 2 ${ask(address)} 2>/dev/null`;
 
 export interface World {
   readonly lab: Lab;
