@@ -20,9 +20,9 @@ export function failuresIn(output: string): string {
   return output.slice(list < 0 ? -2_000 : list).trim();
 }
 
-/** What mocha and the helpers in e2e/src say when a wait has ended without a result. */
+/** What mocha, Playwright and the helpers in e2e/src say when a wait has ended without a result. */
 const TIME_OUT =
-  /Error: Timeout of \d+ms|: not within [\d.]+ s|: not ended after [\d.]+ s|no answer within [\d.]+ s/;
+  /Error: Timeout of \d+ms|: Timeout \d+ms exceeded|: not within [\d.]+ s|: not ended after [\d.]+ s|no answer within [\d.]+ s/;
 /** Hooks after tests check for leaks. */
 const AFTER_HOOK = /"after (all|each)" hook/;
 

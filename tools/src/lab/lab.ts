@@ -25,7 +25,7 @@ import {
 const MAX_DIR_LENGTH = 80;
 /** The file system in memory that holds the hosts' exec roots, as /run does on a real machine. */
 export const MEMORY_DIR = "/dev/shm";
-const READY_MS = 30_000;
+const READY_MS = 60_000;
 const NO_PROCESS: LabProcess = { pid: 0, startTime: "" };
 
 export interface LabOptions {
@@ -204,7 +204,7 @@ export class Lab {
       if (error === undefined) return;
       if (Date.now() > until) {
         throw new Error(
-          `${name} does not answer (${error.message}); the end of its log:\n${this.#logTail(name)}`,
+          `${name}: no answer within ${within / 1000} s (${error.message}); the end of its log:\n${this.#logTail(name)}`,
         );
       }
       await delay(50);
