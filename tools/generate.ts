@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { errorCodesPage } from "./src/generate/error-codes.ts";
 import { openApiDocument } from "./src/generate/openapi.ts";
 import { requireFields } from "./src/generate/required.ts";
+import { addServiceFacts } from "./src/generate/service-facts.ts";
 import { narrowStrings } from "./src/generate/unions.ts";
 import { root } from "./src/root.ts";
 
@@ -20,6 +21,7 @@ const GENERATORS: Record<string, (path: string) => void> = {
     execFileSync(join(root, "node_modules/.bin/buf"), args, { cwd: join(root, "proto"), stdio: "inherit" });
     narrowStrings(path);
     requireFields(path);
+    addServiceFacts(path);
   },
   "docs/errors.md": (path) => writeFileSync(path, errorCodesPage()),
   "docs/openapi.json": (path) => writeFileSync(path, openApiDocument(version)),

@@ -9,36 +9,6 @@ export const CONTAINER_NAME_LABEL = "creel.container-name";
 /** With the value `true`, `tasks.NAME` also has the addresses of the service's tasks that are starting. */
 export const STARTING_LABEL = "creel.dns.starting";
 
-/** What Creel has noted about a service. It is stored in labels, where all releases read it. */
-export interface ServiceFacts {
-  /** Of a job that `creel stack run` has made: the service that it is a copy of. */
-  runOf?: string | undefined;
-  /** Of the job of a `pre_start` hook: the hook's service. The job runs again when that one's tasks are replaced. */
-  preStartOf?: string | undefined;
-  /** `creel up` has made it a job, although its compose file does not give it that mode. */
-  isImpliedJob: boolean;
-  /** The virtual addresses that a new service gets on their networks. */
-  addresses: string[];
-}
-
-/** The label that holds each of the facts. */
-export const FACT_LABELS = {
-  runOf: "creel.run",
-  preStartOf: "creel.pre-start",
-  isImpliedJob: "creel.implied-job",
-  addresses: "creel.addresses",
-} as const;
-
-/** The facts in a service's labels. */
-export function factsIn(labels: Record<string, string> | null | undefined): ServiceFacts {
-  return {
-    runOf: labels?.[FACT_LABELS.runOf],
-    preStartOf: labels?.[FACT_LABELS.preStartOf],
-    isImpliedJob: Boolean(labels?.[FACT_LABELS.isImpliedJob]),
-    addresses: labels?.[FACT_LABELS.addresses]?.split(",") ?? [],
-  };
-}
-
 /** The valid names of stacks. */
 export const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 

@@ -1,5 +1,5 @@
 import { CreelError } from "@creel/shared";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import { TASK_LABEL } from "@creel/shared/task-template";
 import { sharedVolume } from "@creel/shared/volume-mounts";
 import type { ApiContext } from "../context.ts";

@@ -6,6 +6,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from "@creel/shared/gen/cluster/v1/objects.ts";
+import { factsIn } from "@creel/shared/service-facts";
 import { unlessEmpty } from "./empty.ts";
 import { fromReservedGeneric } from "./generic-resources.ts";
 import { restOfMillis, toMillis } from "./nanoseconds.ts";
@@ -25,6 +26,7 @@ export function fromServiceBody(body: ServiceBody, hostNetwork = HOST): ServiceS
   return {
     name: body.Name ?? "",
     labels: body.Labels ?? {},
+    facts: factsIn(body.Labels),
     task: withHostNetwork(fromTemplate(body.TaskTemplate ?? {}, body.Networks), body, hostNetwork),
     mode: modeOf(body.Mode),
     update: fromUpdateConfig(body.UpdateConfig),

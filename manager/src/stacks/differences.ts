@@ -1,5 +1,5 @@
 import type { ServiceSpec } from "@creel/shared/gen/cluster/v1/objects.ts";
-import { FACT_LABELS } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
 import { withRequestedPorts } from "../store/mod.ts";
 
 type Plain = Record<string, unknown>;
@@ -51,11 +51,12 @@ function meaningOf(given: ServiceSpec): Plain {
     absentSections: undefined,
     emptySections: undefined,
     imageByTag: undefined,
+    facts: undefined,
     mayEnd: undefined,
     rolledBackFrom: undefined,
     name,
-    // the mode tells the same
-    labels: entriesOf(labels).filter((entry) => !entry.startsWith(FACT_LABELS.isImpliedJob)),
+    // whether a job is implied makes no difference: the mode tells the same
+    labels: entriesOf({ ...labels, ...labelsFor({ isImpliedJob: true }) }),
     mode: mode && { [mode.$case]: { ...mode.value, given: true } },
     update: updateMeaning(update),
     rollback: updateMeaning(rollback),

@@ -20,7 +20,7 @@ import {
   STACK_VALUES,
   stackValue,
 } from "@creel/shared/kinds/deployment";
-import { credentialsFor, factsIn, MAX_VALUE_BYTES, STACK_NAME, sentParts } from "@creel/shared/stack";
+import { credentialsFor, MAX_VALUE_BYTES, STACK_NAME, sentParts } from "@creel/shared/stack";
 import type { Proposal, RequestContext } from "../control/proposal.ts";
 import { checkSpecLimits } from "../control/spec-limits.ts";
 import { checkStackCallees } from "../sites/checks.ts";
@@ -177,8 +177,7 @@ function scopeOfFiles(
   const names = given.services.map(nameOf);
   const last = partial ? history.findLast(({ state }) => state !== "failed") : undefined;
   const before = contentOf(view, last?.content ?? "");
-  const isHookOfGiven = ({ spec }: Service | StackService) =>
-    names.includes(factsIn(spec.labels).preStartOf ?? "");
+  const isHookOfGiven = ({ spec }: Service | StackService) => names.includes(spec.facts.preStartOf ?? "");
   const others = before.services.filter(
     (each) =>
       !names.includes(nameOf(each)) &&
@@ -189,7 +188,7 @@ function scopeOfFiles(
   const isObsolete = (service: Service) =>
     stackOf(service) === stack &&
     !names.includes(nameOf(service)) &&
-    factsIn(service.spec.labels).runOf === undefined &&
+    service.spec.facts.runOf === undefined &&
     ((prune && !partial) || remove.includes(nameOf(service)) || isHookOfGiven(service));
   const networks = before.networks.filter(({ name }) => !given.networks.some((each) => each.name === name));
   const otherFiles = (kind: "secrets" | "configs") =>

@@ -1,8 +1,9 @@
 // Released versions accepted wrong values for some keys, so these are only ignored. That must not take from a running service what
 // it relies on: a typo would let new code run without its migration, or outside of its VPN.
+
 import type { RunOptions } from "@creel/shared/api/task-options";
 import { invalid } from "@creel/shared/errors";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { dependenciesOf } from "../../compose/dependencies.ts";

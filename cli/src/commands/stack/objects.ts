@@ -1,6 +1,6 @@
 import type { Service } from "@creel/shared/api/services";
 import { invalid } from "@creel/shared/errors";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import type { StackObjects } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { NAMESPACE } from "../../compose/convert/specs.ts";

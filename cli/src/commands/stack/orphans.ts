@@ -1,8 +1,9 @@
 // Services of a stack that its files do not have, or whose profiles are not selected.
+
 import type { DeployBody } from "@creel/shared/api/stacks";
 import { invalid } from "@creel/shared/errors";
 import { withoutTag } from "@creel/shared/image-reference";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE, type StackServiceSpec } from "../../compose/convert/specs.ts";
 import { isTrue } from "../../compose/find-files.ts";

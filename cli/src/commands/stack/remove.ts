@@ -1,4 +1,4 @@
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import type { Command } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import type { Context } from "../../context.ts";

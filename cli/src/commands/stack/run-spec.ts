@@ -1,9 +1,10 @@
 // What `creel stack run` runs: the service as it is deployed, or as the files describe it.
+
 import type { ServiceSpec } from "@creel/shared/api/services";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import { invalid } from "@creel/shared/errors";
 import { withoutDigest } from "@creel/shared/image-reference";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import { withIds } from "../../compose/changes.ts";
 import { clusterName } from "../../compose/convert/names.ts";
 import { IMAGE } from "../../compose/convert/specs.ts";

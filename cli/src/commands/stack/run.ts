@@ -3,7 +3,8 @@ import type { ServiceSpec } from "@creel/shared/api/services";
 import type { Task } from "@creel/shared/api/tasks";
 import { invalid } from "@creel/shared/errors";
 import { MAC_ADDRESS } from "@creel/shared/interface-options";
-import { FACT_LABELS, STACK_LABEL } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
+import { STACK_LABEL } from "@creel/shared/stack";
 import { type Command, Option } from "commander";
 import { type Bind, examples } from "../../command.ts";
 import { keepAsText } from "../../compose/convert/text.ts";
@@ -154,7 +155,7 @@ function oneOff(
   const kept = Object.entries(Labels ?? {}).filter(
     ([name]) => name.startsWith("com.docker.stack.") || name === "creel.volumes",
   );
-  const labels = { ...Object.fromEntries(kept), [FACT_LABELS.runOf]: key };
+  const labels = { ...Object.fromEntries(kept), ...labelsFor({ runOf: key }) };
   const suffix = `-run-${randomBytes(3).toString("hex")}`;
   const Command = o.entrypoint === undefined ? container.Command : shellWords(o.entrypoint);
   const Ports = [...((o.servicePorts && EndpointSpec?.Ports) || []), ...portConfigs(o.publish ?? [])];

@@ -1,9 +1,10 @@
 // What `creel up` and `creel plan up` say before anything changes, and when they ask.
+
 import { hostname } from "node:os";
 import { relative, resolve, sep } from "node:path";
 import type { StackSource } from "@creel/shared/api/stack-records";
 import type { DeployBody } from "@creel/shared/api/stacks";
-import { factsIn } from "@creel/shared/stack";
+import { factsIn } from "@creel/shared/service-facts";
 import type { LoadedStack } from "../../compose/load.ts";
 import { repositoryOf } from "../../compose/paths/git.ts";
 import type { DeployedMount } from "../../compose/paths/known.ts";

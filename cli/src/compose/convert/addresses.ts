@@ -1,5 +1,5 @@
 import { ipv4Of, isInSubnet } from "@creel/shared/overlay-addresses";
-import { FACT_LABELS } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
 import type { Model } from "../model.ts";
 import { networkName } from "./names.ts";
 import type { StackServiceSpec, StackSpecs } from "./specs.ts";
@@ -25,5 +25,5 @@ export function useFixedAddresses(
     if (isInSubnet(kept, range.Subnet))
       range.AuxiliaryAddresses = { ...range.AuxiliaryAddresses, [spec.Name]: kept };
   }
-  if (addresses.length > 0) spec.Labels[FACT_LABELS.addresses] = addresses.join(",");
+  Object.assign(spec.Labels, labelsFor({ addresses }));
 }

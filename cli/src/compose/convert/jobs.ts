@@ -1,4 +1,4 @@
-import { FACT_LABELS } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
 import { dependenciesOf } from "../dependencies.ts";
 import type { Model } from "../model.ts";
 import type { StackServiceSpec } from "./specs.ts";
@@ -53,7 +53,7 @@ export function useJobMode(spec: StackServiceSpec, key: string, model: Model): "
     deploy?.mode === "global"
       ? { GlobalJob: {} }
       : { ReplicatedJob: { MaxConcurrent: count, TotalCompletions: count } };
-  spec.Labels[FACT_LABELS.isImpliedJob] = "true";
+  Object.assign(spec.Labels, labelsFor({ isImpliedJob: true }));
   delete spec.UpdateConfig;
   delete spec.RollbackConfig;
   task.RestartPolicy ??= { Condition: "none" };

@@ -1,5 +1,5 @@
 // The hooks of `pre_start` become jobs that their service waits for.
-import { FACT_LABELS } from "@creel/shared/stack";
+import { labelsFor } from "@creel/shared/service-facts";
 import type { Model, PreStartHook } from "../model.ts";
 import type { DeployedService } from "./deployment.ts";
 import { clusterName } from "./names.ts";
@@ -38,8 +38,7 @@ function jobSpec(Name: string, service: StackServiceSpec, hook: PreStartHook): S
     Labels: {
       ...Object.fromEntries(kept),
       ...(hook.image && { [IMAGE]: hook.image }),
-      [FACT_LABELS.isImpliedJob]: "true",
-      [FACT_LABELS.preStartOf]: service.Name,
+      ...labelsFor({ isImpliedJob: true, preStartOf: service.Name }),
     },
     Mode: isPerNode ? { GlobalJob: {} } : { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
     TaskTemplate: {

@@ -16,7 +16,6 @@ import {
 } from "@creel/shared/gen/cluster/v1/objects.ts";
 import { canEncrypt, encryptionObstacle } from "@creel/shared/network-encryption";
 import { toAllocate } from "@creel/shared/overlay-addresses";
-import { factsIn } from "@creel/shared/stack";
 import {
   type ChangeSet,
   formatIp,
@@ -165,7 +164,7 @@ class Round {
     const network = this.view.network(networkId);
     const kept = network?.spec?.auxAddresses[spec.name];
     const subnet = this.subnets.get(networkId) ?? "";
-    const addresses = factsIn(spec.labels).addresses.map((address) =>
+    const addresses = spec.facts.addresses.map((address) =>
       toAllocate({ subnet, spec: network?.spec }, address),
     );
     const isUnused = (address: string) =>

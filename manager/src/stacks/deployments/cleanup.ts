@@ -4,7 +4,7 @@ import { TaskState } from "@creel/shared/gen/cluster/v1/objects.ts";
 import type { Deployment } from "@creel/shared/gen/cluster/v1/stacks.ts";
 import { write } from "@creel/shared/kind";
 import { contentOf, DEPLOYMENTS, hasEnded, STACK_VALUES } from "@creel/shared/kinds/deployment";
-import { factsIn, sentParts } from "@creel/shared/stack";
+import { sentParts } from "@creel/shared/stack";
 import type { Loop } from "../../loops/mod.ts";
 import { type ChangeSet, changesOf, isFinished, isLive, type StoreView, stackOf } from "../../store/mod.ts";
 import { valuesOf } from "../requests.ts";
@@ -23,7 +23,7 @@ export function cleanup(): Loop {
   let wakeAt = Number.POSITIVE_INFINITY;
   return (view, changed, { now }) => {
     const actions: Action[] = [];
-    if (wakeAt <= now || concerns(changed)) {
+    if (wakeAt <= now || concerns(view, changed)) {
       wakeAt = Number.POSITIVE_INFINITY;
       const isDue: IsDue = (time) => {
         if (time > now) wakeAt = Math.min(wakeAt, time);
@@ -41,13 +41,13 @@ export function cleanup(): Loop {
   };
 }
 
-function concerns(changed: ChangeSet): boolean {
+function concerns(view: StoreView, changed: ChangeSet): boolean {
   if (changed.full || changesOf(STACK_VALUES, changed).length > 0) return true;
   if (changesOf(DEPLOYMENTS, changed).some(({ after }) => !after || hasEnded(after))) return true;
   for (const { after } of changed.services.values())
-    if (!after || factsIn(after.spec.labels).runOf !== undefined) return true;
+    if (!after || after.spec.facts.runOf !== undefined) return true;
   for (const { after } of changed.tasks.values())
-    if (after && factsIn(after.group.serviceLabels).runOf !== undefined) return true;
+    if (after && view.service(after.serviceId)?.spec.facts.runOf !== undefined) return true;
   return false;
 }
 
@@ -96,7 +96,7 @@ function unusedValues(view: StoreView, isDue: IsDue) {
 /** One-off tasks that have ended, or have found no node. */
 function abandonedRuns(view: StoreView, isDue: IsDue): string[] {
   return view.services().flatMap(({ id, spec, meta }) => {
-    if (factsIn(spec.labels).runOf === undefined) return [];
+    if (spec.facts.runOf === undefined) return [];
     const tasks = view.recordsOfService(id);
     if (tasks.some((task) => isLive(task) && task.state >= TaskState.TASK_STATE_ASSIGNED)) return [];
     return isDue(

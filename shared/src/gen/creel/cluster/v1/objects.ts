@@ -6,6 +6,7 @@
 // source: creel/cluster/v1/objects.proto
 
 /* eslint-disable */
+import { factsIn, type ServiceFacts } from "../../../../service-facts.ts";
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Device, Dns, Healthcheck, Mount, Resources, Ulimit } from "../../engine/v1/container.ts";
 import { RegistryAuth } from "../../engine/v1/engine.ts";
@@ -971,6 +972,7 @@ export interface Service {
 }
 
 export interface ServiceSpec {
+  facts: ServiceFacts;
   name: string;
   labels: { [key: string]: string };
   task: TaskSpec;
@@ -7169,6 +7171,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
         }
         reader.skip(tag & 7);
       }
+      message.facts = factsIn(message.labels);
       return message;
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
@@ -7177,6 +7180,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
 
   fromJSON(object: any): ServiceSpec {
     return {
+      facts: factsIn(object.labels),
       name: isSet(object.name) ? globalThis.String(object.name) : "",
       labels: isObject(object.labels)
         ? (globalThis.Object.entries(object.labels) as [string, any][]).reduce(
@@ -7346,6 +7350,7 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     message.imageByTag = object.imageByTag ?? false;
     message.mayEnd = object.mayEnd ?? undefined;
     message.rolledBackFrom = object.rolledBackFrom ?? undefined;
+    message.facts = factsIn(message.labels);
     return message;
   },
 };

@@ -1,0 +1,33 @@
+// The API and the encoded spec carry these facts as labels, which all releases understand. Only this file knows the labels.
+
+/** What Creel has noted about a service: `spec.facts`. */
+export interface ServiceFacts {
+  /** Of a job that `creel stack run` has made: the service that it is a copy of. */
+  readonly runOf?: string | undefined;
+  /** Of the job of a `pre_start` hook: the hook's service. The job runs again when that one's tasks are replaced. */
+  readonly preStartOf?: string | undefined;
+  /** `creel up` has made it a job, although its compose file does not give it that mode. */
+  readonly isImpliedJob: boolean;
+  /** The virtual addresses that a new service gets on their networks. */
+  readonly addresses: string[];
+}
+
+/** Reads the facts of a spec that comes from the API or is decoded. */
+export function factsIn(labels: Record<string, string> | null | undefined): ServiceFacts {
+  return {
+    runOf: labels?.["creel.run"],
+    preStartOf: labels?.["creel.pre-start"],
+    isImpliedJob: Boolean(labels?.["creel.implied-job"]),
+    addresses: labels?.["creel.addresses"]?.split(",") ?? [],
+  };
+}
+
+/** The labels that carry the facts. */
+export function labelsFor(facts: Partial<ServiceFacts>): Record<string, string> {
+  return {
+    ...(facts.runOf && { "creel.run": facts.runOf }),
+    ...(facts.isImpliedJob && { "creel.implied-job": "true" }),
+    ...(facts.preStartOf && { "creel.pre-start": facts.preStartOf }),
+    ...(facts.addresses?.length && { "creel.addresses": facts.addresses.join(",") }),
+  };
+}

@@ -1,0 +1,21 @@
+import assert from "node:assert/strict";
+import { ServiceSpec } from "../src/gen/creel/cluster/v1/objects.ts";
+import { labelsFor } from "../src/service-facts.ts";
+
+describe("a service's facts", () => {
+  it("are fields of the spec, and are encoded only as the labels that 0.3.0 reads", () => {
+    const facts = { runOf: "web", preStartOf: "db", isImpliedJob: true, addresses: ["10.0.0.5", "fd00::5"] };
+    const labels = {
+      "creel.run": "web",
+      "creel.implied-job": "true",
+      "creel.pre-start": "db",
+      "creel.addresses": "10.0.0.5,fd00::5",
+    };
+    assert.deepEqual(labelsFor(facts), labels);
+    const spec = ServiceSpec.fromPartial({ labels });
+    assert.deepEqual(spec.facts, facts);
+    const bytes = ServiceSpec.encode(spec).finish();
+    assert.deepEqual(ServiceSpec.decode(bytes).facts, facts);
+    assert.deepEqual(ServiceSpec.encode({ ...ServiceSpec.fromPartial({}), labels }).finish(), bytes);
+  });
+});
